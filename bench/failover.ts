@@ -20,7 +20,10 @@ const KILLS = Number(process.env.KILLS ?? 20);
 const ALL_KILLS_MS = 600_000;
 const BASELINE_MS = 5_000;
 const LIMIT_MS = 60_000;
-/** Keeps the faults independent, because only a few leader elections are requested in a row. */
+/**
+ * Delay between faults. It keeps them independent, because the number of consecutive requests for a leader election is
+ * limited.
+ */
 const FAULT_SPACING_MS = 20_000;
 
 /** `failover-host-*`: the time from the kill to the next acknowledged write to an actor that the killed host owned. */

@@ -1,4 +1,4 @@
-// How the CPU time that a host spends on a pod changes with more hosts and with a larger cluster.
+// Measures how a host's CPU time per pod changes with more hosts and with a larger cluster.
 import type { ChildProcess } from 'node:child_process';
 import type { World } from '../messaging/ports.ts';
 import type { Figure } from './figures.ts';

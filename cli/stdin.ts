@@ -21,7 +21,7 @@ export function processInput(): Input {
   };
 }
 
-/** An input that is no longer read must not keep the process alive. */
+/** Destroys the stream when reading stops, so that it does not keep the process alive. */
 async function* read(signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const { stdin } = process;
   const stop = () => stdin.destroy();

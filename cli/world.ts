@@ -113,7 +113,7 @@ export async function sources(path: string, recursive: boolean): Promise<SourceT
   return Promise.all(files.map(async (name) => sourceOf(name, await readBytes(name))));
 }
 
-/** Decoded on use, so that a file in the wrong encoding does not stop the others. */
+/** Decodes the text lazily, so that a file in the wrong encoding does not prevent the others from being read. */
 function sourceOf(name: string, bytes: Uint8Array): SourceText {
   return {
     name,

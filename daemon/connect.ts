@@ -89,6 +89,6 @@ function systemUser({ creds, system }: Context, natsDirectory: string | undefine
   const own = directories.map(systemCreds).find((path) => path !== undefined);
   if (own !== undefined) return { creds: own };
   // COMPAT(0.1.0): supports hosts that joined without a system credential.
-  // A host that joined before there was one gets it there with its next renewal.
+  // Such a host receives the file at its next credential renewal.
   return system ?? (creds === undefined ? undefined : { creds: systemCredsBeside(creds) });
 }

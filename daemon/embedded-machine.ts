@@ -1,5 +1,5 @@
-// This machine as the node of an embedded cluster. The state directory has the layout and the plan of `troupe up`,
-// so that `troupe down` can clean up after a program that was killed.
+// Runs this machine as the node of an embedded cluster. The state directory has the same layout and plan file as with
+// `troupe up`, so that `troupe down` can clean up after a program that was killed.
 import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
@@ -26,7 +26,7 @@ const READY_MS = 60_000;
 export interface MachineOptions extends Partial<Pick<ClusterPlan, 'registryMirrors' | 'services'>> {
   readonly directory: string;
   readonly cluster: string;
-  /** The store is in memory, so the pods of an earlier run belong to no cluster. */
+  /** True if the store is in memory. Pods from an earlier run are then orphaned, and are removed at startup. */
   readonly isEphemeral: boolean;
   readonly clock: Clock;
   readonly trace: Trace;
@@ -92,7 +92,8 @@ export async function openMachine(options: MachineOptions): Promise<EmbeddedMach
       }),
     async close() {
       try {
-        // A start that failed earlier, such as on an unreachable NATS, leaves containers for the next one to adopt.
+        // If startup failed before the node started (for example, NATS was unreachable), containers are left for the
+        // next run to adopt.
         if (isStarted) await removeNode();
       } finally {
         lock.close();

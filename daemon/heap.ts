@@ -5,7 +5,10 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 const CHECK_MS = 10_000;
 const IDLE_UTILIZATION = 0.1;
 const MIN_GROWTH_BYTES = 32 * 2 ** 20;
-/** The collection stops the process, for about 0.2 s per 100 MB. A larger heap is left to V8, which takes minutes. */
+/**
+ * A forced collection blocks the process for about 0.2 s per 100 MB. A larger heap is left to V8, which shrinks it
+ * within minutes.
+ */
 const MAX_HEAP_BYTES = 256 * 2 ** 20;
 
 export interface HeapUsage {
@@ -32,7 +35,7 @@ export function limitHeapGrowth(): void {
     const heapBytes = getHeapStatistics().total_heap_size;
     if (!isWorthCollecting({ utilization, heapBytes, collectedBytes })) return;
     await collectGarbage();
-    // The young generation grows back with any work.
+    // Adds a margin, because any work makes the young generation grow again.
     collectedBytes = getHeapStatistics().total_heap_size + MIN_GROWTH_BYTES;
   }, CHECK_MS).unref();
 }
@@ -46,7 +49,7 @@ async function collectGarbage(): Promise<void> {
   session.disconnect();
 }
 
-/** For a process with little work, whose young generation need not grow. */
+/** Minimizes heap growth, for a mostly idle process such as the supervisor. */
 export function keepHeapMinimal(): void {
   setFlagsFromString('--heap-growing-percent=40');
   setFlagsFromString('--semi-space-growth-factor=1');

@@ -123,7 +123,7 @@ export async function saveNatsContext(name: string, context: NatsContext, env: E
   return path;
 }
 
-/** Paths are saved for processes that have another working directory. */
+/** Resolves a path, because it may be saved for a process with a different working directory. */
 export function absolutePath(path: string | undefined): string | undefined {
   return path === undefined ? undefined : resolve(path);
 }

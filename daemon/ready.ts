@@ -14,7 +14,7 @@ import { isLocalAgentReady } from './ready-marker.ts';
 import type { Progress } from './reporting.ts';
 import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 
-/** A first start builds and pulls nothing, so a longer wait indicates a failure. */
+/** Startup builds and pulls no images, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;
 const POLL_MS = 50;
 const REQUEST_TIMEOUT_MS = 2_000;

@@ -1,4 +1,4 @@
-// Undoes a failed or interrupted `up`: only what that start did, never what was there before.
+// Rolls back a failed or interrupted `troupe up`. It undoes only the changes of that start, and keeps earlier state.
 import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import { containerdPaths } from '../actors/node/drivers/runtime/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
@@ -27,14 +27,14 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
   const wasRunning = roleProcesses(paths.directory).length + serverProcesses(paths.nats).length > 0;
   const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
   return async (supervisor) => {
-    // A concurrent `up` has won.
+    // A concurrent `troupe up` now supervises this directory, so there is nothing to roll back.
     if (roleProcesses(paths.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
     if (supervisor !== undefined && !wasRunning)
       await (hadContainers ? terminateRoles : stopCluster)(options);
     if (context) await saveContext(paths.context, context);
     if (previous) writePlan(paths, previous);
     else if (!wasRunning) {
-      // The files of a restored store belong together, including those that this start added.
+      // If a store existed before (after a restore), keep all of its files, including those that this start added.
       const hadStore = existing.some((path) => path.startsWith('nats/'));
       const plan = readPlan(paths);
       const store = stateFiles(paths.directory, plan).own.filter((path) =>
@@ -45,7 +45,7 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
   };
 }
 
-/** Containers outlive Troupe's own processes. */
+/** Returns true if containers may still be running, since they outlive Troupe's own processes. */
 function mayHaveContainers({ node }: StateDirectory, { runtime, criSocket }: ClusterPlan): boolean {
   if (runtime !== 'containerd') return false;
   return (

@@ -104,7 +104,7 @@ export interface ClusterPlan {
     readonly maxPods?: number;
     readonly terminatedPodThreshold?: number;
   };
-  /** Set if a program runs this cluster with `startCluster`. The plan then only serves `troupe down`. */
+  /** Set if a program runs this cluster with `startCluster`. Only `troupe down` then uses the plan. */
   readonly embedded?: true;
   // COMPAT(0.1.0): optional because stored plans can lack it.
   /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
@@ -153,7 +153,10 @@ export function createStateDirectory(directory: string): StateDirectory {
   return paths;
 }
 
-/** A directory that also holds the user's files stays readable; Troupe's files in it are private. */
+/**
+ * Sets mode 0700. A directory that also holds the user's files stays readable, and only Troupe's files in it are
+ * private.
+ */
 function restrictAccess(paths: StateDirectory): void {
   const { uid, mode } = statSync(paths.directory);
   if (uid !== process.getuid?.()) throw new Error('it is owned by another user');

@@ -48,7 +48,7 @@ function plannedFiles({ joined }: Membership): RegExp[] {
   return [SUPERVISOR, ...byRole.host, ...byRole.node];
 }
 
-/** What exists without a plan: kept volumes, a restored store, the files of a foreground host or node. */
+/** The files that can exist without a plan: kept volumes, a restored store, and those of a foreground host or node. */
 function recognizedFiles(directory: string): RegExp[] {
   const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
   const found = [STORAGE];
@@ -122,7 +122,7 @@ export function refuseTakenNames(directory: string, taken: readonly string[]): v
   );
 }
 
-/** Removes Troupe's files except `kept`, then empty folders. The plan goes last, so that this can be repeated. */
+/** Removes Troupe's files except `kept`, then empty folders. The plan is removed last, so that this can be retried. */
 export async function removeStateFiles(
   directory: string,
   plan: Membership | undefined,
@@ -134,7 +134,7 @@ export async function removeStateFiles(
   for (const folder of [...SHARED_FOLDERS.toReversed(), '']) await removeIfEmpty(join(directory, folder));
 }
 
-/** Mount points, links and folders in a parent that is not writable stay. */
+/** Removes an empty directory. Skips mount points, symlinks and directories whose parent is not writable. */
 export async function removeIfEmpty(directory: string): Promise<void> {
   if (!isFolder(directory) || lstatSync(directory).isSymbolicLink()) return;
   await rmdir(directory).catch((error: NodeJS.ErrnoException) => {

@@ -8,7 +8,7 @@ import type { NatsServer } from './nats-server/index.ts';
 
 const PROBE_INTERVAL_MS = 5_000;
 const PROBE_TIMEOUT_MS = 3_000;
-/** With the intervals this takes about half a minute, longer than a busy machine would stall. */
+/** With the probe interval, this amounts to about 30 s, which is longer than a busy machine stalls. */
 const MAX_FAILED_PROBES = 4;
 const INFO = '$JS.API.INFO';
 const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';
@@ -30,7 +30,7 @@ export class StoreProbe {
     this.#nextMs = clock.monotonic() + PROBE_INTERVAL_MS;
   }
 
-  /** Checks if a check is due. True if the store reports a write error, or has not replied for too long. */
+  /** Probes the store if a probe is due. Returns true after a reported write error or too many failed probes. */
   async isDead(server: Server): Promise<boolean> {
     if (this.#clock.monotonic() < this.#nextMs) return false;
     const [info, health] = await Promise.all([
@@ -42,7 +42,7 @@ export class StoreProbe {
     return this.#failures >= MAX_FAILED_PROBES || /write error/.test(health?.data?.error ?? '');
   }
 
-  /** Undefined without a reply. */
+  /** Resolves to undefined if there is no reply. */
   async #request({ url, credentials }: Server, subject: string, login?: Login): Promise<Reply | undefined> {
     const options = { servers: url, name: 'supervisor', random: systemRandom(), trace: silentTrace };
     try {

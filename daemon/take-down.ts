@@ -42,7 +42,8 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
     step.done();
   }
   if (!plan) return true;
-  // The next start writes these again. Otherwise the context is the only record of how to connect.
+  // The next start rewrites these files. A joined machine or an external server needs the context to reconnect, so it
+  // is kept.
   if (!plan.joined && !usesExternalServer(plan)) await removeContext(paths.context);
   if (plan.joined?.role !== 'node') await rm(paths.kubeconfig, { force: true });
   return true;

@@ -78,7 +78,7 @@ export class UserCredentials {
     return records.map(credentialFromRecord).sort((a, b) => a.issuedAt - b.issuedAt);
   }
 
-  /** Hosts refuse the credential after the first step. Safe to repeat. */
+  /** Marks the credential as revoked first, so that hosts reject it even if a later step fails. Idempotent. */
   async revoke(credential: Credential): Promise<void> {
     const { id, publicKey } = credential;
     await updatePlainRecord(await this.bucket(), credentialKey(id), () =>

@@ -32,7 +32,7 @@ async function probe({ door }: Client): Promise<Checks> {
     readiness = decodeReply(reply) as Readiness;
   } catch (error) {
     // COMPAT(0.2.0): tolerates hosts without the readiness request.
-    // During an upgrade: an older host serves requests, but cannot report on them.
+    // During an upgrade, an older host serves requests but cannot report its readiness.
     if (hasCode(error, 'BAD_REQUEST')) readiness = { quorum: true, view: true };
   }
   const { quorum = false, view = false } = readiness ?? {};

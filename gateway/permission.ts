@@ -57,7 +57,7 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
       attributes: requestAttributes(request.method ?? 'GET', path, query),
     };
     identity = await checkAccess(client, check);
-    // As in Kubernetes, a request outlives the service account token that opened it.
+    // As in Kubernetes, an open request continues after its service account token expires.
     const recheck =
       user || token?.startsWith(ISSUED_TOKEN_PREFIX)
         ? check

@@ -217,7 +217,7 @@ export interface Bucket {
   getRevision(key: string, revision: number): Promise<Entry | undefined>;
   /**
    * Compare-and-set: writes if the key's newest revision is `expected`, and returns the new revision. With 0, the key
-   * must be absent or deleted. With `NEVER` (buckets.ts), it must not have a delete marker either.
+   * must be absent or deleted. With `NO_ENTRY` (buckets.ts), it must not have a delete marker either.
    */
   update(key: string, value: Uint8Array, expected: number): Promise<number>;
   /** Writes unconditionally. Only for keys with a single writer, such as a heartbeat. */

@@ -12,13 +12,14 @@ export interface Stamp {
   readonly since: number;
   /** Another copy may still be in flight, or may have been applied. */
   readonly isRetry: boolean;
-  /** The request's ID is also a key of the caller's own, for copies from other sessions. */
+  /** The request's ID is also the caller's idempotency key, which identifies copies from other sessions. */
   readonly hasKey?: boolean;
 }
 
 /**
- * How the copies of a request are recognised: by a stamp, or by its `Troupe-Id`. That is a client's own `key`, or one
- * that an `effect` derives from its actor's state. An effect repeats a refused request under the same ID.
+ * How duplicates of a request are detected: by a stamp, or by its `Troupe-Id`. That ID is either a client's idempotency
+ * `key`, or one that an `effect` derives from its actor's state. An effect retries a rejected request under the same
+ * ID.
  */
 export type Identity = Stamp | 'key' | 'effect';
 
@@ -39,7 +40,10 @@ export class Session {
   /** The numbers in flight by object name, in ascending order. */
   private readonly inFlight = new Map<string, Set<number>>();
 
-  /** `id` is unique to the request, and the first one names the session. `object` is '' if its name is generated. */
+  /**
+   * Numbers a request. `id` is unique to the request, and the session's name derives from the first one. `object` is
+   * the name of the object, or '' if that name is generated.
+   */
   begin(object: string, id: string): Ticket {
     this.name ??= sha256(id).slice(0, 14);
     this.sequence += 1;

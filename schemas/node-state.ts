@@ -13,7 +13,7 @@ export function taintsIn({ spec }: Pick<Node, 'spec'>): readonly Taint[] {
   return spec?.taints ?? [];
 }
 
-/** Those that drive pods away. */
+/** The taints that evict running pods. */
 export function noExecuteTaints(taints: readonly Taint[]): Taint[] {
   return taints.filter(({ effect }) => effect === 'NoExecute');
 }

@@ -158,7 +158,10 @@ export function jestPart({ name, result, code, late }) {
   return part;
 }
 
-/** Groups the folders of specs/ by how they run. specs/conformance is in both suites, with one side in each. */
+/**
+ * Groups the folders of specs/ by how they run. specs/conformance is in both suites: one tests the in-memory adapters,
+ * and the other the real ones.
+ */
 export function specFolders(files) {
   const specs = files.filter((path) => path.endsWith('.spec.ts')).map((path) => path.split('/'));
   const names = [...new Set(specs.filter((parts) => parts.length > 2).map((parts) => parts[1]))].sort();

@@ -23,7 +23,7 @@ export interface HostOptions {
   readonly replicas?: number;
   /** The free space on the disk of the store, if this process can see that disk. */
   readonly freeDiskBytes?: () => number;
-  /** True if others run the NATS servers, and so may set a quota at any time. */
+  /** True if Troupe does not manage the NATS servers, so their operator may set a quota at any time. */
   readonly isStoreExternal?: boolean;
   /** Whether to serve the NATS API. Default: true. */
   readonly door?: boolean;
@@ -32,7 +32,7 @@ export interface HostOptions {
   readonly sharedRule?: SharedRule;
   /** Decides which other actors the `inspect` verb reveals to a limited user. Default: none. */
   readonly isAllowed?: (view: View, user: UserInfo, attributes: Attributes) => unknown;
-  /** Runs only the user's kind with this plural. Default: every kind that is not a user's. */
+  /** Runs only the user-defined kind with this plural. Default: all kinds that are not user-defined. */
   readonly hostedKind?: string;
   /** A running view in the same process, to share instead of starting another. */
   readonly view?: View;

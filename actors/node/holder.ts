@@ -4,7 +4,9 @@
 import type { Held, Holder } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 
-/** How long a contest lasts. A refused machine retries well within this time. */
+/**
+ * How long a name conflict stays in effect after the other machine's last request. It retries well within this time.
+ */
 export const CONTEST_MS = 60_000;
 /** Time that a new holder gets to become ready, so that two machines do not keep taking the name from each other. */
 const READY_WITHIN_MS = 10_000;

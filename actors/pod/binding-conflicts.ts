@@ -5,7 +5,7 @@
 // Bucket revisions give all bindings a total order. Once this host's view shows the pod's binding, it also shows every
 // earlier one. If the pod violates a rule given those earlier bindings, it is unbound. Later bindings are ignored,
 // since their pods run the same check. Of two conflicting pods, exactly one therefore moves, without a lock or any
-// message between hosts (docs/decisions/0007-bound-first.md).
+// message between hosts (docs/decisions/0007-scheduling-conflicts.md).
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';

@@ -22,7 +22,7 @@ export interface PodContext {
   readonly unplaced?: string;
   /** By node name: refusals from nodes that appeared feasible. */
   readonly asked?: Readonly<Record<string, readonly string[]>>;
-  /** Kinds of change that may make the pod schedulable. See `placement/helps.ts`. */
+  /** Kinds of change that may make the pod schedulable. See `scheduling/queueing-hints.ts`. */
   readonly helpedBy?: readonly string[];
   /** The node nominated by preemption, and the victims on it. */
   readonly nominated?: string;

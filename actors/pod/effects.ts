@@ -37,7 +37,8 @@ const place: PerformEffect<Pod> = async (_params, scope) => {
   if (schedulingHoldReason(scope.object)) return { type: 'pod.held' };
   const table = nodeTableOf(scope.view);
   const podInfo = podInfoOf(scope.object);
-  // Without its own nomination in the view, the pod would rank behind later ones and give up room freed for it.
+  // Wait until the view shows the pod's own nomination. Otherwise the pod would rank behind later nominations and lose
+  // the resources freed for it.
   if (podInfo.nominated !== undefined && !(await viewCatchesUp(scope))) return undefined;
   const attempt = planAttempt(podInfo, table);
   const rejections = new Map<string, readonly string[]>();

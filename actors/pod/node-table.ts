@@ -169,7 +169,7 @@ export class NodeTable implements SchedulerSnapshot {
     for (const pod of this.nominations.all()) if (this.placed.get(pod.key)?.node !== pod.node) yield pod;
   }
 
-  /** True if the view is already past the pod's record of revision `fence`. */
+  /** True if the view already shows a newer state of the pod than its record at revision `fence`. */
   private isSuperseded(key: string, { uid }: PodInfo, fence: number): boolean {
     const seen = this.view.get(key);
     const isNewest = seen?.record.object.metadata.uid === uid && seen.revision <= fence;

@@ -44,7 +44,7 @@ export const nodeSummary = summarize(({ record }) => {
   return { ...node, provisioners: [...node.provisioners].sort() };
 });
 
-/** Every change of a pod with claims matters, and none of a pod without. */
+/** Changes with every revision of a pod that uses claims, and is constant for other pods. */
 export const podSummary = summarize(({ record, revision }) =>
   podClaimsOf(record.object).length > 0 ? revision : 0,
 );

@@ -95,7 +95,7 @@ export class Load {
     return secondsSince(start);
   }
 
-  /** Creates per second. */
+  /** Creates ConfigMaps and returns the rate per second. */
   async configMaps(namespace: string, count: number): Promise<number> {
     const start = performance.now();
     await inParallel(count, IN_FLIGHT, () =>

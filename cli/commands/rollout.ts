@@ -42,7 +42,7 @@ interface StepOptions extends Omit<RolloutOptions, 'output'> {
 
 type Step = (session: Session, client: Client, path: string, options: StepOptions) => Promise<void>;
 
-/** The kinds that have rollouts, and below them the subcommands that DaemonSets and StatefulSets support. */
+/** The kinds that have rollouts. DaemonSets and StatefulSets support only `SET_SUBCOMMANDS`. */
 const ROLLOUT_KINDS: readonly string[] = ['deployments', 'daemonsets', 'statefulsets'];
 const SET_SUBCOMMANDS: readonly string[] = ['status', 'history', 'undo', 'restart'];
 const CHANGE_CAUSE = 'kubernetes.io/change-cause';

@@ -1,5 +1,5 @@
-// `npm run demo`: one pod, from nothing to its page and back to nothing. A private directory, a cluster in it,
-// examples/nginx-pod.yaml, and at the end the machine as it was, which is checked and not only hoped for.
+// `npm run demo`: starts a cluster in a temporary directory, applies examples/nginx-pod.yaml and fetches the pod's web
+// page. It then removes the cluster and verifies that the machine is unchanged.
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

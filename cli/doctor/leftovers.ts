@@ -26,7 +26,8 @@ export interface MachineResources {
 
 export async function leftoverChecks(probe: MachineProbe, roots: readonly string[]): Promise<Check[]> {
   const resources = await findMachineResources(probe);
-  // A private nats-server or containerd that `up` did not start has no plan, and is not a leftover.
+  // A private nats-server or containerd that `troupe up` did not start has no saved cluster plan, and is not a
+  // leftover.
   const named = resources.directories.filter((directory) => planIn(directory) !== undefined);
   const known = new Set([...named, ...(await plannedDirectories(probe, roots))]);
   const checks: Check[] = [];
@@ -146,7 +147,7 @@ async function mountDirectories(probe: MachineProbe): Promise<string[]> {
   return [...mounts.matchAll(/ (\/\S+)\/node\/(?:containerd|agent)\//g)].map(([, directory]) => directory!);
 }
 
-/** Finds the directories directly below `roots` that contain a plan. */
+/** Finds the directories directly below `roots` that contain a saved cluster plan. */
 async function plannedDirectories(probe: MachineProbe, roots: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   for (const root of roots) {

@@ -24,7 +24,7 @@ export interface Inputs {
   explain(error: unknown): unknown;
 }
 
-/** No server is involved, so these errors are not shown as a server's. */
+/** Converts a TroupeError to `SETUP`, so that it is not printed as "Error from server": no server is involved. */
 export function localError(error: unknown): unknown {
   return error instanceof TroupeError ? new TroupeError('SETUP', error.message, { cause: error }) : error;
 }
@@ -32,7 +32,9 @@ export function localError(error: unknown): unknown {
 const identity = ({ kind, metadata }: KubeObject): string =>
   `${kind}/${metadata?.namespace ?? 'default'}/${metadata?.name}`;
 
-/** A manifest replaces the forked object of the same name. */
+/**
+ * Reads the scenario and the manifests. A manifest replaces the object of the same name that was copied from a cluster.
+ */
 export async function readInputs(session: Session, flags: RunFlags, fork?: Fork): Promise<Inputs> {
   try {
     const { scenario, document } = await readScenario(session, flags.scenario, fork);
@@ -70,7 +72,7 @@ async function readScenario(
   return { scenario: parseScenario(text, name, { readFile, nodes }), document: scenarioDocument(text, name) };
 }
 
-/** Scenarios may share a directory with the manifests. */
+/** Skips Scenario documents, which may share a directory with the manifests. */
 async function readManifests({ io }: Session, flags: RunFlags, warnings: string[]): Promise<Manifest[]> {
   const manifests: Manifest[] = [];
   for (const path of flags.filename ?? []) {
@@ -93,7 +95,7 @@ async function readManifests({ io }: Session, flags: RunFlags, warnings: string[
   return manifests;
 }
 
-/** Manifests often assume a namespace that exists in their real cluster. */
+/** Adds the Namespaces that the manifests use but do not define, since those often exist only in the real cluster. */
 function withNamespaces(objects: readonly KubeObject[]): KubeObject[] {
   const missing = new Set(objects.map(({ metadata }) => metadata.namespace || 'default'));
   missing.delete('default');

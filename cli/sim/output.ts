@@ -21,7 +21,7 @@ import type { RunFlags } from './flags.ts';
 
 const FORMATS = { json: (report: Report): string => documentText(report, 'json'), junit: junitReport };
 
-/** Fails before the run if its report could not be delivered. */
+/** Validates the output format and the report directory before the run starts. */
 export async function prepareOutput({ output, report }: RunFlags): Promise<void> {
   if (output !== undefined && !Object.hasOwn(FORMATS, output)) {
     throw new UsageError(`invalid argument "${output}" for "--output" flag: must be json or junit`);
@@ -35,7 +35,7 @@ export async function prepareOutput({ output, report }: RunFlags): Promise<void>
   }
 }
 
-/** Resolves to the exit code. */
+/** Prints the report and writes the report files. Resolves to the exit code. */
 export async function deliverReport(session: Session, report: Report, flags: RunFlags): Promise<number> {
   const format = FORMATS[flags.output as keyof typeof FORMATS] ?? terminalReport;
   session.io.stdout.write(format(report));

@@ -54,7 +54,7 @@ async function readReplay(path: string): Promise<ReplayFile> {
     ];
     if (file.kind === 'Replay' && lists.every(Array.isArray)) return file;
   } catch {
-    // The parser's message would quote the file, which could be a Secret.
+    // The parse error is not shown, because it quotes the file, which could contain a Secret.
   }
   throw new UsageError(`${path} is not a replay file: use a seed-N.json that troupe sim run --report wrote`);
 }

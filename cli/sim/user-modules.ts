@@ -8,7 +8,10 @@ import { UsageError } from '../../daemon/usage-error.ts';
 import { type Invariant, isInvariant } from '../../lab/engine/user-invariants.ts';
 import { packageFile } from '../../messaging/system/package-files.ts';
 
-/** Resolves as this package does. The command uses it to run users' code on the library that the code imports. */
+/**
+ * A `require` that resolves from this package, so that the command and the user's modules share one copy of the
+ * library.
+ */
 export const requireOwn: NodeJS.Require = createRequire(packageFile('package.json'));
 
 /** These resolve to this package's copies, so that a module also works outside a project. */
@@ -21,7 +24,7 @@ export interface UserCode {
 
 const isKind = (value: unknown): value is ActorDefinition => !!(value as ActorDefinition | undefined)?.crd;
 
-/** Each call of the result evaluates the user's files again, so that no run sees the variables of another. */
+/** Returns a loader that evaluates the user's files again on each call, so that runs share no module state. */
 export function moduleLoader(paths: readonly string[]): () => UserCode {
   if (paths.length === 0) return () => ({ definitions: [], invariants: [] });
   const { createJiti } = requireOwn('jiti') as typeof import('jiti');

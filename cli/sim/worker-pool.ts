@@ -61,7 +61,7 @@ export class WorkerPool implements AsyncDisposable {
       workerData: this.#modules,
       stdout: true,
     });
-    // Standard output is for the report, whatever the user's code prints.
+    // Redirects the output of the user's code to stderr, because stdout is reserved for the report.
     worker.stdout.setEncoding('utf8').on('data', (text: string) => this.#io.stderr.write(text));
     const fail = (reason: string): void => this.#failed.abort(new Error(`a simulation worker ${reason}`));
     worker.on('error', (error) => fail(`failed: ${error?.stack ?? error}`));

@@ -1,5 +1,6 @@
-// `up` and `join` store their flags in the plan, as typed, and use them as defaults at the next start. Every
-// declared flag is remembered unless it is in ONE_SHOT. A remembered flag must have no commander default.
+// `troupe up` and the join commands save their flags in the cluster plan, as typed, and use them as defaults at the
+// next start. Every declared flag is remembered unless it is in `ONE_SHOT`. A remembered flag must have no commander
+// default.
 import { type Command, Option } from 'commander';
 import type { ClusterPlan } from '../../daemon/state-directory.ts';
 import { collectRepeated } from '../command.ts';

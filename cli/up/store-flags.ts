@@ -1,4 +1,5 @@
-// The flags of `troupe up` that act on the private store before its server starts. Neither is part of the plan.
+// The flags of `troupe up` that act on the private store before its server starts. Neither is saved in the cluster
+// plan.
 import type { Command } from 'commander';
 
 export function declareStore(on: Command): Command {

@@ -1,4 +1,4 @@
-// `troupe up --directory PATH --supervise`, without the parser and the other commands.
+// Runs `troupe up --directory PATH --supervise` without loading the argument parser or the other commands.
 import { keepHeapMinimal } from '../../daemon/heap.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { systemClock } from '../../messaging/system/index.ts';

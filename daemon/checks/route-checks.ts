@@ -12,7 +12,7 @@ const SPARE_NETWORKS = ['172.28.0.0/14', '10.240.0.0/12', '100.64.0.0/10', '198.
 const TROUPE_BRIDGE = /^troupe[0-9a-f]{9}$/;
 const ROUTES_SHOWN = 3;
 
-/** `hasPodCidr`: the node already has its range, so an overlap cannot keep it from starting. */
+/** If `hasPodCidr` is true, the node already has its pod range, so an overlap cannot prevent it from starting. */
 export async function routeChecks(
   probe: MachineProbe,
   { podNetwork, serviceNetwork }: ClusterNetworks,

@@ -1,4 +1,5 @@
-// What a gateway does for pods: publishes its certificate authority, and accepts the connections that nodes relay.
+// In-cluster access to the Kubernetes API: publishes the gateway's certificate authority for pods, and accepts the
+// connections that nodes relay.
 import { X509Certificate } from 'node:crypto';
 import { connect, isIP } from 'node:net';
 import { ROOT_CA_RECORD } from '../../actors/access/service-account/root-ca.ts';
@@ -10,7 +11,10 @@ import { acceptStream } from '../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
 
-/** Each start derives a new certificate for the same key. The published one is replaced when it is a year older. */
+/**
+ * Each start derives a new certificate for the same key. It replaces the published one only if that is at least a year
+ * older.
+ */
 const REPUBLISH_MS = 365 * 86_400_000;
 
 type Authority = {

@@ -39,7 +39,7 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
       const dueMs = msUntilRenewal(creds, clock.now());
       if (dueMs === undefined) return;
       // COMPAT(0.1.0): supports hosts that joined without a system credential.
-      // A host that joined before there were two credentials asks for the other at once.
+      // Such a host renews immediately to obtain one.
       const lacksSystemCreds = member.role === 'host' && !existsSync(systemCredsBeside(creds));
       if (dueMs <= 0 || lacksSystemCreds) {
         await renew(creds, options);

@@ -73,7 +73,9 @@ export interface ConfigurationInput extends SavedServerSettings {
  */
 const RESOLVER_TIMES = 'interval: "2s", timeout: "200ms"';
 
-/** No limit but the disk. The default is a share of the space that is free at the start, and never grows. */
+/**
+ * Effectively unlimited. The server's default is a share of the disk space that is free at startup, and never grows.
+ */
 const MAX_FILE_STORE = 2 ** 50;
 
 export function serverPaths(directory: string) {

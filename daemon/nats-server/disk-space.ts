@@ -1,5 +1,5 @@
-// The space on the disk of a server's store. A server of a cluster that cannot write is worse than one that is down:
-// nats-server 2.9 keeps leading its streams without storing anything, and does not report it.
+// Measures the free disk space for a server's store. A clustered server that cannot write is worse than one that is
+// down: nats-server 2.9 remains the leader of its streams without storing anything, and does not report it.
 import { statfsSync } from 'node:fs';
 import type { Clock } from '../../messaging/ports.ts';
 

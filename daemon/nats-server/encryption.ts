@@ -60,7 +60,7 @@ export function storeKey(directory: string, keyFile?: string): EncryptionKey | u
   }
 }
 
-/** From now on, every server in this directory starts with this key. */
+/** Records the key file, so that every later server in this directory starts with this key. */
 export function recordStoreKey(directory: string, { file, fingerprint }: EncryptionKey): Promise<void> {
   return writeDurably(settingsPath(directory), `${JSON.stringify({ file, fingerprint }, null, 2)}\n`);
 }

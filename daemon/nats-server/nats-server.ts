@@ -85,7 +85,7 @@ export interface NatsServer {
   creds(user: 'admin' | 'system' | Member): string;
   /** Renews the certificate if it expires soon; true if it was renewed. */
   renew(): Promise<boolean>;
-  /** Stops it if need be and starts it again, with the same port, credentials and store. */
+  /** Stops the server if it is running and starts it again, with the same port, credentials and store. */
   restart(): Promise<void>;
 }
 

@@ -77,7 +77,7 @@ function usageExtensions({ usage, hosts = [] }: CertificateRequest): Extension[]
   if (usage === 'client') return [keyUsage, new ExtendedKeyUsageExtension([clientAuth])];
   return [
     keyUsage,
-    // A NATS server is the client when it opens a route.
+    // Includes clientAuth, because a NATS server acts as the TLS client when it opens a route.
     new ExtendedKeyUsageExtension([serverAuth, clientAuth]),
     new SubjectAlternativeNameExtension(hosts.map(alternativeName)),
   ];

@@ -11,7 +11,7 @@ export interface Checkpoint {
   readonly revision: number;
   /** Writes up to this revision were on disk. A power cut can lose only later ones. */
   readonly syncedRevision: number;
-  /** The cluster record, in base64. No host starts without it, so a repair puts it back. */
+  /** The cluster record, in base64. Hosts cannot start without it, so a repair restores it. */
   readonly clusterRecord: string;
   /** Each current key with its revision. */
   readonly keys: readonly (readonly [string, number])[];

@@ -22,7 +22,7 @@ import { clusterKey, existingBucket } from './object-stream.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from './snapshot.ts';
 
 export interface PrepareOptions {
-  /** Start with what is left of a damaged store. */
+  /** Starts with the remaining records of a damaged store. */
   readonly acceptDataLoss?: boolean;
   /** Enables encryption, or gives the new location of an encrypted store's key. */
   readonly encryptionKeyFile?: string;
@@ -84,7 +84,7 @@ export async function restoreStore(store: PrivateStore, snapshot: Snapshot): Pro
   await applyJournal(store, { ...snapshot, revision });
 }
 
-/** A key inside the server's directory would be copied and deleted together with the data. */
+/** Rejects a key file inside the server's directory, because it would be copied and deleted together with the data. */
 function externalKey(directory: string, file: string): EncryptionKey {
   const key = readKeyFile(file);
   if (!key.file.startsWith(directory + sep)) return key;
@@ -134,7 +134,7 @@ async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
   if (!before?.records.length) return recordStoreKey(directory, key);
   await writeBackup(journalPath(directory), before, key);
   await recordStoreKey(directory, key);
-  // That conversion is not atomic. Rewriting from the journal does not depend on its outcome.
+  // The in-place conversion by nats-server is not atomic, so the store is rewritten from the journal.
   await applyJournal(store, before);
 }
 

@@ -70,7 +70,7 @@ export class CheckpointRecorder {
   /** Keeps only keys and revisions, so that the snapshot's values can be freed. */
   async #list(access: StoreAccess): Promise<Index> {
     const snapshot = await takeSnapshot(access);
-    // A stream that was recreated under a running server must not overwrite the evidence.
+    // If the stream was recreated while the server ran, keep the old checkpoint so that the loss is detected.
     if (!snapshot || snapshot.revision < (this.#index?.revision ?? this.#syncedRevision))
       throw new Error('the revision of the store went back');
     const { keys, revision, clusterRecord } = checkpointOf(snapshot);

@@ -11,7 +11,7 @@ import { clusterKey, existingBucket, nextRevision, restartAt, type StoreAccess }
 const MAX_ROUNDS = 200;
 const STALL_MS = 15_000;
 const PING_MS = 2_000;
-/** More than any store can write, so a revision derived from the time exceeds all earlier ones. */
+/** Higher than any store's write rate, so a revision derived from the time exceeds all earlier ones. */
 const REVISIONS_PER_MS = 1_000;
 
 export type StoredRecord = Pick<Entry, 'key' | 'value' | 'revision'>;
@@ -41,7 +41,7 @@ export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | unde
       revision = entry.revision;
       count += 1;
     });
-    // Only the leader can tell a compacted tail from a replica that lags.
+    // Only the stream leader can distinguish compacted trailing revisions from a lagging replica.
     if (revision < end) revision = Math.min(end, (await nextRevision(access, revision)) - 1);
     if (revision >= end && count === revision - start)
       return { cluster: access.cluster, revision, records: [...records.values()] };

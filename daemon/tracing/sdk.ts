@@ -40,9 +40,9 @@ const EXPORTERS = {
   'http/json': JsonExporter,
   console: ConsoleSpanExporter,
 };
-/** A collector that is down must not fill the log. */
+/** Throttles warnings, so that an unreachable collector does not fill the log. */
 const WARN_EVERY_MS = 60_000;
-/** The SDK's 2,048 would drop spans of a rollout of 100 pods. */
+/** The SDK's default of 2,048 would drop spans during a rollout of 100 pods. */
 const QUEUED_SPANS = 16_384;
 
 export function startSdk(exporter: Exporter, owner: TracedProcess): ProcessTracing {

@@ -28,7 +28,7 @@ const SUPPORTED: ReadonlySet<string> = new Set([
   ...OTLP.flatMap((name) => [`OTEL_EXPORTER_OTLP_${name}`, `OTEL_EXPORTER_OTLP_TRACES_${name}`]),
   ...NUMBERS,
 ]);
-/** Variables with one value that describes what Troupe does anyway. */
+/** Variables with a single supported value, each with the hint that is shown for any other value. */
 const FIXED: Readonly<Record<string, readonly [string, string]>> = {
   OTEL_METRICS_EXPORTER: ['none', 'scrape /metrics with Prometheus'],
   OTEL_LOGS_EXPORTER: ['none', 'logs are written to standard error'],

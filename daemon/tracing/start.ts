@@ -2,7 +2,7 @@
 import type { ProcessTracing, TracedProcess } from './sdk.ts';
 import { tracingSettings } from './settings.ts';
 
-/** Time that an exiting process gives the exporter. */
+/** The time that an exiting process waits for the exporter to flush. */
 const FLUSH_MS = 2_000;
 const EXIT_MS = 500;
 

@@ -1,4 +1,4 @@
-// The parts that the Actor view and the map's side panel share.
+// The components that the Actor view and the map's side panel share.
 import type { ComponentChildren, VNode } from 'preact';
 import type { Line } from '../model/conversation.ts';
 import { stateLabel, toneOfState } from '../model/states.ts';

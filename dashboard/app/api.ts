@@ -16,7 +16,7 @@ export function takeToken(): boolean {
   return true;
 }
 
-/** A list repeats the parameter, and undefined leaves it out. */
+/** Builds the URL of an API endpoint. An array value repeats its parameter, and undefined omits it. */
 export function urlOf(
   name: string,
   params: Record<string, string | number | readonly string[] | undefined> = {},

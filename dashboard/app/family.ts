@@ -1,4 +1,5 @@
-// Hooks that choose a bounded set of actors and load their history.
+// Hooks that select a bounded set of actors, such as an object and its descendants (its family), and load their
+// history.
 import { useMemo } from 'preact/hooks';
 import { familyOf } from '../model/map.ts';
 import type { ActorHistory, Item } from '../model/protocol.ts';

@@ -18,7 +18,7 @@ const HELP = [
 
 const click = (id: string): void => document.getElementById(id)?.click();
 
-/** Focuses the element that is `step` places from the one that has or contains the focus. */
+/** Moves the focus by `step` among the elements that match the selector. */
 function move(selector: string, step: number): void {
   const all = [...document.querySelectorAll<HTMLElement>(selector)];
   const next = all[all.findIndex((element) => element.contains(document.activeElement)) + step];

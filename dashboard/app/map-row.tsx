@@ -5,7 +5,7 @@ import type { Branch, Row } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
 import { type Page, usePage } from './page.ts';
 
-/** More objects than this are drawn as cells, except for the first problems. */
+/** With more objects than this, they are drawn as small cells, except for the first two unhealthy ones. */
 const MAX_CHIPS = 5;
 const CELLS_PER_PAGE = 120;
 const MAX_BRANCHES = 6;

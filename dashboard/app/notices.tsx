@@ -19,7 +19,7 @@ const TITLES: Readonly<Record<string, string>> = {
   TIMEOUT: 'The cluster is not responding',
 };
 
-/** A line across the page. */
+/** A full-width banner. */
 export function Notice({ tone, title, children }: NoticeProps & { readonly tone: Health }): VNode {
   return (
     <p class="notice" role={tone === 'bad' ? 'alert' : 'note'} data-health={tone}>

@@ -74,7 +74,7 @@ export function partyIn({ items, live }: Page, key: string): Party {
   return partyOf(key, (items.get(key) ?? live.items.get(key) ?? live.departed.get(key))?.kind);
 }
 
-/** Local time in a cluster, and the time since the start of the faults in a replay. */
+/** Formats local time for a live cluster, or the time since fault injection started for a replay. */
 export function timeText({ session }: Page, atMs: number, isPrecise = false): string {
   if (session.run) return isPrecise ? `${(atMs / 1_000).toFixed(3)}s` : timeLabel(Math.max(0, atMs));
   const date = new Date(atMs);

@@ -5,7 +5,7 @@ import { useActor } from './actor.ts';
 import { ActorChart, ActorTitle, MessageList } from './actor-parts.tsx';
 import { usePage } from './page.ts';
 
-/** The timeline leaves less room. */
+/** The number of messages shown. The Timeline view has less room. */
 const MAX_LINES = { map: 6, timeline: 2 };
 
 export function SidePanel({ object }: { readonly object: string }): VNode {

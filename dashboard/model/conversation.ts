@@ -53,7 +53,7 @@ function derived(key: string, { atMs, revision, state, cause }: Commit): Line {
   return { atMs, type, from, to: key, name, user: cause.user, revision, state, isDerived: true };
 }
 
-/** Facts, and routine messages that left the state as it was. */
+/** Returns true for facts, and for routine messages that did not change the state. */
 export function isRoutine({ type, name, entered, error, isDerived, from, to }: Line): boolean {
   if (entered || error) return false;
   return (

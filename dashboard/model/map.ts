@@ -1,5 +1,5 @@
-// Arranges items as the map: one row for each tree of owners, with the Services in front of its pods and the volumes
-// behind them. Rows, pods and nodes with problems come first.
+// Builds the map from items: one row for each ownership tree, with the Services that select its pods and the volumes
+// that they use. Unhealthy rows, pods and nodes come first.
 import { matches, type Selector } from '../../schemas/selector.ts';
 import type { Health, Item } from './protocol.ts';
 

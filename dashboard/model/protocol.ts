@@ -55,7 +55,7 @@ export interface Update {
   readonly nowMs: number;
   readonly changed: readonly Item[];
   readonly removed: readonly string[];
-  /** Every kind that can be read has been listed. */
+  /** True once every readable kind has been listed. */
   readonly isLoaded: boolean;
   /** By kind: why it cannot be read. */
   readonly unreadable: Readonly<Record<string, Problem>>;

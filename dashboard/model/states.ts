@@ -31,12 +31,12 @@ export function stateLabel(state: unknown): string {
   return leavesOf(state).join(', ');
 }
 
-/** A guess from the state's name. */
+/** Infers the colour of a state from its name. */
 export function toneOfState(state: unknown): Health | 'action' {
   return TONES.get(leavesOf(state)[0]?.split('.').at(-1) ?? '') ?? 'action';
 }
 
-/** `20000.pod.placing` reads `after 20 s`. A timer that is not from `after` keeps its name. */
+/** Formats `20000.pod.placing` as `after 20 s`. A timer that is not from `after` keeps its name. */
 export function timerLabel(name: string): string {
   const [delay = '', ...path] = name.split('.');
   if (path.length < 2) return name;

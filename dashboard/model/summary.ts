@@ -21,7 +21,7 @@ const MAPPED = new Set(
   ).split(' '),
 );
 
-/** The plural in keys, which for a custom kind names no version. */
+/** The plural used in store keys. For a custom kind it includes the group but not the version. */
 export function storedPlural(kind: Kind): string {
   return kind.resource ? `${kind.resource}.${groupOf(kind)}`.replaceAll('.', '_') : kind.plural;
 }

@@ -19,7 +19,7 @@ export interface Dashboard extends AsyncDisposable {
 }
 
 interface ServeOptions {
-  /** Default: a free one. */
+  /** Default: a free port. */
   readonly port?: number;
   /** The view that the link opens. */
   readonly view?: Route['view'];

@@ -19,8 +19,8 @@ export async function getObject(
   { kind, id }: Target,
 ): Promise<JsonResponse> {
   const resourceVersion = wholeNumberParam(request.query, 'resourceVersion');
-  // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list waits for
-  // it.
+  // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list request
+  // therefore waits for that revision first.
   if (resourceVersion) await door.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
   const { value, warnings } = await door.ask('get', id, {
     options: resourceVersion === 0 ? { resourceVersion } : undefined,

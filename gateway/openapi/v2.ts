@@ -7,7 +7,7 @@ import type { GatewayResponse } from '../responses.ts';
 import { openapiOf } from './documents.ts';
 
 const REQUESTED_TYPE = 'application/com.github.proto-openapi.spec.v2@v1.0+protobuf';
-/** Go cannot parse the media type that it requests. */
+/** The response uses a different media type, because Go clients cannot parse the one that they request. */
 const RETURNED_TYPE = REQUESTED_TYPE.replace('@', '.');
 /** Field 1, `swagger`: the version. All others are absent. */
 const EMPTY_DOCUMENT = '\n\x032.0';

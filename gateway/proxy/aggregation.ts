@@ -69,7 +69,6 @@ export class Aggregation {
       return items.filter((service) => service.spec!.service && conditionOf(service)?.reason !== 'Local');
     } catch (error) {
       // COMPAT(0.1.0): tolerates hosts without APIService.
-      // The hosts are of a release without the kind.
       if (hasCode(error, 'UNSUPPORTED')) return [];
       throw error;
     }

@@ -39,7 +39,10 @@ export async function forward(
   }
 }
 
-/** The sockets are joined only after a 101. Otherwise the client could send further requests with the proxy's trust. */
+/**
+ * Connects the sockets only after a 101 response. Otherwise the client could send more requests with the proxy's
+ * identity.
+ */
 export async function forwardUpgrade(
   upstream: Upstream,
   request: IncomingMessage,

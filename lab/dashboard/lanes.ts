@@ -28,7 +28,7 @@ export function lanesOf({ steps, timeline, violation }: RunResult): LaneGroup[] 
       })),
     }),
   );
-  // A large application shows the pods of the violation, and then those that changed most.
+  // If there are too many pods, show those involved in the violation first, and then those that changed most.
   const weight = ({ pod, spans }: (typeof timeline.pods)[number]): number =>
     violation?.related.includes(`Pod ${pod}`) ? Number.MAX_SAFE_INTEGER : spans.length;
   const shown = new Set(timeline.pods.toSorted((a, b) => weight(b) - weight(a)).slice(0, MAX_POD_LANES));

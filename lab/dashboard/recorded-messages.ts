@@ -1,4 +1,4 @@
-// Translates the trace of a simulation, which is between connections, into messages between actors.
+// Converts a simulation's trace, which records messages between connections, into messages between actors.
 
 import { groupBy } from '../../dashboard/model/map.ts';
 import { storedPlural } from '../../dashboard/model/summary.ts';
@@ -21,11 +21,12 @@ export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map
   for (const event of events) {
     if (event.type === 'message') {
       const message = messageOf(event, kinds);
-      // The trace has a fact once for each subscriber.
+      // The trace records a fact once per subscriber, so duplicates are skipped.
       const fact = `${event.atMs} ${event.subject}`;
       if (!message || (message.type === 'fact' && facts.has(fact))) continue;
       if (message.type === 'fact') facts.add(fact);
-      // A host forwards a request to the actor's mailbox if another host owns it. That replaces the request.
+      // A host forwards a request to the actor's mailbox if another host owns the actor. The forwarded message replaces
+      // the request.
       const forwarded =
         message.from === 'api' && event.sender === 'api' ? requests.get(message.to) : undefined;
       if (forwarded !== undefined && byStep.get(forwarded)?.revision === undefined) byStep.delete(forwarded);

@@ -1,4 +1,5 @@
-// The steps that need only the API, and are therefore the same in every world: user actions, pod kills and drains.
+// Runs the steps that need only the API: user actions, pod kills and drains. They are the same in the simulation and on
+// lab machines.
 
 import { Rollout } from '../../messaging/client/rollout/rollout.ts';
 import { parseObjectId } from '../../messaging/client/target.ts';

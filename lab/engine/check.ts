@@ -1,8 +1,8 @@
-// The form in which the monitor evaluates built-in and users' invariants.
+// The common interface through which the monitor evaluates built-in and user-defined invariants.
 import type { ClusterState } from './state.ts';
 
 export interface Problem {
-  /** Problems of one check with the same subject count as one gap. */
+  /** Problems of one check with the same subject count as one gap: a period in which the invariant does not hold. */
   readonly subject: string;
   readonly message: string;
   /** Labels of the objects involved. */
@@ -15,7 +15,7 @@ export interface Check {
   readonly mode: 'always' | 'eventually';
   /** `always`: how long a problem may last. `eventually`: the time allowed after the fault phase. */
   readonly limitMs: number;
-  /** It depends on more than the cluster, so it also runs every second. */
+  /** True if the check depends on more than the cluster's state, so that it must also run every second. */
   readonly isPolled?: boolean;
   problems(state: ClusterState): readonly Problem[];
 }

@@ -1,4 +1,5 @@
-// Decides whether a cluster has converged: objects have reached their desired state, and nodes run exactly that.
+// Decides whether a cluster has converged: every object has reached its desired state, and nodes run only the pods
+// bound to them.
 import type { Untyped, UntypedObject } from '../../schemas/any.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

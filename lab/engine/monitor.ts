@@ -1,4 +1,5 @@
-// Evaluates the invariants after every change of the cluster, measures gaps, and ends the run at the first violation.
+// Evaluates the invariants after every change of the cluster, measures gaps (periods in which one does not hold), and
+// ends the run at the first violation.
 import type { Timer } from '../../messaging/ports.ts';
 import type { Check, Problem } from './check.ts';
 import { formatMs } from './explanation.ts';
@@ -41,7 +42,7 @@ export class Monitor {
     return this.#recorder.timeline;
   }
 
-  /** Every `eventually` has held, and no gap is open. */
+  /** True if every `eventually` invariant has held and no gap is open. */
   get isSatisfied(): boolean {
     return [...this.#gaps.values()].every(
       (gaps) => Math.min(...gaps.values()) > this.#recoveryStartMs + LATE_GAP_MS,

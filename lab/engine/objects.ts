@@ -1,4 +1,5 @@
-// The stored objects of a cluster under test with the states of their actors. The world writes, the engine reads.
+// An index of the stored objects of a cluster under test, with the states of their actors. The `LabWorld` updates it,
+// and the engine reads it.
 import { isConditionTrue } from '../../schemas/conditions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 

@@ -68,7 +68,7 @@ export async function withRequestOutcomes<Outcome extends Pick<RunResult, 'endMs
   } finally {
     stop();
     signal?.removeEventListener('abort', stop);
-    // A cluster that is still broken must not hide the verdict.
+    // Ignores cleanup errors, so that a cluster that is still broken does not hide the result.
     await client.delete('namespaces', namespace).catch((error: unknown) => {
       if (!(error instanceof TroupeError)) throw error;
     });

@@ -106,7 +106,7 @@ export interface ReplayFile {
   /** The names of the user's kinds and invariants, which a replay must be given again. */
   readonly requires: { readonly kinds: readonly string[]; readonly invariants: readonly string[] };
   readonly traceHash: string;
-  /** Base64 of 16 bits of the trace hash after each step. */
+  /** Base64 of the trace hash after each step, truncated to 16 bits per step. */
   readonly stepHashes: string;
 }
 

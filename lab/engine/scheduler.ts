@@ -11,8 +11,8 @@ import { candidatesOf, matcherOf, type TargetedFault } from './targets.ts';
 import type { FaultTarget, Heal, Injection, LabWorld, WorldFault } from './world.ts';
 
 /**
- * A fault hits up to this long after its target's state was committed. That is the round trip of a simulated write,
- * so the fault comes before the effects of the state in some seeds and after them in others.
+ * A fault is injected up to this long after its target's state was committed. That is the round trip of a simulated
+ * write, so the fault precedes the state's effects in some seeds and follows them in others.
  */
 const STATE_WINDOW_MS = 2;
 /** Further names are counted as `others`. */

@@ -4,10 +4,10 @@ import { isPlainObject } from '../../schemas/shape.ts';
 import type { Step } from '../scenarios/scenario.ts';
 
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
-/** Troupe reads these. Any other annotation may hold a copy of the values. */
+/** Annotations that Troupe needs. Any other annotation may contain a copy of the Secret's values. */
 const KEPT_ANNOTATIONS = ['kubernetes.io/service-account.name', 'kubernetes.io/service-account.uid'];
 
-/** Keys whose values must have a format. */
+/** Placeholders for keys whose values must have a specific format. */
 const FORMATTED = new Map([
   ['.dockerconfigjson', '{"auths":{}}'],
   ['.dockercfg', '{}'],

@@ -43,7 +43,7 @@ export interface LabWorld {
   readonly hosts: readonly string[];
   /** Faults prefer nodes that run workloads. For real machines, where a run that hits only idle nodes is expensive. */
   readonly prefersBusyNodes?: boolean;
-  /** Kept current by the world, for all kinds. */
+  /** The objects of all kinds. The implementation keeps them up to date. */
   readonly objects: ObjectIndex;
   /** A client with a connection of its own. */
   newClient?(name: string): Client;

@@ -10,7 +10,7 @@ import { withoutSecretValues } from '../engine/secrets.ts';
 import type { NodeLayout } from '../scenarios/scenario.ts';
 import { manifestsOf, nodeLayout } from './manifests.ts';
 
-/** Records of the cluster's own activity. */
+/** Kinds that are not copied, because the simulated cluster creates its own. */
 const NOT_COPIED = ['Event', 'Lease', 'Node', 'ControllerRevision'];
 /** These refer to servers or data that the simulation does not have. */
 const EXTERNAL = /WebhookConfiguration$|^APIService$|^VolumeSnapshot(Content)?$/;

@@ -17,7 +17,7 @@ export const PATCH_TYPES: Readonly<Record<PatchVerb, string>> = {
 /** Both methods throw a `TroupeError` for every error status, and `TIMEOUT` if there was no reply. */
 export interface ApiClient {
   readonly name: string;
-  /** HTTPS has no route for the events of users' kinds. */
+  /** False for an HTTPS client, because that API has no route for sending events to user-defined kinds. */
   readonly sendsEvents: boolean;
   /** Resolves to the body of the reply. A list selects by {@link LABEL}. */
   request(verb: Verb, id: ActorId, body?: object): Promise<unknown>;

@@ -11,10 +11,13 @@ export const HOT_KEYS: readonly Target[] = ['configmaps', 'secrets', COUNTERS].m
   name: 'hot',
 }));
 
-/** Only one caller writes it, so a precondition that it makes true stays true until its next round. */
+/**
+ * The object for the failed-precondition test. Only one caller writes it, so a precondition that it makes true stays
+ * true until the next round.
+ */
 export const GATE: Target = { plural: 'configmaps', name: 'gate' };
 
-/** Only two callers write it, with compare-and-set, which seldom wins on a hot key. */
+/** The object for compare-and-set writes by two callers. On a hot key, a compare-and-set would rarely succeed. */
 export const CONTESTED: Target = { plural: 'configmaps', name: 'contested' };
 
 export class Callers {
@@ -42,7 +45,7 @@ export class Callers {
     if (base) await this.#request('replace', target, { base });
   }
 
-  /** Reads right after a write of its own, often through another client. */
+  /** Writes and then reads immediately, often through a different client. */
   async read(target: Target): Promise<void> {
     await this.write(target);
     await Promise.all([this.#request('get', target), this.#request('list', { ...target, name: '' })]);

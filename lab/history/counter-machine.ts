@@ -1,4 +1,4 @@
-// The user's kind of the workload: a counter. It does not deduplicate, so an event that arrives twice counts twice.
+// The workload's user-defined kind: a counter. It does not deduplicate, so an event that arrives twice counts twice.
 import * as t from 'io-ts';
 import { assign, setup } from 'xstate';
 import { defineKind } from '../../actors/kernel/registry/define-kind.ts';

@@ -5,7 +5,7 @@
 export const FIELDS = 4;
 
 export type PatchVerb = 'merge-patch' | 'json-patch' | 'strategic-patch';
-/** Events for the actor of a user's kind. Only the reply to `ask` has the object. */
+/** Verbs that send an event to the actor of a user-defined kind. Only the reply to `ask` contains the object. */
 export type EventVerb = 'send' | 'ask';
 export type Verb = 'get' | 'list' | 'create' | 'replace' | 'delete' | PatchVerb | EventVerb;
 

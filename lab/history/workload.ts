@@ -14,7 +14,7 @@ const RETRY_TIMEOUT_MS = 120_000;
 const RETRY_MS = 500;
 /** A watch reconnects after at most this long, so that it also reaches hosts that have just recovered. */
 const WATCH_MS = 30_000;
-/** Two callers share a name, and the third has a private one. */
+/** The names of the objects that are deleted and recreated. Two callers share a name, and the third has its own. */
 const RECREATED = ['shared', 'shared', 'private'];
 
 export interface WorkloadOptions {

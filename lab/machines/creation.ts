@@ -1,5 +1,5 @@
-// Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which takes the
-// free address ranges.
+// Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which reserves the
+// chosen address ranges.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { ipv4Routes, readMachineInfo, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';

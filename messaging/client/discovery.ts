@@ -56,7 +56,6 @@ export class Discovery {
       return (value as { items: KindSummary[] }).items;
     } catch (error) {
       // COMPAT(0.1.0): tolerates hosts without discovery.
-      // A host of release 0.1.0 has no discovery.
       if (hasCode(error, 'UNSUPPORTED', 'NOT_FOUND')) return [];
       throw error;
     }

@@ -94,7 +94,7 @@ export async function callApi(requester: Requester, request: ApiRequest): Promis
     });
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
-  // A key expires by its host's clock, so a write that has one is numbered too.
+  // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
   const copies = new WriteCopies(session, session.begin(name, given[HEADER.id]!), requestId !== undefined);
   const send: Send = (timeoutMs) =>
     copies.send(bus, subject, data, withTimeoutHeader(headers, timeoutMs), timeoutMs);

@@ -67,7 +67,7 @@ export class WriteCopies {
     if (!(error instanceof TroupeError)) return error;
     if (isFinal(error)) return withoutFinal(error);
     if (this.open > 0 && isNotApplied(error)) return unknownOutcome(error);
-    // A stale stamp is no verdict on the request, and the caller's next attempt gets a new one.
+    // A stale stamp is not a rejection of the request: the caller's next attempt gets a new stamp.
     return staleStampRevision(error) === undefined ? error : new TroupeError('UNAVAILABLE', error.message);
   }
 

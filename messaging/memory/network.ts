@@ -36,7 +36,7 @@ export interface Interest {
   readonly queue: string | undefined;
   readonly onMessage: (message: Message) => void;
   open: boolean;
-  /** The number of messages accepted for it but not yet delivered. */
+  /** The number of messages in flight to this subscription. */
   onTheWay: number;
   /** Called when no more messages are in flight. */
   onPassed?: () => void;
@@ -93,7 +93,7 @@ export class MemoryNetwork {
     return this.#delivered;
   }
 
-  /** Resolves when the queued messages have been delivered. */
+  /** Resolves when all messages in flight to the subscription have been delivered. */
   passed(to: Interest): Promise<void> {
     if (to.onTheWay === 0) return Promise.resolve();
     return new Promise((resolve) => {

@@ -184,7 +184,8 @@ export class Link {
   }
 
   /**
-   * Reconnects because the other servers have a quorum without the connected one. `isSure`: that server confirms it.
+   * Reconnects because the other servers have a quorum without the connected one. `isSure` is true if the connected
+   * server itself reports that it has no quorum.
    */
   leaveIsolatedServer(isSure: boolean): void {
     const now = this.clock.monotonic();

@@ -69,7 +69,9 @@ export class Quorum {
   }
 }
 
-/** True if the leader has had contact with a quorum since the barrier. A deposed leader that still responds has not. */
+/**
+ * True if the leader has had contact with a quorum since the barrier. False for a deposed leader that still responds.
+ */
 function isFollowed({ config, cluster }: StreamInfo, withinMs: number): boolean {
   // `active` is 0 for a replica that has never contacted the leader.
   const followers = (cluster?.replicas ?? []).filter(({ active = 0, current }) =>

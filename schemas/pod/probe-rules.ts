@@ -14,7 +14,7 @@ const TIMES = [
 
 type Action = LifecycleAction & Pick<Probe, 'grpc'>;
 
-/** `single`: the probe is a liveness or startup probe, whose successThreshold must be 1. */
+/** Validates a probe. The successThreshold of a liveness or startup probe must be 1. */
 export function checkProbe(
   probe: Probe,
   path: string,

@@ -1,8 +1,9 @@
-// Which machine holds a node name: the agent's request for it, and the part of the Node's record that stores the grant.
+// The protocol that grants a node name to one machine: the agent's request, and the part of the Node's record that
+// stores the grant.
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
 
-/** A machine asks to be this node. */
+/** A machine's request to register under this node name. */
 export const NodeClaim = t.intersection(
   [
     t.type({

@@ -29,7 +29,10 @@ export function checkSchedule(schedule: string, path: string, findings: Findings
 }
 
 // COMPAT(0.1.0): runs stored schedules that validation now rejects.
-/** Forms of other crons, such as 7 for Sunday. Troupe 0.1.0 accepted them, so stored CronJobs can have them. */
+/**
+ * True for syntax that other cron implementations accept, such as 7 for Sunday. Troupe 0.1.0 accepted it, so stored
+ * CronJobs can use it.
+ */
 function isCommonCron(schedule: string): boolean {
   const hasFiveFields = /^([\d*/,?-]+\s+){4}[\d*/,?-]+$/.test(schedule.trim().replace(NAMES, '0'));
   if (!hasFiveFields && !/^@\w+\s*$/.test(schedule)) return false;

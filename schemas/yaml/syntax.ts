@@ -85,7 +85,7 @@ export function syntaxError({ errors }: Document): YAMLError | undefined {
   return errors.find(({ message }) => !message.startsWith('Comments must be separated'));
 }
 
-/** The package quotes the text after a colon or in these errors, and the text may be a password. */
+/** Replacements for the package's messages that quote the file's text, which may be a password. */
 const UNQUOTED: Partial<Record<YAMLError['code'], string>> = {
   BAD_DIRECTIVE: 'Invalid directive',
   BAD_DQ_ESCAPE: 'Invalid escape sequence; use single quotes for a string with a backslash',

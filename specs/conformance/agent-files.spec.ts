@@ -109,7 +109,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
   );
 });
 
-describeReal('files: real alone', () => {
+describeReal('files: the real adapter only', () => {
   let side: Side;
   beforeEach(async () => {
     side = await sides.real!();

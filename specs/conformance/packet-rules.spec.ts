@@ -123,18 +123,18 @@ describeReal('in the kernel', () => {
   });
 
   test.each([
-    ['a rule is gone', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80']],
+    ['a rule was deleted', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80']],
     [
-      'an element is gone',
+      'an element was deleted',
       ['delete', 'element', 'ip', serviceTableName(BRIDGE), 'service-ips', '{ 10.96.0.2 . tcp . 80 }'],
     ],
     [
-      'an element leads elsewhere',
+      'an element was added',
       ['add', 'element', 'ip', serviceTableName(BRIDGE), 'node-ports', '{ tcp . 9 : goto refuse }'],
     ],
-    ['a rule more', ['insert', 'rule', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80', 'drop']],
-    ['a hook is empty', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'lead-incoming']],
-    ['the table is gone', ['delete', 'table', 'ip', serviceTableName(BRIDGE)]],
+    ['a rule was added', ['insert', 'rule', 'ip', serviceTableName(BRIDGE), 'svc/default/s1/tcp/80', 'drop']],
+    ['a base chain was flushed', ['flush', 'chain', 'ip', serviceTableName(BRIDGE), 'lead-incoming']],
+    ['the table was deleted', ['delete', 'table', 'ip', serviceTableName(BRIDGE)]],
   ])('detects and repairs drift when %s', async (_what, drift) => {
     const rules = open();
     await rules.keep(OWN_POD_CIDR, many(3));
@@ -194,7 +194,7 @@ describeReal('in the kernel', () => {
 
   test.each([
     // Simulates a partial script in a pipe whose writer died.
-    ['it hands them over', (input?: string) => [input?.slice(0, 65_536)]],
+    ['it passes them to nft', (input?: string) => [input?.slice(0, 65_536)]],
     ['nft reads them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.02']],
     ['nft writes them', (input?: string) => [input, 'timeout', '-s', 'KILL', '0.2']],
   ])('leaves either the old or the new rules if the agent dies while %s', async (_when, crash) => {

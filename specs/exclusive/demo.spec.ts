@@ -1,5 +1,5 @@
-// `npm run demo` but for its bootstrap: examples/nginx-pod.yaml on a real containerd, from nothing to its
-// page and back.
+// `npm run demo` without its bootstrap step. It starts a cluster on a real containerd, runs examples/nginx-pod.yaml,
+// fetches the pod's page and cleans up.
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { leftovers, troupe, until } from '../support/real-cluster.ts';

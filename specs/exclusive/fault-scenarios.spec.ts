@@ -2,8 +2,8 @@
 // partitioned and given wrong clocks, one scenario at a time, while clients create and delete pods. The cluster must
 // converge after each scenario: pods and containers match, no address is allocated twice, and no acknowledged write is
 // lost.
-// Faults are injected into nats-server only from 2.11 on, which `npm test` installs. Older versions can lose
-// acknowledged writes. `STORIES=all npx jest specs/alone/fault-scenarios` applies every fault to every machine and
+// Faults are injected into nats-server only from 2.11 on, which `npm run test:system` installs. Older versions can lose
+// acknowledged writes. `STORIES=all npx jest specs/exclusive/fault-scenarios` applies every fault to every machine and
 // process, and takes half an hour.
 import { execFileSync } from 'node:child_process';
 import { type Client, clientOf } from '../../messaging/client/index.ts';

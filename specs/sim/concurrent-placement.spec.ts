@@ -12,7 +12,7 @@ import { CLUSTER, SwarmCluster } from './support/cluster.ts';
 import { NO_FAULTS, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 6);
-/** About one seed in three shows the planted bug, and any change of timing moves them. */
+/** About one seed in three shows the planted bug, and any change of timing changes which seeds do. */
 const SEARCHED_SEEDS = 30;
 const ZONE = 'topology.kubernetes.io/zone';
 const NODES = 6;

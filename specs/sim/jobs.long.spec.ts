@@ -14,8 +14,8 @@ test('a Job stays within its limits at every revision and settles, in every seed
 }, 120_000);
 
 test.each([
-  ['pods that run are taken for ended', { state: 'failed', action: 'Ignore' }, /pods >/],
-  ['a success is counted before it is one', { state: 'succeeded' }, /successes counted/],
+  ['running pods are treated as terminated', { state: 'failed', action: 'Ignore' }, /pods >/],
+  ['a pod is counted as succeeded too early', { state: 'succeeded' }, /successes counted/],
 ])(
   'detects the planted bug: %s',
   async (_what, wrong, expected) => {

@@ -42,9 +42,9 @@ function replaced(owner: any, name: string, replacement: (original: any) => unkn
 
 const PLANTED_BUGS: readonly PlantedBug[] = [
   {
-    name: 'the brake is missing: every lost node is let go of at once',
+    name: 'the eviction rate limiter is missing, so all lost nodes are evicted at once',
     theme: 'loss',
-    noticed: ['one node at a time', 'a disturbed zone lets nobody go'],
+    noticed: ['nodes are evicted one at a time', 'no node is evicted in a disrupted zone'],
     plant: () =>
       replaced(
         EvictionRateLimiter.prototype,
@@ -59,9 +59,9 @@ const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'an eviction is never cancelled: pods do not hear that their node is back',
+    name: 'an eviction is not cancelled when the node recovers',
     theme: 'loss',
-    noticed: ['a node that came back keeps its pods', 'everything settles'],
+    noticed: ['a recovered node keeps its pods', 'everything settles'],
     plant: () =>
       replaced(Pod, 'observe', (observe) => (scope: any) => {
         const event = observe(scope);
@@ -69,9 +69,9 @@ const PLANTED_BUGS: readonly PlantedBug[] = [
       }),
   },
   {
-    name: 'a budget says yes without looking',
+    name: 'a disruption budget grants every eviction',
     theme: 'budget',
-    noticed: ['an eviction keeps to the budget'],
+    noticed: ['an eviction respects the disruption budget'],
     plant: () =>
       replaced(PodDisruptionBudget, 'answer', (answer) => (event: any, record: any) => {
         return event.type === 'budget.claim' ? { granted: true } : answer(event, record);

@@ -5,7 +5,7 @@ import type { MemoryNetwork } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 
-// The library has no fault that delays watches, so the spec takes hold of the cluster's network.
+// The library has no fault that delays watches, so the spec captures the cluster's network with a mock.
 let mockNetwork: MemoryNetwork;
 jest.mock('../../messaging/memory/network.ts', () => {
   const actual = jest.requireActual('../../messaging/memory/network.ts');

@@ -1,4 +1,4 @@
-// The `request-outcomes` invariant holds with 200 callers and stalled hosts, and finds each planted bug.
+// The `request-outcomes` invariant holds with 200 callers and stalled hosts, and detects each planted bug.
 import { PLANTED_OUTCOMES } from './support/planted-outcomes.ts';
 import { run } from './support/scenarios.ts';
 

@@ -28,7 +28,7 @@ const markedReady = (pods: Pods) => pods.map((pod) => ({ ...pod, phase: 'Running
 
 test.each([
   [
-    'DaemonSet: pods on their way out are overlooked',
+    'DaemonSet: terminating pods are ignored',
     DaemonSetSimulation,
     withoutTerminating,
     /more than one pod on/,

@@ -15,7 +15,7 @@ test('a Deployment stays within its limits at every revision and settles, in eve
 }, 120_000);
 
 test.each([
-  ['pods that have not left yet are not reckoned with', 'most', (set: any) => set.wanted, /pods >/],
+  ['pods that are not yet deleted are not counted', 'most', (set: any) => set.wanted, /pods >/],
   ['pods count as available before they are', 'available', (set: any) => set.wanted, /ready </],
 ])(
   'detects the planted bug: %s',

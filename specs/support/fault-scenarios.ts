@@ -53,7 +53,7 @@ const FAULTS = {
 
 /**
  * With `servers`, nats-servers are faulted too. Before NATS 2.11 their replicas can then diverge permanently, which
- * loses acknowledged writes. With `hasValidLayer`, there is also a scenario for each single machine and process.
+ * loses acknowledged writes. With `isWhole`, there is also a scenario for each single machine and process.
  */
 export function faultScenarios({
   servers,

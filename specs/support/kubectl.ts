@@ -1,5 +1,5 @@
-// The kubectl that specs run: $KUBECTL, else the one that `npm test` installed, else the one on the PATH, which may be
-// too old.
+// The kubectl that specs run: $KUBECTL, else the one that `npm run test:system` installed, else the one on the PATH,
+// which may be too old.
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 

@@ -144,13 +144,13 @@ export class NodeLossSimulation {
       const paceMs = at - this.lastTaintedAt;
       this.check(
         paceMs >= EVICTION_INTERVAL_MS - 1_000,
-        'one node at a time',
+        'nodes are evicted one at a time',
         `${key} ${paceMs} ms after another`,
       );
       const disruptedMs = at - this.disruptedSince;
       this.check(
         disruptedMs < PROPAGATION_MS,
-        'a disturbed zone lets nobody go',
+        'no node is evicted in a disrupted zone',
         `${key}, for ${disruptedMs} ms`,
       );
       this.lastTaintedAt = at;
@@ -170,8 +170,12 @@ export class NodeLossSimulation {
       const { nodeName } = pod.spec as { nodeName: string };
       const { from, to } = this.taintPeriods.get(`nodes._.${nodeName}`) ?? { from: at, to: at };
       const text = `${key} after ${at - from} ms, ${at - to} ms after its node came back`;
-      this.check(at - from >= (TOLERATION_SECONDS - 1) * 1_000, 'pods bear what they say', text);
-      this.check(at - to < PROPAGATION_MS, 'a node that came back keeps its pods', text);
+      this.check(
+        at - from >= (TOLERATION_SECONDS - 1) * 1_000,
+        'pods are not evicted before their toleration expires',
+        text,
+      );
+      this.check(at - to < PROPAGATION_MS, 'a recovered node keeps its pods', text);
     }
     if (reason === 'EvictionByEvictionAPI') {
       const available = [...this.newest].filter(
@@ -180,7 +184,7 @@ export class NodeLossSimulation {
       );
       this.check(
         available.length >= MIN_AVAILABLE,
-        'an eviction keeps to the budget',
+        'an eviction respects the disruption budget',
         `${available.length} are left`,
       );
     }

@@ -133,7 +133,7 @@ function cgroupRootOf(directory: string): string {
   return `/troupe-spec-${directory.slice(PREFIX.length)}`;
 }
 
-/** Mounted before containerd has its own namespace, which gets a copy of the mount. */
+/** Call it before containerd starts, so that containerd's mount namespace gets a copy of the mount. */
 async function mountDisk(directory: string, sizeBytes: number): Promise<void> {
   const root = containerdPaths(directory).root;
   await mkdir(root, { recursive: true });

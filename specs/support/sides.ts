@@ -1,5 +1,6 @@
-// Selects the sides of a conformance spec. `npm test` sets TROUPE_SPEC_SIDE to `memory` and `npm run test:system` sets it
-// to `real`, so each side runs exactly once. Plain `jest` runs both.
+// Selects the sides of a conformance spec: the in-memory adapters, the real ones, or both. `npm test` sets
+// TROUPE_SPEC_SIDE to `memory` and `npm run test:system` sets it to `real`, so each side runs exactly once. Plain
+// `jest` runs both.
 const selected: string | undefined = process.env.TROUPE_SPEC_SIDE || undefined;
 if (selected !== undefined && selected !== 'memory' && selected !== 'real')
   throw new Error(`TROUPE_SPEC_SIDE must be "memory" or "real", not "${selected}"`);

@@ -50,10 +50,9 @@ type BusMessage = { subject: string; body: any };
 /** Stages of a pod's start, each recognized by a message on the bus. */
 const START_STAGES: Readonly<Record<string, (message: BusMessage, name: string) => boolean>> = {
   'it was created': ({ subject }, name) => subject.endsWith(`.fact.pods.default.${name}.created`),
-  'it offers itself to the node': ({ subject, body }, name) =>
-    subject.endsWith('.offer') && body?.name === name,
+  'it is offered to the node': ({ subject, body }, name) => subject.endsWith('.offer') && body?.name === name,
   'it was scheduled': ({ subject }, name) => subject.endsWith(`.fact.pods.default.${name}.scheduled`),
-  'it is ordered to run': ({ subject, body }, name) =>
+  'the node is requested to run it': ({ subject, body }, name) =>
     subject.endsWith('.run') && body?.pod?.metadata?.name === name,
   'the node reports for the first time': ({ subject, body }, name) =>
     subject.endsWith(`.pods.default.${name}`) && body?.type === 'node.reported',

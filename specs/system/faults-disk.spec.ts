@@ -1,5 +1,5 @@
-// A cluster whose state directory is a disk of its own, and that disk full: writes work again when there is space,
-// without a manual restart, and `down` empties the disk. The cluster has a name that no later flag repeats.
+// A cluster whose state directory is on a separate disk that fills up. Writes resume without a manual restart once
+// there is space, and `down` empties the disk. `down` must find the cluster's name without a flag.
 import { rm, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -49,7 +49,7 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
     expect(await runTroupe('delete', 'configmap', 'deleted')).toMatchObject({ code: 0 });
     await rm(fill);
 
-    // A client that does not see the disk stores more than was free at the start, and then hits the end of the disk.
+    // A client that cannot check the disk's free space writes more than was free at startup, until the disk is full.
     const contextFile = statePaths(DIRECTORY).context;
     const signal = AbortSignal.abort();
     const { nats } = await connectWithContext({

@@ -123,7 +123,8 @@ describe.each([
         config: object;
         state: { bytes: number };
       }>();
-    // A limit below the size would discard entries, so it leaves room for late writes, and a value takes the rest.
+    // A limit below the current size would discard entries. This one leaves space for late writes, and filler values
+    // use up the rest.
     const { config, state } = await api('INFO');
     await api('UPDATE', { ...config, max_bytes: state.bytes + 100_000 });
     for (let size = 2 ** 16; size >= 1; size /= 2)

@@ -204,8 +204,8 @@ test('converges when each nats-server in turn is killed with -9', async () => {
   }
   await work.stop();
   await expectConverged(work);
-  // The context file gives hosts enough permissions to request an election. alone/nats-cluster tests the failover
-  // itself.
+  // The context file gives hosts enough permissions to request an election. specs/exclusive/nats-cluster.spec.ts tests
+  // the failover itself.
   expect(plane.hosts.some((host) => host.hasLogged('requesting a NATS leader election'))).toBe(true);
   await expectNoLeakedConsumers();
 }, 300_000);

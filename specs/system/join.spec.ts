@@ -168,7 +168,7 @@ test('rejects the name of a live node, and lets the node itself rejoin with its 
       'node "n2" has rejoined cluster "spec"',
     ],
   ]);
-  // The join waited for the new agent process, and did not take the previous one, which still counts as live, for it.
+  // The join waited for the new agent process, although the previous one still counted as live.
   const [, ...starts] = (await readFile(statePaths(machineDirectory('n2')).log('node'), 'utf8')).split(
     'node is ready',
   );

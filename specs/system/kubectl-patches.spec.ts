@@ -44,9 +44,9 @@ const before = withPods(
 test.each<[string, object]>([
   ['an item by its key', { containers: [{ name: 'b', image: 'b:2' }] }],
   ['a new item', { containers: [{ name: 'c', image: 'c:1' }] }],
-  ['an item less', { containers: [{ name: 'a', $patch: 'delete' }] }],
-  ['another list', { containers: [{ name: 'c', image: 'c:1' }, { $patch: 'replace' }] }],
-  ['another order', { '$setElementOrder/containers': [{ name: 'b' }, { name: 'a' }] }],
+  ['a deleted item', { containers: [{ name: 'a', $patch: 'delete' }] }],
+  ['a replaced list', { containers: [{ name: 'c', image: 'c:1' }, { $patch: 'replace' }] }],
+  ['a changed order', { '$setElementOrder/containers': [{ name: 'b' }, { name: 'a' }] }],
   [
     'an item inside an item',
     {
@@ -62,13 +62,13 @@ test.each<[string, object]>([
     },
   ],
   ['a port by its number', { containers: [{ name: 'b', ports: [{ containerPort: 80, name: 'http' }] }] }],
-  ['a list of words', { containers: [{ name: 'a', args: ['3'] }] }],
+  ['a list of strings', { containers: [{ name: 'a', args: ['3'] }] }],
   ['a list without keys', { tolerations: [{ key: 'new' }] }],
   [
     'another source of a volume',
     { volumes: [{ name: 'v', $retainKeys: ['name', 'hostPath'], hostPath: { path: '/' } }] },
   ],
-  ['nothing more', { volumes: null, tolerations: null, nodeName: null }],
+  ['null values', { volumes: null, tolerations: null, nodeName: null }],
 ])('a strategic merge patch gives the same result as kubectl: %s', async (_title, spec) => {
   const file = join(api.home, 'before.json');
   writeFileSync(file, JSON.stringify(before));

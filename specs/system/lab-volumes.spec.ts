@@ -91,7 +91,7 @@ test('claims bind according to the binding rules, and a pod gets the files or de
   expect(found.sort()).toEqual([`beside:${bound[1]!.claim.metadata.name}`, ...wanted].sort());
 }, 90_000);
 
-test('of claims that race for a volume across two hosts, one binds, and another binds the next volume', async () => {
+test('binds each new volume to exactly one of the claims that race for it across two hosts', async () => {
   const { client } = lab;
   const names = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `race-${name}`);
   const raceClass = { storageClassName: 'race' };

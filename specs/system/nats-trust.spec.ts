@@ -63,7 +63,7 @@ const OBJECTS = `troupe_${CLUSTER}`;
 test.each([
   ['another node’s heartbeat', subjects.beat('n2')],
   ['a host’s heartbeat', subjects.hostBeat('h1')],
-  ['the API, as somebody without a name', subjects.api('get', nodeN1)],
+  ['the API, without a node identity', subjects.api('get', nodeN1)],
   ['the API, as another node', subjects.fromNode('n2').api('get', nodeN1)],
   ['an actor, as a host', subjects.mail(0, web)],
   ['an actor, as another node', subjects.fromNode('n2').mail(0, web)],
@@ -74,7 +74,7 @@ test.each([
   ['a read of the store', `$JS.API.STREAM.MSG.GET.KV_${OBJECTS}`],
   ['a direct read of the store', `$JS.API.DIRECT.GET.KV_${OBJECTS}.$KV.${OBJECTS}.secrets.default.x`],
   ['a consumer of the store', `$JS.API.CONSUMER.CREATE.KV_${OBJECTS}`],
-  ['the servers’ own questions', '$SYS.REQ.SERVER.PING'],
+  ['the system subjects of the servers', '$SYS.REQ.SERVER.PING'],
 ])('a node may not publish to: %s', async (_title, subject) => {
   expect(await codeOf(node.bus.request(subject, text('{}'), { timeoutMs: 5_000 }))).toBe('FORBIDDEN');
 });

@@ -248,7 +248,7 @@ test('hostPath mounts each type, and reports FailedMount when the type check fai
     failed('nochar', at('file'), 'character device'),
     failed('noblock', '/dev/null', 'block device'),
   ];
-  const text = await until('all five are told', async () => {
+  const text = await until('all five mount failures are reported', async () => {
     const now = await describePod('badpaths');
     return wanted.every((one) => now.includes(one)) ? now : undefined;
   });
@@ -308,7 +308,7 @@ test('a label change updates its downwardAPI file', async () => {
   await cluster.client.pod('labelled').until(({ status }) => status?.phase === 'Running', WITHIN);
   expect(await readInPod(metadata.uid!, '/self/labels')).toBe('app="old"');
   await cluster.client.patch('pods', 'default/labelled', { metadata: { labels: { app: 'new' } } });
-  await until('the file follows', async () =>
+  await until('the file is updated', async () =>
     (await readInPod(metadata.uid!, '/self/labels')) === 'app="new"' ? true : undefined,
   );
   await deletePod('labelled');
@@ -340,7 +340,7 @@ test('a projected volume waits for a missing source, skips an optional one, and 
     hostAliases: [{ ip: '10.1.2.3', hostnames: ['db', 'db.local'] }],
   };
   await cluster.client.create(podOf('projected', [main], spec, { labels: { app: 'web', tier: 'x' } }));
-  await until('the missing ConfigMap is told', async () =>
+  await until('the missing ConfigMap is reported', async () =>
     (await describePod('projected')).includes(
       'MountVolume.SetUp failed for volume "all" : configmap "later" not found',
     )

@@ -83,7 +83,7 @@ async function expectRecoveryAfter(count: number, provisioner: string): Promise<
     readFile(join(volumes.absolute(`claims/${pod}/data`), 'file'), 'utf8').catch(() => undefined);
   const wasWritten = steps.includes('written');
   const isKept = wasWritten && !steps.includes(DELETED);
-  // The pod has yet to run or to terminate.
+  // The agent was killed either before the pod ran or before the pod's volume was released.
   if (!wasWritten) await storage.attach(attachment('first', volume));
   await storage.release('first');
   await storage.attach(attachment('second', volume));

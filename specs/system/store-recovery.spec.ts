@@ -196,7 +196,7 @@ describe.each([
     expect(Buffer.from(restored.value).toString()).toBe('{"object":{},"actor":{}}');
   });
 
-  test('the next start completes an interrupted restore and stops its server', async () => {
+  test('the next start completes an interrupted restore and stops the leftover maintenance server', async () => {
     const backup = await fill();
     await writeBackup(join(store.directory, 'pending.backup'), backup);
     const left = await startNatsServer({

@@ -233,7 +233,7 @@ test('port-forward handles ten concurrent connections, and reports a closed port
   const closed = await forward('web', 81);
   await expect(fetchPage(closed.port)).rejects.toThrow();
   await until(
-    'the refusal is told',
+    'the refused connection is reported',
     () => /forwarding .* -> 81: .*connection refused/.test(closed.running.err) || undefined,
   );
   closed.running.child.kill('SIGINT');

@@ -42,7 +42,7 @@ test('allocates IPs and node ports from the ranges given to `up`', async () => {
   });
   const created = await cluster.troupe('create', 'service', 'loadbalancer', 'front', '--tcp=80:8080');
   expect(created).toMatchObject({ code: 0, stdout: 'service/front created\n' });
-  const rows = await until('front has an address outside', async () => {
+  const rows = await until('front has an external IP', async () => {
     const { stdout } = await cluster.troupe('get', 'services', '--no-headers');
     return stdout.includes('<pending>') ? undefined : stdout;
   });
@@ -90,7 +90,7 @@ test("healthCheckNodePort reports the node's local endpoints", async () => {
   // Uses the node's IP like an external load balancer. Node ports are not served on 127.0.0.1 either.
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
   const url = `http://${addresses[0].address}:${front.spec.healthCheckNodePort}/healthz`;
-  const answer = await until('the node has its pod', async () => {
+  const answer = await until('the node reports a local endpoint', async () => {
     const response = await fetch(url).catch(() => undefined);
     return response?.status === 200 ? response.json() : undefined;
   });
@@ -105,7 +105,7 @@ test('a request to the NATS subject of an annotated Service is proxied to the po
   const request = (rest: string) =>
     bus.request(`troupe.spec.svc.default.web${rest}`, new Uint8Array(), { timeoutMs: 10_000 });
   // The pod is running, but its server may not be listening yet.
-  const answer = await until('its node listens, and its server', async () => {
+  const answer = await until('the node subscribes and the server listens', async () => {
     const response = await request('').catch(() => undefined);
     return response?.headers['Troupe-Status'] === undefined ? undefined : response;
   });

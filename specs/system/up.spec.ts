@@ -129,7 +129,7 @@ async function untilDrained(bus: Bus, cluster: string): Promise<void> {
   bus.subscribe(subjects.fromNode('n1').drained('n2', 'u1'), () => {
     isDrained = true;
   });
-  await until('n1 says that it leads nothing to a pod of n2', () => {
+  await until('n1 acknowledges the drain request of n2', () => {
     bus.publish(subjects.fromNode('n2').drain('u1'), encode({ services: [] }));
     return isDrained;
   });

@@ -78,12 +78,12 @@ test.each<[Snapshot, boolean, string]>([
   [snapshot(10, { b: 5, c: 10 }), false, 'missing (a)'],
   [snapshot(9, { a: 2, b: 4, c: 9 }), false, 'older value (b)'],
   [snapshot(9, { a: 2, b: 5, c: 9, d: 3 }), false, 'back after deletion (d)'],
-])('loss %# is named and classified', (found, isUnsyncedTail, text) => {
+])('describes and classifies data loss against a checkpoint (case %#)', (found, isUnsyncedTail, text) => {
   const checkpoint = { ...checkpointOf(snapshot(9, { a: 2, b: 5, c: 9 })), syncedRevision: 6 };
   expect(findLoss(checkpoint, found)).toEqual({ isUnsyncedTail, description: expect.stringContaining(text) });
 });
 
-test('writes and compacted deletions after a checkpoint are never a loss', () => {
+test('writes and compacted deletions after a checkpoint are never reported as data loss', () => {
   const random = seededRandom(1);
   const keys: Record<string, number> = {};
   const history: Snapshot[] = [];

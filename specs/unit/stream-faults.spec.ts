@@ -61,7 +61,7 @@ async function readAll(source: AsyncIterable<Uint8Array>): Promise<string> {
   return whole;
 }
 
-test('a lost message breaks the stream on both sides, and the error names it', async () => {
+test('a lost message breaks the stream on both sides, with its sequence number in the error', async () => {
   const { pair, setFate, clock } = setup();
   const { clientEnd, nodeEnd } = await pair();
   const out = readAll(clientEnd.read('out'));

@@ -30,7 +30,7 @@ describe('layers', () => {
     ]);
   });
 
-  test('resolves the name of the package', () => {
+  test('resolves an import of the package name to index.ts', () => {
     const sources = tree({ 'app/a.ts': "import 'troupe';", 'index.ts': '' });
     expect(checks.layerViolations(sources, ['app', 'index'])).toEqual([
       'app/a.ts:1: imports index.ts from a later layer',
@@ -46,7 +46,7 @@ describe('layers', () => {
 });
 
 describe('dead files', () => {
-  test('reports a file that only comments and strings name', () => {
+  test('reports a file that is mentioned only in comments and strings', () => {
     const main = `import './used.ts';\n// import './status.ts';\nconst text = "from './status.ts'";`;
     const sources = tree({
       'main.ts': main,

@@ -1,6 +1,6 @@
-// Applies the rules for the structure of the source to the repository: the order of folders, dead files, size limits,
-// what only adapters may use, and the paths that the documentation names. The rules and their exceptions are here. The
-// checks are in specs/support/tidy, and tidy-checks.spec.ts shows that each of them can fail.
+// Checks the structure of the source: the layer order, dead files, size limits, APIs that only adapters may use, and
+// paths in the documentation. The rules and their exceptions are here. The checks are in specs/support/tidy, and
+// tidy-checks.spec.ts shows that each of them can fail.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import * as checks from '../support/tidy/checks.ts';
@@ -44,7 +44,10 @@ const LONGEST_SPEC_LINE = 150;
 const LONGEST_FUNCTION = 70;
 const LONGEST_LINE = 120;
 
-/** Adapters implement a port, really or in simulation. They may use time, randomness, sockets, files and processes. */
+/**
+ * Adapters are the real or simulated implementations of ports. They may use time, randomness, sockets, files and
+ * processes.
+ */
 const ADAPTERS = [
   'messaging/system/',
   'messaging/nats/',
@@ -81,7 +84,7 @@ const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/'
 /** Folders that may print to the console. */
 const PRINTERS = ['examples/kinds/', 'cli/', 'bench/', 'specs/'];
 
-/** What the package exports, what is bundled or run as a program, and the examples that users start from. */
+/** The package's exports, the bundled or executable programs, and the examples. */
 const ENTRY_POINTS = [
   'index.ts',
   'lab/index.ts',
@@ -100,7 +103,7 @@ const ENTRY_POINTS = [
   'examples/simulation/payment.ts',
 ];
 
-/** Source files that only specs import: the inputs of the generated reference, and in-memory twins of drivers. */
+/** Source files that only specs import: the inputs of the generated reference, and in-memory drivers. */
 const USED_BY_SPECS = [
   'actors/fact-messages.ts',
   'actors/messages.ts',

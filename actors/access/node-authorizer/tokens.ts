@@ -8,7 +8,7 @@ import { PROVISIONAL_VOLUME, serviceAccountNameOf } from '../service-account/aut
 import { tokenSpecOf } from '../service-account/token-request.ts';
 import { forbidden, noRelationship, verbForbidden } from './errors.ts';
 
-/** `holds` lets the view catch up before a request is refused. */
+/** `checkFresh` lets the view catch up before a request is refused. */
 export async function checkToken(
   node: string,
   request: NodeApiRequest,

@@ -1,4 +1,4 @@
-// A pod or template as the Pod Security checks read it, and the phrases that their messages share.
+// The input of the Pod Security checks (a pod or a template), and helpers that format their messages.
 import type { Container } from '../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 

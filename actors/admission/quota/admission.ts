@@ -13,7 +13,10 @@ import type { QuotaReserve, ReserveAnswer } from './events.ts';
 import { quotaExceededMessage } from './ledger.ts';
 import { chargeOf, isInScope, kindsLimitedBy, QUOTAS, storedUsage, usageOf } from './usage.ts';
 
-/** How long a write waits for quotas that are busy, and for the outcome of writes that hold the remaining units. */
+/**
+ * The maximum waits of a write: for a busy quota, and for the outcome of other writes that reserved the remaining
+ * quota.
+ */
 const BUSY_MS = 10_000;
 const CONTENDED_MS = 2_000;
 const FIRST_RETRY_MS = 5;
@@ -52,7 +55,7 @@ function chargesOf(
   const nowMs = world.clock.now();
   return sortedEntriesIn(view, QUOTAS, id.namespace).flatMap((entry) => {
     const quota = entry.record.object;
-    // The view may still show a deleted quota of the name that is being created.
+    // When a quota is recreated, the view may still show the deleted quota with the same name.
     if (entry.key === keyOf(id)) return [];
     if (!kindsLimitedBy(entry).has(id.plural) || quota.metadata.deletionTimestamp) return [];
     const [spec, usage] = [quota.spec!, usageOf(id.plural, object)];

@@ -26,7 +26,7 @@ export const ReserveAnswer = t.intersection(
 );
 export type ReserveAnswer = t.TypeOf<typeof ReserveAnswer>;
 
-/** These writes were committed or have failed. */
+/** Releases the reservations of writes that were committed or have failed. */
 export const QuotaRelease = t.type(
   { type: t.literal('quota.release'), tokens: t.array(t.string) },
   'QuotaRelease',

@@ -8,7 +8,9 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { AdmissionRequest } from '../../kernel/admission/plugin.ts';
 
 const OPTIONS = { CREATE: 'CreateOptions', UPDATE: 'UpdateOptions', DELETE: 'DeleteOptions' } as const;
-/** The codes that a denial keeps. Controllers would misread others, such as 404, as the state of the object. */
+/**
+ * The error codes that a denial may return. Controllers would misread others, such as 404, as the state of the object.
+ */
 const DENIALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'INTERNAL', 'TOO_MANY_REQUESTS'];
 const MAX_MESSAGE = 4_096;
 

@@ -243,7 +243,7 @@ export class Activation {
     }
   }
 
-  /** After a failed write, the record in memory may be out of date. */
+  /** Sends a write. Invalidates the cached record if the write fails, since it may then be stale. */
   private async write<T>(send: () => Promise<T>): Promise<T> {
     try {
       // Loading and admission take time: this host may have been paused meanwhile.

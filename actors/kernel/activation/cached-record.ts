@@ -95,7 +95,10 @@ export class CachedRecord {
     this.loaded = true;
   }
 
-  /** A key without an entry may have had a tombstone that was compacted, along with its outcome table. */
+  /**
+   * Without an entry, the key's tombstone and its outcome table may have been compacted, so older outcomes are marked
+   * as unknown.
+   */
   private compactedOutcomes(): Outcomes | undefined {
     const { view } = this.host;
     const forgotten = Math.min(markIn(view.get(MARK_KEY)?.record).tombstoneRevision, view.revision);
@@ -122,7 +125,7 @@ export class CachedRecord {
     if (revision !== this.revision) throw staleRevision(bucket.name, this.key, this.revision, revision);
   }
 
-  /** The record to store next. An unchanged object keeps its resourceVersion. */
+  /** Returns the record to store next. An unchanged object keeps its resourceVersion. */
   versioned(record: ActorRecord): ActorRecord {
     const { object, actor } = record;
     const { cached, objectJson } = this;

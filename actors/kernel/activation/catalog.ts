@@ -14,7 +14,7 @@ import { Stepper } from './step.ts';
 
 /** The interval between checks for idle activations. */
 const SWEEP_MS = 15_000;
-/** Settled activations that a burst may leave in memory. Older ones are loaded again when needed. */
+/** The number of idle, settled activations kept in memory after a burst. Older ones are loaded again when needed. */
 const MAX_IDLE_ACTIVATIONS = 1_000;
 
 export class Catalog {

@@ -20,7 +20,10 @@ export interface CommitWrite {
   isOwner(): boolean;
 }
 
-/** Returns the new revision. Errors: `TIMEOUT` if it may be stored; any other proves that it never will be. */
+/**
+ * Returns the new revision. Errors: `TIMEOUT` if the write may have been stored. Any other error means that it was not
+ * stored and never will be.
+ */
 export function commit(write: CommitWrite): Promise<number> {
   return write.send(write.base || NO_ENTRY).catch((error: unknown) => {
     if (!hasCode(error, 'UNSURE')) throw error;

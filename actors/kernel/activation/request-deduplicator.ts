@@ -11,15 +11,21 @@ import { type Decision, isRequest } from './decide.ts';
 import type { ActorMessage, ActorReply } from './mailbox.ts';
 import { repeatedReply, storedRefusal, storedReply } from './repeated-requests.ts';
 
-/** An actor repeats a creation after any outage of its host, and must not bring back what was deleted meanwhile. */
+/**
+ * How long a create request from an effect is deduplicated. An actor repeats the request after any outage of its host,
+ * and must not recreate an object that was deleted meanwhile.
+ */
 const CREATION_WINDOW_MS = 3_600_000;
 const UNSTORED_BYTES = 1024 * 1024;
 const ENTRY_BYTES = 64;
 
-/** By host, first attempts that were answered without a commit. NATS never duplicates a message, but the lab can. */
+/**
+ * By host, the IDs of first attempts that were answered without a commit. NATS never duplicates a message, but the lab
+ * can.
+ */
 const unstoredByHost = new WeakMap<ActivationHost, RecentCache<true>>();
 
-/** True if even a reply without a commit must be final and current. */
+/** True if a rejection or no-op reply must first be committed or confirmed with a quorum. */
 export function awaitsOutcome({ identity, from }: ActorMessage): boolean {
   return identity !== undefined || from === 'api';
 }
@@ -93,7 +99,7 @@ export class RequestDeduplicator {
     entry: () => CurrentRequest | undefined,
   ): Promise<boolean> {
     const { cache, host } = this;
-    // Without a commit, nothing else shows that this host is not on the minority side of a partition.
+    // Without a commit, only a quorum read can prove that this host is not on the minority side of a partition.
     if (message.from === 'api' && !hasCopies(message.identity)) await cache.confirm();
     if (isOnlyCopy(message.identity)) {
       const unstored = unstoredByHost.get(host) ?? new RecentCache<true>(UNSTORED_BYTES);

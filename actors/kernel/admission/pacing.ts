@@ -1,5 +1,6 @@
 // Keeps a burst of costly validations from blocking a host. A budget limits each one, but they are synchronous, and
-// many in a row would delay heartbeats and every other request. Time decides only when one runs, never its verdict.
+// many in a row would delay heartbeats and every other request. Pacing only delays a validation and never changes its
+// result.
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 

@@ -83,7 +83,7 @@ export async function admit(
   return afterCommit.length > 0 ? { ...decision, afterCommit } : decision;
 }
 
-/** The write that `mail` requests. `kind` is the version of the stored kind that the client uses. */
+/** Returns the write that `message` requests. `kind` is the version of the stored kind that the client uses. */
 function writeOf(message: ActorMessage, stored: Kind) {
   const verb = verbOf(message.event)!;
   const { options = {} } = message;

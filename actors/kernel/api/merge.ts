@@ -43,7 +43,7 @@ export function applyDocument(current: KubeObject, document: KubeObject, recorde
 
 /** Stores the manifest in the object's last-applied annotation, for the next `apply`. */
 export function withLastApplied(object: KubeObject, document: KubeObject): KubeObject {
-  // Validation reports the wrong type.
+  // Annotations of the wrong type are left for validation to reject.
   if (!isPlainObject(object.metadata.annotations ?? {})) return object;
   const annotations = {
     ...object.metadata.annotations,

@@ -1,5 +1,5 @@
-// The port for node authorization. The kernel takes the node's name from the subject and asks these rules whether the
-// message is allowed. The rules are implemented in actors/node/authority.
+// The port for node authorization. The kernel takes the node's name from the subject and checks the message against
+// these rules. They are implemented in actors/access/node-authorizer.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { View } from '../store/view.ts';

@@ -57,7 +57,7 @@ export class Pager {
     let next = after === undefined ? 0 : indexAfter(keys, after);
     for (let bytes = 0; next < keys.length && (limit === 0 || items.length < limit); next += 1) {
       const viewEntry = snapshot.get(keys[next]!);
-      // Events expire without a revision.
+      // An Event can expire without creating a revision, so a cached key may be missing.
       if (!viewEntry) continue;
       bytes += viewEntry.sizeBytes + ITEM_BYTES;
       if (bytes > maxBytes && items.length > 0) break;

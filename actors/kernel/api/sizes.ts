@@ -7,7 +7,9 @@ import type { KubeObject } from '../../../schemas/object.ts';
 
 const MAX_OBJECT_BYTES = 1_048_576;
 const RESERVE_BYTES = 8 * 1024;
-/** Validation limits their values to 1 MiB, which JSON escapes can make six times as long. */
+/**
+ * Kinds with a higher limit: validation limits their values to 1 MiB, which JSON escapes can make six times as long.
+ */
 const CONFIG_PLURALS: readonly string[] = ['configmaps', 'secrets'];
 
 /** Errors: `TOO_LARGE` if the JSON exceeds the limit for this kind. */

@@ -240,7 +240,10 @@ function withPropagation(object: KubeObject, policy: string | undefined): KubeOb
   };
 }
 
-/** Sets the deletion timestamp. Returns the same object if it is already terminating with no longer a grace period. */
+/**
+ * Sets the deletion timestamp. Returns the same object if it is already terminating and the grace period is not
+ * shortened.
+ */
 export function withDeletionTimestamp<T extends KubeObject>(
   object: T,
   graceSeconds: number | undefined,

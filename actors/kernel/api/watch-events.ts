@@ -21,8 +21,8 @@ export interface EncodedEvent {
 /** A batch is sent before it would exceed this size. */
 const BATCH_BYTES = 64 * 1024;
 /**
- * Sending a batch costs about a third of this. After a change with many watchers, each watcher pauses this long per
- * other watcher, so that the fan-out leaves the host time for writes.
+ * After a change with many watchers, each watcher pauses this long per other watcher, so that the fan-out leaves the
+ * host time for writes. Sending a batch takes about a third of this time.
  */
 const PAUSE_MS_PER_WATCHER = 0.5;
 const MAX_PAUSE_MS = 100;

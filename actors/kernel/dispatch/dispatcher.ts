@@ -33,7 +33,9 @@ export interface DispatcherHost extends SourceHost {
 
 /** The timeout that detects a lost message. It doubles with each consecutive failure. */
 const FIRST_TIMEOUT_MS = 1_000;
-/** After reading many objects an actor pauses, so that a rollout of n pods does not cost n reads of n pods. */
+/**
+ * An actor pauses 1 ms per this many objects that it read, so that a rollout of n pods does not cost n reads of n pods.
+ */
 const READS_PER_PAUSE_MS = 50;
 
 export class Dispatcher {
@@ -176,7 +178,7 @@ export class Dispatcher {
   }
 }
 
-/** When the filter throws the actor reconciles, so that its supervision sees the fault. */
+/** Returns true if the kind's filter throws, so that the actor reconciles and its supervision handles the fault. */
 function needsReconcile(definition: ActorDefinition, entry: ViewEntry, view: View): boolean {
   try {
     return definition.needsReconcile?.(entry, view) ?? true;

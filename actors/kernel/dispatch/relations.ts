@@ -23,7 +23,7 @@ export interface Relation {
   /** The plural of the watched kind. */
   readonly plural: string;
   readonly summary: KindWatch['summary'];
-  /** Equal summaries mean equal actors, so the cheaper comparison can come first. */
+  /** True if equal summaries imply the same affected actors, so the cheaper comparison of summaries can run first. */
   readonly isMapped?: boolean;
   /** The keys of the actors that this revision of a watched object affects. */
   actorsOf(entry: ViewEntry, view: View): Iterable<string>;

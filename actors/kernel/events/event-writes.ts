@@ -19,7 +19,7 @@ import { plainRecord } from '../store/plain-records.ts';
 import { decodeRecord, encodeRecord, encodeTombstone, withResourceVersion } from '../store/record.ts';
 import { revisionOffset } from './event-reader.ts';
 
-/** The bucket is in the memory of the NATS server. */
+/** Size limits, since the NATS server keeps the Events bucket in memory. */
 const MAX_EVENT_BYTES = 64 * 1024;
 const MAX_BUCKET_BYTES = 256 * 1024 * 1024;
 

@@ -1,7 +1,7 @@
 // The difference between two JSON values, as JSON Patch operations that also hold the old values.
 import type { FieldChange, ObjectChange } from '../../../messaging/history.ts';
 
-/** Bookkeeping that repeats the rest of the diff. */
+/** Metadata that is left out because it only duplicates the rest of the diff. */
 const IGNORED: ReadonlySet<string> = new Set([
   '/metadata/managedFields',
   '/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration',

@@ -20,7 +20,7 @@ const TOKEN_PREFIX = 'past.';
 const MAX_SCANS = 4;
 /** The maximum number of objects that one page examines, because each may need a request to the store. */
 const PAGE_OBJECTS = 500;
-/** A client's "now" may be ahead of the host's. */
+/** Tolerance for a client whose clock is ahead of the host's. */
 const SKEW_MS = 5_000;
 
 export function isPastRead(verb: string, options: Options): boolean {

@@ -91,7 +91,7 @@ export function kernelEffect(action: KernelEffect[keyof KernelEffect]): () => vo
   return ownEffect(action);
 }
 
-/** The same for an effect that the machine declares itself. */
+/** Like `kernelEffect`, for an effect that the machine declares itself. */
 export function ownEffect(action: { readonly type: string; readonly params?: unknown }): () => void {
   return action as never;
 }

@@ -21,7 +21,7 @@ function unsupportedAction(type: string): string {
   return `the action ${type} would never run; ${ALTERNATIVES[type] ?? AS_EFFECT}`;
 }
 
-/** Returns a copy that has `context.object` from its first step on. Errors: `INVALID`. */
+/** Returns a copy of the machine whose initial context includes `object`. Errors: `INVALID`. */
 export function prepareMachine(
   kind: string,
   given: AnyStateMachine,

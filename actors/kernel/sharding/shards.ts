@@ -34,7 +34,7 @@ export class Shards {
   private readonly releasing = new Set<number>();
   /** By shard, the monotonic time at which another host took it from this one. */
   private readonly lostAt = new Map<number, number>();
-  /** By shard, since when the lease holder's heartbeats have not listed it. */
+  /** By shard, the monotonic time since which the lease holder's heartbeats have not listed it. */
   private readonly disownedAt = new Map<number, number>();
   /** Acquisitions and releases in flight. */
   private readonly inFlight = new Set<Promise<void>>();

@@ -1,4 +1,4 @@
-// One host's term as compactor: it indexes the log and removes obsolete entries in bounded batches.
+// Compacts the store while this host is the compactor: indexes the log and removes obsolete entries in bounded batches.
 //
 // A deleted object is removed in two steps: first its values, then, after a grace period, its tombstone. nats-server
 // makes removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every
@@ -14,10 +14,12 @@ const BATCH_ENTRIES = 1_000;
 const PARALLEL_KEYS = 16;
 /** Writes buffered between passes. Any more are read from the store. */
 const MAX_RECENT = 100_000;
-/** History may fill this share of the quota that current objects and other streams leave. */
+/** The fraction of the quota that history may use, after subtracting current objects and other streams. */
 const QUOTA_SHARE = 0.25;
 const QUOTA_CHECK_MS = 10_000;
-/** Expiry is late by up to a tenth of the age, and at most by this, so that one mark covers many entries. */
+/**
+ * Expiry is delayed by a tenth of the maximum age, up to this limit, so that one compaction mark covers many entries.
+ */
 const MAX_SLACK_MS = 60_000;
 
 export class Compaction {
@@ -52,7 +54,7 @@ export class Compaction {
     return this.recentBytes > this.quota.bytes / 4;
   }
 
-  /** Indexes the log up to `revision` and removes one batch of each sort. Resolves to true if more may be due. */
+  /** Indexes the log up to `revision` and removes one batch from each queue. Resolves to true if more may be due. */
   async pass(revision: number, retention: Retention | undefined): Promise<boolean> {
     const { index, limits } = this;
     this.recentBytes = 0;

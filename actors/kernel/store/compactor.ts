@@ -1,4 +1,5 @@
-// Runs compaction on the host that holds the shard of the cluster record, and stores a policy given at start.
+// Runs compaction on the host that holds the shard of the cluster record, and stores the retention policy that the host
+// was started with.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { backOff } from '../../../schemas/back-off.ts';

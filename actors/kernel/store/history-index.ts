@@ -15,7 +15,7 @@ export interface ObsoleteEntry {
   readonly key: string;
   readonly revision: number;
   readonly sizeBytes: number;
-  /** The revision that made it obsolete. A tombstone has its own. */
+  /** The revision that made this entry obsolete. For a tombstone, its own revision. */
   readonly by: number;
   readonly sinceMs: number;
 }
@@ -33,7 +33,7 @@ export class HistoryIndex {
   /** Entries that wait for the retention policy. */
   readonly history: ObsoleteEntry[] = [];
   historyBytes = 0;
-  /** Old Secret values and old marks, which the policy does not cover. */
+  /** Old Secret values and old compaction marks, which are removed regardless of the retention policy. */
   readonly urgent: ObsoleteEntry[] = [];
   /** Tombstones whose values are removed, with the time of that removal. */
   readonly tombstones: ObsoleteEntry[] = [];

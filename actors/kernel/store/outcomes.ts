@@ -177,7 +177,7 @@ function newest({ done }: SessionEntry): number {
   return Math.abs(done.at(-1)![1]);
 }
 
-/** 72 bits. */
+/** Returns a 72-bit digest of a request ID. */
 function digestOf(id: string): string {
   return Buffer.from(sha256(id).slice(0, 18), 'hex').toString('base64url');
 }

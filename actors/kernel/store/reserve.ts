@@ -1,5 +1,6 @@
-// Space in the object bucket that is set aside for deletions, which are writes too. The space is held by padding in
-// old entries of one key, because removing an old entry needs no space. Its current value says whether it is held.
+// Reserves space in the object bucket for deletions, which are writes too. Padding in old entries of one key occupies
+// the space, because removing an old entry needs no free space. The key's current value records whether the reserve is
+// held or released.
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
@@ -11,14 +12,17 @@ export const RESERVE_KEY = keyOf(ID);
 
 const QUOTA_SHARE = 1 / 8;
 const MAX_BYTES = 4 * 2 ** 20;
-/** Without a quota. Enough to delete a few objects if one is set when the bucket has already reached it. */
+/**
+ * The size of the reserve without a quota. It is enough to delete a few objects if a quota is set later that the bucket
+ * has already reached.
+ */
 const MIN_BYTES = 32 * 2 ** 10;
 const CHUNKS = 16;
-/** The most that an entry takes beyond its padding. */
+/** The maximum size of an entry, excluding its padding. */
 const ENTRY_BYTES = 512;
 
 type ReserveStatus = {
-  /** Deletions may use the space, so other writes must not. */
+  /** True while the reserved space is free for deletions. Other writes must not use it. */
   readonly released: boolean;
   readonly padding?: string;
 };
@@ -31,7 +35,8 @@ export function isReleased(reserve: ActorRecord | undefined): boolean {
 export async function releaseReserve(bucket: Bucket): Promise<void> {
   const kept = await readPlainRecord(bucket, ID);
   if (!kept) return;
-  // The release is announced as soon as that fits, so that other writes stop before most of the space is free.
+  // The release is recorded as soon as there is room for it, so that other writes stop before most of the space is
+  // free.
   for (const { revision } of isReleased(kept.record) ? [] : await bucket.history(RESERVE_KEY)) {
     await bucket.trim(RESERVE_KEY, revision);
     try {
@@ -45,7 +50,7 @@ export async function releaseReserve(bucket: Bucket): Promise<void> {
 }
 
 /**
- * Sets the space aside if `spareBytes` remain free beside it. Resolves to the revision of the intact reserve, or to
+ * Reserves the space if `spareBytes` would still be free. Resolves to the revision of the complete reserve, or to
  * undefined if it does not fit. Errors: those of the store; `STALE_REVISION` if another host changes it meanwhile.
  */
 export async function holdReserve(bucket: Bucket, spareBytes: number): Promise<number | undefined> {
@@ -58,7 +63,7 @@ export async function holdReserve(bucket: Bucket, spareBytes: number): Promise<n
   const { sizeBytes, freeBytes } = await bucket.usage();
   const share = freeBytes === undefined ? MIN_BYTES : (sizeBytes + freeBytes) * QUOTA_SHARE;
   const bytes = Math.floor(Math.min(MAX_BYTES, share));
-  // A restored backup has no padding, and an interrupted attempt only some.
+  // A restored backup has no padding, and an interrupted attempt leaves only part of it.
   const heldBytes = entries.slice(0, -1).reduce((sum, { value }) => sum + value.length, 0);
   if (status && !wasReleased && !status.padding && heldBytes >= bytes / 2) return revision;
   if (freeBytes !== undefined && freeBytes + heldBytes < bytes + (CHUNKS + 1) * ENTRY_BYTES + spareBytes)

@@ -1,5 +1,6 @@
-// Keeps a process from giving a running cluster a second store. Subjects cross leaf nodes and account imports, but each
-// JetStream domain and account has its own buckets, so a process can reach the cluster's hosts and miss their store.
+// Prevents a process from creating a second store for a running cluster. Subjects cross leaf nodes and account imports,
+// but each JetStream domain and account has its own buckets, so a process can reach the cluster's hosts without
+// reaching their store.
 import { decodeReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, Message, World } from '../../../messaging/ports.ts';
@@ -8,7 +9,7 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { readPlainRecord } from './plain-records.ts';
 
-/** Its UID identifies a cluster, and hosts of every release serve it. */
+/** The namespace whose UID identifies a cluster. Hosts of every release serve it. */
 const IDENTITY: ActorId = { plural: 'namespaces', namespace: '', name: 'kube-system' };
 /** Without a host, NATS reports no responders at once, unless a wildcard subscriber or a stream gets the request. */
 const REPLY_MS = 1_000;
@@ -19,7 +20,7 @@ const REMEDY =
 
 type Connection = Pick<World, 'bus' | 'store'>;
 
-/** Opens the objects of a cluster that must exist already. Errors: those of the store; `SETUP` if it is not there. */
+/** Opens the object bucket of an existing cluster. Errors: those of the store; `SETUP` if the bucket does not exist. */
 export async function existingObjects({ store }: Connection, cluster: string): Promise<Bucket> {
   const bucket = await findObjects(store, cluster);
   if (bucket) return bucket;
@@ -31,7 +32,7 @@ export async function existingObjects({ store }: Connection, cluster: string): P
 export async function checkSameStore(world: Connection, cluster: string): Promise<void> {
   const reply = await askHosts(world, cluster);
   if (!reply) return;
-  // A host creates the bucket before it replies, so this holds for hosts that start together too.
+  // A host creates the bucket before it replies, so the check also works for hosts that start at the same time.
   const bucket = await existingObjects(world, cluster);
   const theirs = uidIn(reply);
   if (

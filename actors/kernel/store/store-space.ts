@@ -1,5 +1,5 @@
-// Lets a full object store recover. A write that does not fit first removes the history. If it frees space itself, as
-// a deletion does, it may then use the reserve, and other writes are rejected until the reserve is whole again.
+// Lets a full object store recover. A write that does not fit first triggers removal of the history. A write that frees
+// space, such as a deletion, may then use the reserve, and other writes are rejected until the reserve is restored.
 import { isStoreFull, storeFull } from '../../../messaging/buckets.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
@@ -13,11 +13,14 @@ import { holdReserve, isReleased, RESERVE_KEY, releaseReserve } from './reserve.
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
 
-/** A write waits this long for each step that makes space. The step continues without it. */
+/** How long a write waits for each step that frees space. The step keeps running after this timeout. */
 const WAIT_MS = 1_500;
 /** The index of the history is reused by writes that follow within this time. */
 const INDEX_MS = 60_000;
-/** nats-server cannot write again after its disk was full, so writes stop earlier, and deletions just in time. */
+/**
+ * nats-server cannot write again after its disk has been full, so writes are rejected below these amounts of free
+ * space. Deletions have the lower threshold.
+ */
 const MIN_DISK_BYTES = 2 * 2 ** 20;
 const MIN_DISK_BYTES_TO_DELETE = 2 ** 19;
 
@@ -33,7 +36,7 @@ export interface ManagedBucket extends Bucket {
   keepReserve(hasQuota: boolean): Promise<void>;
 }
 
-/** The object bucket, with these rules applied to its writes. */
+/** Wraps the object bucket, so that its writes follow the rules above when the store is full. */
 export function manageSpace(bucket: Bucket, options: StoreSpaceOptions): ManagedBucket {
   return new StoreSpace(bucket, options).bucket;
 }
@@ -174,8 +177,9 @@ class StoreSpace {
   }
 
   /**
-   * Steps run one at a time, and concurrent writes share a run that has not started yet. If a step fails, they find the
-   * store still full. Errors: `UNAVAILABLE` if it takes long, so that the sender retries.
+   * Runs a step that frees space. Steps run one at a time, and concurrent writes share a run that has not started yet.
+   * If a step fails, those writes find the store still full. Errors: `UNAVAILABLE` on timeout, so that the sender
+   * retries.
    */
   private async step(name: string, work: () => Promise<void>): Promise<void> {
     const { world, stopped } = this.options;
@@ -200,7 +204,10 @@ class StoreSpace {
   }
 }
 
-/** Large values stop first: several may be in flight, and a cluster needs its small writes to start. */
+/**
+ * The free disk space that a write needs. Large values are rejected first, because several may be in flight and a
+ * cluster needs its small writes to start.
+ */
 function diskBytesFor(valueBytes: number): number {
   return MIN_DISK_BYTES + 8 * valueBytes;
 }

@@ -5,7 +5,10 @@ import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
-/** Each update of a custom kind adds new readers, and those of the old definition are never used again. */
+/**
+ * Limits the cached summaries of one entry, because each update of a custom kind adds new summary functions and leaves
+ * the old ones unused.
+ */
 const MAX_SUMMARIES = 64;
 
 /** One key of the view. Its value is decoded on first access. */

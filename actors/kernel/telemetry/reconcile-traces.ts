@@ -35,17 +35,17 @@ export class ReconcileTraces {
     });
   }
 
-  /** The current change has been dispatched. */
+  /** Called when the current change has been dispatched. */
   dispatched(): void {
     this.current = undefined;
   }
 
-  /** The current change has queued this actor. */
+  /** Records that the current change queued this actor. */
   queued(key: string): void {
     if (this.current) this.add(key, [this.current]);
   }
 
-  /** The actor left the queue without a reconcile. */
+  /** Called when the actor leaves the queue without a reconcile. */
   skipped(key: string): void {
     this.pending.delete(key);
   }

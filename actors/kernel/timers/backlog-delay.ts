@@ -18,7 +18,7 @@ export class BacklogDelay {
     this.clock = clock;
   }
 
-  /** 0 unless a recent commit waited behind many others. */
+  /** The current delay: 0 unless a recent commit was queued behind many others. */
   get ms(): number {
     return this.delayMs > 0 && this.clock.monotonic() < this.untilMs ? this.delayMs : 0;
   }

@@ -1,6 +1,6 @@
 // The port that detects connections which were routed to a pod and that it has not accepted yet.
 
-/** Where the pod is. */
+/** Identifies a pod's network namespace. */
 export interface PodNetworkRef {
   readonly ip: string;
   /** A process in the pod's network namespace. */

@@ -1,5 +1,5 @@
-// The shapes a container runtime takes and gives: sandboxes, containers, images, usage. Data only; what can be done
-// with them says `runtime.ts`. Source: the CRI v1 API of Kubernetes, in our own words.
+// The data types of the container runtime port: sandboxes, containers, images and resource usage. They are modelled on
+// the Kubernetes CRI v1 API. `runtime.ts` declares the operations.
 
 export type Labels = Readonly<Record<string, string>>;
 

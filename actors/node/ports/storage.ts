@@ -1,6 +1,6 @@
 // The port to a node's persistent storage. It provisions, stages and publishes volumes, following the CSI steps. The
 // adapters `real.ts` and `memory.ts` pass the same conformance spec. It does not deal with API objects:
-// `attachments.ts` tracks which pod uses which volume and orders the steps.
+// `agent/storage/attachments.ts` tracks which pod uses which volume and orders the steps.
 
 import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import type {

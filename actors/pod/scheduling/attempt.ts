@@ -23,7 +23,7 @@ const REASONS_KEPT = 1_024;
 
 export interface Attempt {
   readonly pod: PodInfo;
-  /** Its `ranked` nodes are offered the pod in order, until one accepts. */
+  /** The pod is offered to the `ranked` nodes in order, until one accepts. */
   readonly choice: NodeRanking;
 }
 

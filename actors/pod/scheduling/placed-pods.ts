@@ -69,7 +69,9 @@ export class PlacedPods {
     return this.groups.values();
   }
 
-  /** Counted by owner, because a tally by selector starts with a scan of all pods. */
+  /**
+   * Counts a controller's pods by node. They are indexed by owner, because counting by selector first scans all pods.
+   */
   replicas(owner: string): ReadonlyMap<string, number> {
     return this.owners.get(owner) ?? new Map();
   }

@@ -1,11 +1,12 @@
-// Checks deletions. They leave no stamp, so each object that disappeared is matched with a distinct delete request.
+// Checks deletions. A deletion records no request ID, so each object that disappeared is matched with a distinct delete
+// request.
 import { hasSucceeded, isRefused, type Operation, type Tick } from '../history.ts';
 import { type Evidence, groupBy, type SeenVersion } from './evidence.ts';
 import { appliedDespiteRefusal, type Finding, finding } from './finding.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** One object among those that had the same name. */
+/** The lifetime of one object (one UID) among those that had the same name. */
 interface Lifetime {
   readonly first: SeenVersion;
   readonly firstSeen: Tick;
@@ -63,7 +64,7 @@ export class Deletions {
         yield finding('lost-write', undone, `did not delete uid ${first.uid}: it was written later`);
       if (goneBy === NEVER) continue;
       const requests = this.#requestsFor(life);
-      // The request that expires first leaves the most choice for later objects.
+      // Match the request with the earliest deadline first, which leaves the most candidates for later objects.
       const rank = (one: Operation): number => (one.deletedUid ? 0 : Math.min(deadlineOf(one), 2 ** 53));
       const [cause] = requests
         .filter((one) => !used.has(one) && mayHaveDeleted(one, life, goneBy))

@@ -1,9 +1,9 @@
-// Checks that the cluster served the workload. A history of nothing but errors would pass every other check.
+// Checks that the cluster served the workload. A history that contains only errors would pass every other check.
 import { hasSucceeded, isRead, keyOf, type Operation } from '../history.ts';
 import { type Evidence, groupBy } from './evidence.ts';
 import { type Finding, finding } from './finding.ts';
 
-/** No reply, overload, no quorum and an unknown outcome. */
+/** The statuses that are expected during faults: no reply, overload, no quorum and an unknown outcome. */
 const DURING_FAULTS = [0, 429, 503, 504];
 
 export function* checkProgress(evidence: Evidence): Generator<Finding> {

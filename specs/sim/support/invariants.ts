@@ -121,7 +121,7 @@ export class Invariants implements NodeObserverHooks {
     this.check(!this.deletedUids.has(uid), 'a deleted uid never reappears', 'another uid', `${key} ${uid}`);
     const formerUid = former?.object.metadata.uid;
     const same = formerUid === undefined || formerUid === uid;
-    this.check(same, 'the uid of a living name never changes', formerUid, `${uid} of ${key}`);
+    this.check(same, 'the uid of an existing object never changes', formerUid, `${uid} of ${key}`);
     const owner = this.uids.get(uid) ?? key;
     this.check(owner === key, 'a uid has one name', owner, key);
     this.uids.set(uid, key);
@@ -148,7 +148,7 @@ export class Invariants implements NodeObserverHooks {
     );
     const wasDeleting = before.object.metadata.deletionTimestamp !== undefined;
     const isDeleting = after.object.metadata.deletionTimestamp !== undefined;
-    this.check(isDeleting || !wasDeleting, 'a deletion is never taken back', 'deletionTimestamp', at);
+    this.check(isDeleting || !wasDeleting, 'a deletionTimestamp is never removed', 'deletionTimestamp', at);
     if (key.startsWith('counters.')) this.checkCounter(at, before, after);
     if (key.startsWith('alarms.')) this.checkAlarm(at, before, after);
     if (key.startsWith('pods.')) this.checkPod(at, before, after);
@@ -169,7 +169,7 @@ export class Invariants implements NodeObserverHooks {
       const recorded = now!.rounds[alarm] ?? 0;
       this.check(
         recorded >= round,
-        'a deposed sender is not obeyed',
+        'an actor rejects a sender with a stale fence',
         `${alarm} ≥ ${round}`,
         `${recorded} in ${at}`,
       );
@@ -208,12 +208,17 @@ export class Invariants implements NodeObserverHooks {
     const wasRejected = after.actor.value === 'unschedulable' || before.actor.value === 'yielding';
     const unbound = now === undefined && wasRejected;
     const allowed = former === undefined || former === now || unbound;
-    this.check(allowed, 'a bound pod changes its node only when refused', former, `${now} in ${at}`);
+    this.check(
+      allowed,
+      'a bound pod changes its node only after a rejection or conflict',
+      former,
+      `${now} in ${at}`,
+    );
     const counters = [before, after].map(({ actor }) => Number(actor.context.counter ?? 0));
     const rebound = former !== now;
     this.check(
       rebound || counters[1]! >= counters[0]!,
-      'reports are taken in order',
+      'status reports are applied in order',
       counters[0],
       `${counters[1]} in ${at}`,
     );
@@ -263,7 +268,7 @@ export class Invariants implements NodeObserverHooks {
     const matches = isFree || committed?.former === (expected === NO_ENTRY ? 0 : expected);
     this.check(
       committed?.entry.key === rest.join('/') && matches,
-      'nobody commits on a revision that is not the newest',
+      'every commit replaces the latest revision',
       `${key}@${revision} after ${expected} by ${by}`,
       `after ${committed?.former}`,
     );
@@ -276,7 +281,7 @@ export class Invariants implements NodeObserverHooks {
     isRequested: (context: Record<string, unknown>) => boolean,
   ): void {
     const once = !this.isOrderly || !this.performed.has(`${key}@${fence}`);
-    this.check(once, 'an orderly hand-over does nothing twice', 'once', `again: ${key}@${fence}`);
+    this.check(once, 'a graceful shard handover repeats no effect', 'once', `again: ${key}@${fence}`);
     this.performed.add(`${key}@${fence}`);
     const committed = this.log.get(fence);
     const stored =
@@ -325,7 +330,7 @@ export class Invariants implements NodeObserverHooks {
       0,
       ...earlierRequests.filter((request) => request.arrival < arrival).map((request) => request.fence),
     );
-    this.check(fence >= seen, 'a node never obeys a lower fence', `≥ ${seen}`, at);
+    this.check(fence >= seen, 'a node never accepts a lower fence', `≥ ${seen}`, at);
     this.acceptedFences.set(`${machine} ${uid}`, [...earlierRequests, { fence, arrival }]);
   }
 
@@ -355,7 +360,7 @@ export class Invariants implements NodeObserverHooks {
     const fault = this.isCalm
       ? findRouteToStoppingPod({ uid, graceSeconds }, this.newest, this.nodes)
       : undefined;
-    this.check(!fault, 'packets have left a pod before it is told to end', uid, fault);
+    this.check(!fault, 'traffic is drained from a pod before it is stopped', uid, fault);
   }
 
   check(holds: boolean, invariant: string, expected: unknown, actual: unknown): void {

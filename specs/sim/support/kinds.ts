@@ -44,7 +44,7 @@ export type EffectObserver = (
   check: (context: Record<string, unknown>) => boolean,
 ) => void;
 
-/** The definitions of both kinds. Their effects call `witness`. */
+/** The definitions of both kinds. Their effects call the given observer. */
 export function labKinds(witness: EffectObserver): ActorDefinition[] {
   const decodeEvent = (types: readonly string[]) => (value: unknown) => {
     const event = value as { type: string };

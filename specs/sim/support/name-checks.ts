@@ -25,7 +25,7 @@ export class NameChecks {
     const cidr = cidrOf(record);
     for (const [other, { record: otherRecord }] of this.newest) {
       if (other === key || !other.startsWith('nodes.') || !otherRecord || cidr === undefined) continue;
-      const invariant = 'no two nodes have one range of pod addresses';
+      const invariant = 'no two nodes have the same pod CIDR';
       this.check(cidrOf(otherRecord) !== cidr, invariant, `${cidr} of ${other}`, `${key} at ${epoch}`);
     }
   }
@@ -34,7 +34,7 @@ export class NameChecks {
     const key = `nodes._.${node.name}`;
     const { holder } = this.contextOf(key);
     const isAllowed = holder === undefined || this.granted.has(`${key} ${node.machine}`);
-    const invariant = 'a machine that was never the node starts nothing';
+    const invariant = 'a machine that never held the node name starts no pod';
     this.check(isAllowed, invariant, holder?.machine, `${uid} on ${node.machine}`);
   }
 

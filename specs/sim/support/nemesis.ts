@@ -1,5 +1,6 @@
-// Draws the faults of a swarm as scenario steps, and runs them on the engine's fault driver: its rates from the start,
-// and one fault of a process or server after another. Faults that scenarios do not offer run on the same driver.
+// Injects the faults of a swarm through the engine's fault driver. Message and store faults apply at their rates from
+// the start, and process and server faults follow each other at random intervals. Each fault runs as a scenario step if
+// scenarios have one for it.
 import { FaultDriver } from '../../../lab/engine/fault-driver.ts';
 import { durationOf } from '../../../lab/engine/plan.ts';
 import type { WorldFault } from '../../../lab/engine/world.ts';

@@ -37,7 +37,7 @@ export class NodeChecks {
   started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
     const violation = spec && runs.length > 0 ? startOrderViolation(spec, container, runs) : undefined;
-    const invariant = 'init containers end well, once and in order, before others start';
+    const invariant = 'init containers succeed once and in order before other containers start';
     this.check(!violation, invariant, 'order', `${node.name}: ${violation}`);
     void this.checkAllNodes(node, uid);
   }
@@ -45,7 +45,7 @@ export class NodeChecks {
   stopping(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
     const violation = spec && stopOrderViolation(spec, container, runs);
-    const invariant = 'a sidecar is told to stop when the others have ended';
+    const invariant = 'a sidecar is stopped only after the main containers have exited';
     this.check(!violation, invariant, 'order', `${node.name}: ${violation}`);
   }
 
@@ -58,7 +58,7 @@ export class NodeChecks {
     this.check(where.length <= 1, 'a pod runs on one node', `only ${node.name}`, `${uid} on ${names}`);
     const here = everywhere.find(({ one }) => one === node)!.pods.filter(({ isRunning }) => isRunning);
     const twice = here.filter((pod) => pod.uid === uid).length > 1;
-    this.check(!twice, 'a pod has one sandbox that runs', uid, node.name);
+    this.check(!twice, 'a pod has one running sandbox', uid, node.name);
     this.checkAddresses(
       everywhere.flatMap(({ one, pods }) => pods.map((pod) => ({ ...pod, on: one.machine }))),
     );
@@ -72,7 +72,7 @@ export class NodeChecks {
     for (const { uid, address, on } of pods) {
       if (address === undefined) continue;
       const owner = owners.get(address);
-      this.check(owner === undefined, 'no two pods have one address', owner, `${address} of ${uid} on ${on}`);
+      this.check(owner === undefined, 'no two pods have the same IP', owner, `${address} of ${uid} on ${on}`);
       owners.set(address, `${uid} on ${on}`);
     }
   }

@@ -23,9 +23,9 @@ export const REAL_AGENTS: Partial<Swarm> = {
 
 export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
   {
-    name: 'a machine that is refused the name of a node takes it all the same',
+    name: 'a machine uses a node name that it was refused',
     noticed: [
-      'a machine that was never the node starts nothing',
+      'a machine that never held the node name starts no pod',
       'everything settles',
       'effects follow the commit',
       'a pod runs where it is bound',
@@ -46,7 +46,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'a machine that has lost the name of its node lets its pods run on',
+    name: 'a machine keeps its pods running after it loses its node name',
     noticed: ['everything settles'],
     withinSeeds: 10,
     swarm: {
@@ -60,7 +60,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
     plant: () => replaceMethod(PodWorkers, 'removeAll', () => async () => {}),
   },
   {
-    name: 'a pod that was given away is run on by the node that had it',
+    name: 'a node keeps running a pod that is no longer assigned to it',
     noticed: ['everything settles', 'a pod runs on one node'],
     withinSeeds: 10,
     swarm: {
@@ -72,7 +72,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
     plant: () => replaceMethod(PodWorkers, 'terminateUnassigned', () => () => {}),
   },
   {
-    name: 'routes are kept from what was known first: nodes that come later are not reached',
+    name: 'pod routes are not updated for nodes that join later',
     noticed: ['everything settles'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, nodes: 3, latencyMs: 40 },
@@ -88,7 +88,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'changes of slices are taken in, and the packets stay where they were led first',
+    name: 'Service routes are not updated when EndpointSlices change',
     noticed: ['everything settles'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'] },
@@ -104,8 +104,8 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'what a Service has claimed is swept up without a look whether it has it',
-    noticed: ['no two Services have one address or port'],
+    name: 'an allocation is freed while its Service still uses it',
+    noticed: ['no two Services have the same IP or node port'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'] },
     plant: () =>
@@ -119,15 +119,15 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'a pod is told to end without a word to those who lead packets to it',
-    noticed: ['packets have left a pod before it is told to end'],
+    name: 'a pod is stopped before the nodes stop routing to it',
+    noticed: ['traffic is drained from a pod before it is stopped'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'], latencyMs: 20 },
     plant: () => replaceMethod(ServiceDrainer, 'leave', () => async () => {}),
   },
   {
-    name: 'a node’s last pod is told to end while packets that are to stay there go on to it',
-    noticed: ['packets have left a pod before it is told to end'],
+    name: 'the last pod on a node is stopped while node-local traffic still reaches it',
+    noticed: ['traffic is drained from a pod before it is stopped'],
     withinSeeds: 10,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'] },
     plant: () =>
@@ -143,8 +143,8 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'a range of pod addresses is taken without asking whose it is',
-    noticed: ['no two nodes have one range of pod addresses', 'no two pods have one address'],
+    name: 'a node takes a pod CIDR without checking that it is free',
+    noticed: ['no two nodes have the same pod CIDR', 'no two pods have the same IP'],
     withinSeeds: 2,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, nodes: 3 },
     plant: () => {

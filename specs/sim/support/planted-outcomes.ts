@@ -15,7 +15,7 @@ export interface PlantedOutcome {
   readonly plant: () => { remove: () => void };
 }
 
-/** After the caller's next request, and before its next round. */
+/** This delay ends after the caller's next request, and before its next round. */
 const LATE_MS = 500;
 const COPY = 'copy';
 

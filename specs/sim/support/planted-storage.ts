@@ -36,7 +36,7 @@ function stubGuards(results: Readonly<Record<string, boolean>>) {
 
 export const PLANTED_STORAGE_BUGS: readonly PlantedBug[] = [
   {
-    name: 'a claim takes the volume that it found without asking it',
+    name: 'a claim binds a volume without confirmation from the volume',
     noticed: ['a volume is bound to one claim'],
     withinSeeds: 5,
     // Several hosts with latency, so that each acts before it sees the others' writes.
@@ -54,8 +54,8 @@ export const PLANTED_STORAGE_BUGS: readonly PlantedBug[] = [
     },
   },
   {
-    name: 'neither placement nor the volume looks who has it',
-    noticed: ['a volume of one pod is in one pod'],
+    name: 'neither scheduling nor the volume checks for another pod that uses it',
+    noticed: ['a ReadWriteOncePod volume is used by one pod'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...STORAGE_SWARM, shapes: ['storing'] },
     plant: () => {
@@ -64,15 +64,15 @@ export const PLANTED_STORAGE_BUGS: readonly PlantedBug[] = [
     },
   },
   {
-    name: 'a volume is removed whatever is to become of it',
-    noticed: ['what is to be kept is never removed'],
+    name: 'a volume is deleted regardless of its reclaim policy',
+    noticed: ['a retained volume is never deleted'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...STORAGE_SWARM },
     plant: () => stubGuards({ shouldDelete: true, shouldRetain: false }),
   },
   {
-    name: 'a claim asks two nodes for its volume and takes what the second makes',
-    noticed: ['nothing is made twice for one claim'],
+    name: 'a claim has its volume provisioned on two nodes',
+    noticed: ['a volume is provisioned only once per claim'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...STORAGE_SWARM },
     plant: () => {

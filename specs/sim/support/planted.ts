@@ -67,14 +67,14 @@ export const ROLLING_RESTARTS: Partial<Swarm> = {
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
-    name: 'compare-and-set removed: a write does not look at the revision it replaces',
+    name: 'a write skips the compare-and-set on the revision',
     noticed: [
       'no update is lost',
-      'nobody commits on a revision that is not the newest',
-      'the uid of a living name never changes',
+      'every commit replaces the latest revision',
+      'the uid of an existing object never changes',
       'an acknowledged write is never lost',
       'a deadline fires once',
-      'a bound pod changes its node only when refused',
+      'a bound pod changes its node only after a rejection or conflict',
       'a deleted uid never reappears',
     ],
     withinSeeds: 10,
@@ -82,7 +82,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       wrapping((bucket) => (isObjects(bucket) ? { update: (key, value) => bucket.put(key, value) } : {})),
   },
   {
-    name: 'effects before commit: the world hears of a decision that is not stored yet',
+    name: 'effects run before the commit',
     noticed: ['effects follow the commit'],
     withinSeeds: 2,
     plant: () =>
@@ -98,21 +98,21 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'fence ignored by actors: a deposed sender is obeyed',
-    noticed: ['a deposed sender is not obeyed'],
+    name: 'actors ignore fences and accept a stale sender',
+    noticed: ['an actor rejects a sender with a stale fence'],
     withinSeeds: 10,
     plant: () => replaceMethod(Fences, 'check', () => () => {}),
   },
   {
-    name: 'fence ignored by the model of an agent: a late order is obeyed',
-    noticed: ['a node never obeys a lower fence'],
+    name: 'the agent model ignores fences and accepts a late request',
+    noticed: ['a node never accepts a lower fence'],
     withinSeeds: 10,
     swarm: { ...LATE_MESSAGES, realAgents: false },
     plant: () => replaceMethod(AgentModel, 'checkFence', () => () => {}),
   },
   {
-    name: 'fence ignored by the agent: a late order is obeyed',
-    noticed: ['a node never obeys a lower fence'],
+    name: 'the agent ignores fences and accepts a late request',
+    noticed: ['a node never accepts a lower fence'],
     withinSeeds: 10,
     swarm: { ...LATE_MESSAGES, realAgents: true },
     plant: () =>
@@ -126,7 +126,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'deadline not stored: it lives only as long as the host that armed it',
+    name: 'a deadline is not stored and is lost with its host',
     noticed: ['everything settles'],
     withinSeeds: 5,
     plant: () =>
@@ -136,7 +136,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       })),
   },
   {
-    name: 'unsure taken for done: a lost reply is believed to be a stored write',
+    name: 'a write with an unknown outcome is assumed to be stored',
     noticed: [
       'an acknowledged change is a stored change',
       'effects follow the commit',
@@ -164,7 +164,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'answered before the commit: what was acknowledged may never be stored',
+    name: 'a write is acknowledged before the commit',
     noticed: ['an acknowledged write is never lost', 'an acknowledged change is a stored change'],
     withinSeeds: 15,
     plant: () =>
@@ -179,7 +179,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'a shard given back by a lost write is never offered again, nor taken from who denies to hold it',
+    name: 'a shard whose release was lost is neither released again nor taken over',
     noticed: ['everything settles'],
     withinSeeds: 10,
     swarm: {
@@ -206,14 +206,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'who takes over asks again for what its former holder has brought to its end',
-    noticed: ['an orderly hand-over does nothing twice'],
+    name: 'the new owner of an actor repeats effects that the previous owner completed',
+    noticed: ['a graceful shard handover repeats no effect'],
     withinSeeds: 10,
     swarm: ROLLING_RESTARTS,
     plant: () => replaceMethod(Host, 'mustResumeEffects', () => () => true),
   },
   {
-    name: 'a deadline that comes due is forgotten instead of told',
+    name: 'an expired deadline is dropped instead of delivered',
     noticed: ['everything settles'],
     withinSeeds: 10,
     swarm: {
@@ -241,8 +241,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     plant: () => replaceMethod(Timers, 'retry', () => () => {}),
   },
   {
-    name: 'sidecars are told to stop together with the containers they serve',
-    noticed: ['a sidecar is told to stop when the others have ended'],
+    name: 'sidecars are stopped together with the main containers',
+    noticed: ['a sidecar is stopped only after the main containers have exited'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['accompanied'] },
     plant: () =>
@@ -257,7 +257,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'containers do not wait for the init containers',
-    noticed: ['init containers end well, once and in order, before others start'],
+    noticed: ['init containers succeed once and in order before other containers start'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['prepared'] },
     plant: () =>
@@ -273,7 +273,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...PLANTED_NODE_BUGS,
   ...PLANTED_STORAGE_BUGS,
   {
-    name: 'a ConfigMap is not asked for again when the news of its change was lost, as all news is here',
+    name: 'a ConfigMap is not fetched again after its change notification is lost',
     noticed: ['everything settles'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, shapes: ['configured'], configures: 0.4 },

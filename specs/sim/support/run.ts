@@ -69,7 +69,7 @@ export async function runSeed(options: SimOptions): Promise<Outcome> {
   } catch (error) {
     if (error !== failure) {
       const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      cluster.invariants.check(false, 'the simulation itself goes on', 'no error', text);
+      cluster.invariants.check(false, 'the simulation throws no error', 'no error', text);
     }
   }
   const { history, timeline, trace } = cluster;

@@ -1,5 +1,6 @@
-// One seed against Troupe itself: a drawn set of workloads, user steps and faults of every type, with client watches
-// with the kernel's invariants on every commit, and with the history checker. Whatever happens, everything must converge.
+// Runs one seed against Troupe itself, with random workloads, user steps and faults of every type. It checks client
+// watches, request outcomes, and the kernel's invariants at every commit. The cluster must converge after any
+// combination of faults.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { Order } from '../../../examples/kinds/order.ts';
 import { hasCondition } from '../../../lab/engine/objects.ts';

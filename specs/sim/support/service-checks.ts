@@ -110,7 +110,7 @@ export function checkUniqueAllocations(
     otherRecord && other !== key && other.startsWith('services.') ? allocationKeysOf(otherRecord) : [],
   );
   const shared = own.find((one, i) => own.indexOf(one) < i || all.includes(one));
-  invariants.check(!shared, 'no two Services have one address or port', `${key} alone`, shared);
+  invariants.check(!shared, 'no two Services have the same IP or node port', `${key} alone`, shared);
 }
 
 /** Finds an allocation that its Service does not use, or an IP or node port that is used without an allocation. */

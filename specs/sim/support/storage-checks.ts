@@ -66,7 +66,7 @@ export class StorageChecks {
     const { attachments } = actor.context as unknown as VolumeContext;
     const pods = Object.keys(attachments);
     const isExclusive = !spec.accessModes?.includes('ReadWriteOncePod') || pods.length <= 1;
-    this.check(isExclusive, 'a volume of one pod is in one pod', key, pods.join());
+    this.check(isExclusive, 'a ReadWriteOncePod volume is used by one pod', key, pods.join());
   }
 
   /** Called when a machine accepts a request to provision the volume. */
@@ -74,7 +74,7 @@ export class StorageChecks {
     const provisioner = this.provisionedOn.get(name) ?? machine;
     this.check(
       provisioner === machine,
-      'nothing is made twice for one claim',
+      'a volume is provisioned only once per claim',
       `${name} on ${provisioner}`,
       machine,
     );
@@ -85,7 +85,7 @@ export class StorageChecks {
   unprovisioned(machine: string, name: string): void {
     const record = this.newest.get(`${VOLUMES}_.${name}`)?.record;
     const policy = this.policies.get(name);
-    this.check(policy === 'Delete', 'what is to be kept is never removed', `${name} on ${machine}`, policy);
+    this.check(policy === 'Delete', 'a retained volume is never deleted', `${name} on ${machine}`, policy);
     const state = record?.actor.value ?? 'removing';
     this.check(state === 'removing', 'a volume that is in use is never removed', name, state);
     this.provisionedOn.delete(name);
@@ -114,7 +114,12 @@ export class StorageChecks {
       const otherVolumes = this.exclusiveVolumes.get(pod.uid) ?? [];
       const isShared =
         pod.isRunning && pod.uid !== uid && otherVolumes.some((volume) => ownVolumes.includes(volume));
-      this.check(!isShared, 'a volume of one pod is in one pod', `${ownVolumes.join()} in ${uid}`, pod.uid);
+      this.check(
+        !isShared,
+        'a ReadWriteOncePod volume is used by one pod',
+        `${ownVolumes.join()} in ${uid}`,
+        pod.uid,
+      );
     }
   }
 

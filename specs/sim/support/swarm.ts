@@ -40,8 +40,7 @@ export interface ProcessFaults {
   /** The clock of one machine is ten minutes off. */
   readonly wrongClock: boolean;
   /**
-   * One site is isolated, and afterwards a server becomes leader that has missed the shard leases taken in the
-   * meantime.
+   * One site is isolated. Afterwards, a server that missed the shard leases taken in the meantime becomes the leader.
    */
   readonly oldClaims: boolean;
   /** The streams' leader has a full disk until another server takes over. */
@@ -97,7 +96,7 @@ export interface Swarm {
   readonly removals?: number;
 }
 
-/** Faults of whole machines are tested separately, one type at a time, in specs/sim/fault-scenarios.spec.ts. */
+/** Faults of whole machines are tested one type at a time in specs/sim/fault-scenarios.long.spec.ts. */
 const MACHINE_FAULTS_OFF = {
   pauseAgent: false,
   split: false,

@@ -209,7 +209,7 @@ export class SimClient {
         const { invariants } = this.options;
         invariants.check(
           false,
-          'no request meets a fault in Troupe itself',
+          'no request fails with an internal error',
           'an operating error',
           String(error),
         );

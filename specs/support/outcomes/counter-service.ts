@@ -14,7 +14,7 @@ export class CounterService implements AsyncDisposable {
     this.#args = [name, contextFile];
   }
 
-  /** Resolves when it serves. It resumes a paused process, and does nothing to a running one. */
+  /** Starts the process and resolves when it is ready. Resumes a paused process, and leaves a running one alone. */
   async start(): Promise<void> {
     if (this.#child?.kill('SIGCONT')) return;
     const child = fork(HOOK, [SCRIPT, ...this.#args]);

@@ -5,7 +5,7 @@ export interface Stage {
   /** The NATS server that leads the bucket of objects. */
   readonly leader: string;
   readonly followers: readonly string[];
-  /** The host to hit, and the other one. They alternate. */
+  /** The host to inject the fault into, and the other host. They swap roles for each fault. */
   readonly host: string;
   readonly otherHost: string;
   readonly services: readonly CounterService[];
@@ -28,7 +28,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'host-crash': ({ lab, host }) => lab('kill', host, '--process', 'host'),
   'host-off': ({ lab, host }) => lab('kill', host),
   'host-pause': ({ lab, host }) => lab('pause', host),
-  // Shorter than a lease, so that the host keeps its shards and works off its backlog.
+  // Each pause is shorter than a lease, so that the host keeps its shards and processes its backlog.
   'host-stalls': async ({ lab, host, hold }) => {
     for (let stalls = 0; stalls < 3; stalls += 1) {
       await lab('pause', host);
@@ -63,7 +63,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'leader-cut-in': ({ lab, leader }) => lab('cut', leader, '--one-way', 'in'),
   'leader-cut-out': ({ lab, leader }) => lab('cut', leader, '--one-way', 'out'),
   'leader-disk-full': ({ lab, leader }) => lab('disk', leader, '--full'),
-  // A host moves to the leader, and then both lose the majority.
+  // A host reconnects to the leader, and then both are partitioned from the majority.
   minority: async ({ lab, leader, followers, host, otherHost, hold }) => {
     await lab('cut', host, '--from', followers.join());
     await hold(0.5);

@@ -53,7 +53,7 @@ test('a pod without references has no keys', () => {
   ).toBe(0);
 });
 
-/** A fake view that emits the changes that the spec gives it. */
+/** Creates a BoundPods on a fake view. `show` emits a change of a pod, or its deletion if no object is given. */
 function setup() {
   let emit: (change: object) => void = () => {};
   const view = {

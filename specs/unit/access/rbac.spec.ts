@@ -23,7 +23,7 @@ const grant = (user: string, rules: PolicyRule[], namespace?: string) =>
   api.cluster.apply(grantOf(user, rules, namespace));
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
 
-test('stores each default role complete, in one write, at first use', async () => {
+test('stores each default role with all its rules in one write, on first use', async () => {
   const { metadata } = await api.cluster.create(configMap('first'));
   expect(await code('nobody', 'GET', '/apis')).toBe(200);
   for (const name of ['admin', 'edit', 'view', 'system:discovery']) {
@@ -99,7 +99,7 @@ test('a PUT that creates needs create, and cannot grant more than the user holds
   expect(await code('creator', 'PUT', roles, { metadata })).toBe(201);
 });
 
-test('a rule for the subresources of all kinds reads no Secret', async () => {
+test('a wildcard subresource rule does not grant access to Secrets', async () => {
   await api.cluster.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'hidden' } });
   await grant('statuses', [rule('get', '*/status */scale')], 'default');
   expect(await code('statuses', 'GET', `${CORE}/services/kubernetes/status`)).toBe(200);
@@ -204,7 +204,7 @@ test('invalid roles and bindings are refused', async () => {
   await refused(bindingOf('cluster-admin', 'ClusterRole/view'), 'cannot change roleRef');
 });
 
-test('a ServiceAccount token authenticates, is reviewed, and impersonates only what it may', async () => {
+test('a ServiceAccount token authenticates, passes a TokenReview, and impersonates only permitted identities', async () => {
   await api.cluster.apply([
     { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'bot' } },
     roleOf('bot', [
@@ -246,7 +246,7 @@ test('a ServiceAccount token authenticates, is reviewed, and impersonates only w
   expect(await review({ token: 'x' })).toEqual({ user: {}, error: 'invalid bearer token' });
 });
 
-test('access reviews answer for other users, within the scope of the reviewer', async () => {
+test("SubjectAccessReviews check other users, only within the reviewer's scope", async () => {
   await api.cluster.create(bindingOf('owner', 'ClusterRole/admin', 'default'));
   const base = '/apis/authorization.k8s.io/v1';
   const local = `${base}/namespaces/default/localsubjectaccessreviews`;

@@ -1,4 +1,5 @@
-// A user who loses a binding stops reading: at once where the store is reachable, and soon where it is not.
+// A user loses read access when their binding is deleted: immediately if the store is reachable, and after a short
+// delay otherwise.
 import { RECENT_MS } from '../../../actors/kernel/store/freshness.ts';
 import { UserCredentials } from '../../../daemon/user-credentials.ts';
 import { authorizeRequest, checkAccess } from '../../../gateway/permission.ts';
@@ -23,7 +24,7 @@ async function annCanRead() {
   return { ...api, ...issued, check, revoke };
 }
 
-test('a host whose view missed the removal stops authorizing', async () => {
+test('a host whose view missed the deletion of a binding stops authorizing requests', async () => {
   const { world, check, revoke } = await annCanRead();
   await check();
   world.network.faults = {
@@ -34,7 +35,7 @@ test('a host whose view missed the removal stops authorizing', async () => {
   await expect(check()).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) });
 });
 
-test('a host without a quorum stops authorizing, and continues when it is back', async () => {
+test('a host stops authorizing without a quorum, and resumes when the quorum is restored', async () => {
   const { world, check } = await annCanRead();
   await check();
   world.network.faults = { onRead: () => 'before' };
@@ -44,7 +45,7 @@ test('a host without a quorum stops authorizing, and continues when it is back',
   expect((await check()).username).toBe('ann');
 });
 
-test('hundreds of authorizations share one confirmation', async () => {
+test('300 concurrent authorizations share one store read to confirm the leader', async () => {
   const { world, client, until, secret, check } = await annCanRead();
   await check();
   await world.clock.advance(60_000);

@@ -165,7 +165,7 @@ describe('TokenRequest', () => {
     await expect(verify(token, ['vault'])).rejects.toThrow('has been invalidated');
   });
 
-  test("only the cluster's key signs, and the API does not serve that key", async () => {
+  test("rejects tokens not signed with the cluster's key, and never serves that key", async () => {
     const claims = decodeJwt(await tokenFor('default'));
     const { privateKey } = await generateKeyPair('ES256');
     const foreign = await new SignJWT(claims).setProtectedHeader({ alg: 'ES256' }).sign(privateKey);

@@ -43,7 +43,7 @@ async function outcome(metadata?: object, spec?: object): Promise<string> {
   return [status, ...(value.message?.split(' denied request: ').slice(1) ?? [])].join(' ');
 }
 
-test('a violation is denied with its reason and message, or warned about', async () => {
+test('a violation is denied with its reason and message, or produces a warning with the Warn action', async () => {
   const validations = [
     { expression: 'object.spec.leaseTransitions < 9', reason: 'Forbidden', message: 'far too many' },
     { expression: 'variables.left >= 0', messageExpression: "'over by ' + string(-variables.left)" },
@@ -72,7 +72,7 @@ test('a violation is denied with its reason and message, or warned about', async
   });
 });
 
-test('rules, exclusions, selectors and conditions of both objects choose the requests', async () => {
+test('matches requests by the rules, exclusions, selectors and conditions of the policy and its binding', async () => {
   await install(
     {
       matchConstraints: {
@@ -100,7 +100,7 @@ test('expressions see the operation, the user, the old object and the namespace'
   );
 });
 
-test('failurePolicy decides about an expression that fails', async () => {
+test('failurePolicy determines the result when an expression fails to evaluate', async () => {
   const validations = [{ expression: 'object.missing' }];
   await install({ validations });
   expect(await outcome()).toMatch(/^422 expression 'object.missing' resulted in error: /);

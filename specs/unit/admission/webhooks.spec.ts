@@ -70,7 +70,7 @@ test('a webhook sees the operation, the objects, the user and dry run, and its w
   ]);
 });
 
-test('selectors and match conditions choose the requests, and a denial stores nothing', async () => {
+test('selectors and matchConditions filter requests, and a denied request stores nothing', async () => {
   await install('Validating', {
     clientConfig: denying(),
     namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'default' } },
@@ -126,7 +126,7 @@ test.each<[string, () => object]>([
     'matchConditions[x]',
     () => ({ clientConfig: denying(), matchConditions: [{ name: 'x', expression: 'object.absent == 1' }] }),
   ],
-])('failurePolicy decides on a failed call: %s', async (message, hook) => {
+])('failurePolicy determines the result of a failed webhook call: %s', async (message, hook) => {
   await install('Validating', hook());
   expect((await create()).value).toMatchObject({ code: 500, message: expect.stringContaining(message) });
   await install('Validating', { ...hook(), failurePolicy: 'Ignore' });
@@ -136,7 +136,7 @@ test.each<[string, () => object]>([
   });
 });
 
-test('a silent webhook times out, and the retries of the client do not call it again', async () => {
+test('an unresponsive webhook times out, and client retries do not call it again', async () => {
   const silent = jest.fn(() => new Promise(() => {}));
   await install('Validating', { clientConfig: server.serve(silent), timeoutSeconds: 2 });
   expect((await create({ name: 'slow' })).value.message).toMatch(/no response from .* within 2s/);

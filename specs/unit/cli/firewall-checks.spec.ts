@@ -79,11 +79,11 @@ test("warns about Docker's FORWARD drop policy, and passes once the suggested ru
 });
 
 test.each([
-  ['for a part of the pods', [rule('FORWARD', ACCEPT, matchPrefix('saddr', '10.244.1.0', 24))]],
-  ['on one condition more', [rule('FORWARD', ACCEPT, matchPrefix('saddr'), CONNTRACK)]],
-  ['where packets do not come by', [rule('INPUT', ACCEPT, matchPrefix('saddr'))]],
-  ['nothing', [rule('FORWARD', '{"drop": null}', matchPrefix('saddr'))]],
-])('still warns when the only source rule accepts: %s', async (_title, rules) => {
+  ['accepts only part of the pod CIDR', [rule('FORWARD', ACCEPT, matchPrefix('saddr', '10.244.1.0', 24))]],
+  ['has an additional condition', [rule('FORWARD', ACCEPT, matchPrefix('saddr'), CONNTRACK)]],
+  ['is in a chain that forwarded packets skip', [rule('INPUT', ACCEPT, matchPrefix('saddr'))]],
+  ['drops the traffic', [rule('FORWARD', '{"drop": null}', matchPrefix('saddr'))]],
+])('still warns when the only source rule %s', async (_title, rules) => {
   const [check] = await firewallChecks(
     machineWithDropPolicy(...rules, rule('FORWARD', ACCEPT, matchPrefix('daddr'))),
   );

@@ -38,7 +38,7 @@ test('empty fields are unset, ~ is expanded, and flags override the context', as
   });
 });
 
-test('NATS_URL applies only if no cluster is up here', async () => {
+test('NATS_URL applies only if no local cluster is running', async () => {
   const withNats = { ...env, NATS_URL: server, NATS_CREDS: '/a' };
   expect(await chooseContext({}, withNats)).toEqual({ cluster: 'dev', server, creds: '/a' });
   const local = { cluster: 'dev', server: 'nats://127.0.0.1:2', creds: '/b' };

@@ -29,8 +29,8 @@ const sidecar = { initContainers: [{ name: 's', restartPolicy: 'Always' }, { nam
 
 describe('the READY, STATUS and RESTARTS columns of a pod', () => {
   test.each<[string, Pod, [ready: string, word: string, restarts: string]]>([
-    ['nothing known', pod({}), ['0/1', 'Unknown', '0']],
-    ['not placed', pod({ phase: 'Pending' }), ['0/1', 'Pending', '0']],
+    ['empty status', pod({}), ['0/1', 'Unknown', '0']],
+    ['not scheduled', pod({ phase: 'Pending' }), ['0/1', 'Pending', '0']],
     [
       'gated',
       pod({
@@ -73,7 +73,7 @@ describe('the READY, STATUS and RESTARTS columns of a pod', () => {
       ['0/1', 'Error', '0'],
     ],
     [
-      'failed without a word',
+      'failed without a reason',
       pod({ phase: 'Failed', containerStatuses: [status('a', exited(3))] }),
       ['0/1', 'ExitCode:3', '0'],
     ],
@@ -174,7 +174,7 @@ describe('the READY, STATUS and RESTARTS columns of a pod', () => {
       ['2/2', 'Running', '1'],
     ],
     [
-      'going',
+      'terminating',
       pod(
         { phase: 'Running', containerStatuses: [status('a', running, { ready: true })] },
         { metadata: { deletionTimestamp: 'x' } },
@@ -182,12 +182,12 @@ describe('the READY, STATUS and RESTARTS columns of a pod', () => {
       ['1/1', 'Terminating', '0'],
     ],
     [
-      'going with its node lost',
+      'terminating on a lost node',
       pod({ phase: 'Running', reason: 'NodeLost' }, { metadata: { deletionTimestamp: 'x' } }),
       ['0/1', 'Unknown', '0'],
     ],
     [
-      'over, and going',
+      'succeeded and terminating',
       pod({ phase: 'Succeeded' }, { metadata: { deletionTimestamp: 'x' } }),
       ['0/1', 'Succeeded', '0'],
     ],

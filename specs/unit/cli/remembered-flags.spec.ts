@@ -28,7 +28,7 @@ test('one-shot flags, secrets and defaults are not saved', () => {
   for (const role of [host, node]) expect(mergeFlags(parse('join --token t', role)).saved).toEqual({});
 });
 
-test('a plan without flags yields the same settings again', () => {
+test('recovers equivalent flags from a saved plan that has only settings', () => {
   const flags = parse(`--api-listen [fd00::1]:6443 --replicas 3 --cri-socket /a --registry-mirror http://a
     --container-log-max-size 1Mi --container-log-max-files 3 --pod-max-pids 9 --image-gc-high-threshold 90
     --eviction-hard pid.available<5% --eviction-pressure-transition-period 1m --kube-reserved cpu=1

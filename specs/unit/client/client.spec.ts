@@ -81,7 +81,7 @@ describe('verbs', () => {
 
   test.each([
     ['text that is not YAML', 'a: [', 'BAD_REQUEST', /^error parsing manifest: line 1: /],
-    ['an object of no kind', { metadata: { name: 'x' } }, 'BAD_REQUEST', /^Object 'Kind' is missing in /],
+    ['an object without a kind', { metadata: { name: 'x' } }, 'BAD_REQUEST', /^Object 'Kind' is missing in /],
     ['a null name', { ...pod, metadata: { name: null } }, 'INVALID', /^metadata.name: Required value/],
     ['an object without a name', { ...pod, metadata: {} }, 'INVALID', /^metadata.name: Required value/],
   ])('apply rejects %s without sending a request', async (_name, given, code, message) => {
@@ -116,7 +116,7 @@ describe('an unanswered request', () => {
     };
     await rig.clock.until(rig.client.create(pod));
     expect(new Set(rig.requests.map(({ id }) => id)).size).toBe(1);
-    // Each 5 s attempt sends three copies.
+    // Each 5 s attempt sends the request three times.
     const attempts = rig.requests.filter((_, index) => index % 3 === 0);
     const pauses = attempts.slice(1).map(({ atMs }, index) => atMs - attempts[index]!.atMs - 5_000);
     expect(pauses).toHaveLength(3);
@@ -129,7 +129,7 @@ describe('an unanswered request', () => {
   test('fails with TIMEOUT after the request timeout', async () => {
     const rig = new ScriptedApi({ requestTimeoutMs: 12_000 });
     await expect(rig.clock.until(rig.client.get('pods', 'web'))).rejects.toMatchObject({ code: 'TIMEOUT' });
-    // Five copies in each of two 5 s attempts, and three in the remaining time.
+    // The request is sent five times in each of two 5 s attempts, and three times in the remaining 2 s.
     expect(rig.requests.length).toBe(13);
     expect(rig.clock.monotonic()).toBeLessThanOrEqual(12_000);
   });
@@ -137,12 +137,12 @@ describe('an unanswered request', () => {
   test.each([
     ['a read', (client: Client) => client.get('pods', 'web'), 500],
     ['a write', (client: Client) => client.create(pod), 1_500],
-  ] as const)('%s is resent while the first copy is still pending', async (_what, send, againMs) => {
+  ] as const)('%s is resent while the first request is still pending', async (_what, send, againMs) => {
     const rig = new ScriptedApi();
     let first: ScriptedRequest | undefined;
     rig.script = (request) => {
       if (rig.requests.length === 1) first = request;
-      // The host that received the first copy was only slow.
+      // The host that received the first request was only slow.
       if (rig.requests.length === 3) first!.respond(podOf('web', 1), { 'Troupe-Result': 'created' });
     };
     expect(await rig.clock.until(send(rig.client))).toMatchObject({ metadata: { name: 'web' } });
@@ -174,7 +174,7 @@ describe('an unanswered request', () => {
     expect(rig.requests).toHaveLength(1);
   });
 
-  test('a non-final rejection is reported as TIMEOUT while another copy is unanswered', async () => {
+  test('a non-final rejection is reported as TIMEOUT while a duplicate of the request is unanswered', async () => {
     const rig = new ScriptedApi();
     rig.script = ({ fail }) => {
       if (rig.requests.length > 1) fail(notFound());

@@ -1,8 +1,9 @@
-// An actor that has forgotten a session asks for a new stamp. That is internal, and never reaches the caller as 410.
+// An actor that has dropped a client's session rejects its writes as stale, and the client retries with a new stamp.
+// The caller never sees this internal 410 error.
 import { staleStamp } from '../../../messaging/outcome.ts';
 import { ScriptedApi } from './scripted-api.ts';
 
-test('a write fails with UNAVAILABLE if both of its copies have a stale stamp', async () => {
+test('a write fails with UNAVAILABLE if both the request and its resend are rejected for a stale stamp', async () => {
   const door = new ScriptedApi();
   door.script = () => {
     if (door.requests.length < 2) return;

@@ -147,7 +147,7 @@ describe('an actor over time', () => {
     ] as const,
   };
 
-  test('the history fills in what was not recorded, and nothing appears twice', () => {
+  test('object history fills gaps in the recorded messages, without duplicates', () => {
     const reported = {
       atMs: 40,
       type: 'message',
@@ -170,7 +170,7 @@ describe('an actor over time', () => {
     expect(sinceLastRequest([lines[2]!, lines[0]!], key)).toEqual([lines[0]]);
   });
 
-  test('bars and the state follow the commits', () => {
+  test('derives timeline bars and the state at a given time from commits', () => {
     expect(barsOf(history, { startMs: 15, endMs: 100 })).toEqual([
       { startMs: 0, endMs: 26, label: 'placing', tone: 'warn' },
       { startMs: 26, endMs: 45, label: 'running', tone: 'good' },
@@ -184,7 +184,7 @@ describe('an actor over time', () => {
   });
 });
 
-test('any sender has a name', () => {
+test('derives a display name for any sender key', () => {
   expect(['node/n1', 'pods._._', 'a.=FF.c', 'my tool'].map((key) => partyOf(key).name)).toEqual([
     'n1',
     'not visible',

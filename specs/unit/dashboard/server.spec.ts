@@ -36,12 +36,12 @@ test.each([
   [200, 'a tunnel from another port', { host: 'localhost:9', origin: 'http://localhost:9' }],
   [401, 'no token', { authorization: '' }],
   [401, 'a wrong token', { authorization: `Bearer ${'é'.repeat(32)}` }],
-  [403, 'a rebound name', { host: 'evil.example' }],
-  [403, 'a name that starts like loopback', { host: '127.0.0.1.evil.example' }],
+  [403, 'a DNS-rebinding Host header', { host: 'evil.example' }],
+  [403, 'a Host header with a loopback prefix', { host: '127.0.0.1.evil.example' }],
   [403, 'another origin', { origin: 'http://evil.example' }],
   [403, 'another local server as origin', { origin: 'http://127.0.0.1:9' }],
   [403, 'an opaque origin', { origin: 'null' }],
-])('%i for %s', async (status, _, headers) => {
+])('responds with %i to a request with %s', async (status, _, headers) => {
   const response = await call('/api/session', headers);
   expect(response.status).toBe(status);
   expect(response.headers['content-security-policy']).toContain("default-src 'none'");
@@ -67,7 +67,7 @@ test.each([
   'object?key=pods.default.web&at=soon',
   'snapshot',
   `history?${'key=pods.default.web&'.repeat(41)}`,
-])('400 for %.40s', async (path) => {
+])('responds with 400 to %.40s', async (path) => {
   expect((await call(`/api/${path}`)).status).toBe(400);
 });
 

@@ -20,7 +20,7 @@ const template = {
 };
 const MICRO_TIME = '2026-01-01T00:00:00.123456Z';
 
-test('of several candidates for a Lease, one wins', async () => {
+test('only one of several concurrent Lease updates succeeds', async () => {
   const path = of('coordination', 'leases');
   const lease = await post(path, 'lock', { spec: { renewTime: MICRO_TIME } });
   expect(lease.spec.renewTime).toBe(MICRO_TIME);
@@ -32,7 +32,7 @@ test('of several candidates for a Lease, one wins', async () => {
   expect(replies.map(({ status }) => status).sort()).toEqual([200, 409, 409]);
 });
 
-test('a PUT creates a missing Lease or Event, but no ConfigMap and nothing that names a UID', async () => {
+test('a PUT creates a missing Lease or Event, but not a ConfigMap or an object with a UID', async () => {
   const put = async (path: string, metadata: object, fields = {}) =>
     (await api.request('PUT', `${path}/put`, { body: { metadata: { name: 'put', ...metadata }, ...fields } }))
       .status;

@@ -32,7 +32,7 @@ test.each<[string, NetworkFaults, string[]]>([
   expect(await failed()).toEqual([]);
 });
 
-test('the verbose format is that of kube-apiserver, and a plain failure never says ok', () => {
+test('formats health checks like kube-apiserver, and omits passing checks from a non-verbose failure', () => {
   const answer = (query: string, only?: string) =>
     healthResponse('readyz', { ping: true, quorum: false }, new URLSearchParams(query), only);
   const text = '[+]ping ok\n[-]quorum failed: reason withheld\nreadyz check failed\n';

@@ -34,7 +34,7 @@ test('a merge patch replaces whole lists, and null removes a field', () => {
 });
 
 test.each([
-  ['of no known type', {}, 'text/plain', /^UNSUPPORTED_MEDIA .*application\/merge-patch\+json/],
+  ['with an unknown content type', {}, 'text/plain', /^UNSUPPORTED_MEDIA .*application\/merge-patch\+json/],
   ['that is not an object', [], MERGE, /^BAD_REQUEST/],
   ['that removes the metadata', { metadata: null }, MERGE, /^INVALID/],
 ])('rejects a patch %s', (_about, patch, type, expected) => {

@@ -159,15 +159,15 @@ test.each([
     'you must specify at least 1 of stdin, stdout, stderr',
   ],
   [
-    'another protocol',
+    'an unsupported subprotocol',
     SEVEN,
     { ...V5, 'Sec-WebSocket-Protocol': 'v1' },
     400,
     'unable to upgrade: the client offers [v1], the server [v5.channel.k8s.io v4.channel.k8s.io]',
   ],
-  ['another upgrade', SEVEN, { Upgrade: 'h2c' }, 400, 'Upgrade request required'],
+  ['an unsupported Upgrade header', SEVEN, { Upgrade: 'h2c' }, 400, 'Upgrade request required'],
   [
-    'a page of another site',
+    'a cross-origin request',
     SEVEN,
     { ...V5, Origin: 'https://example.com' },
     403,

@@ -26,7 +26,7 @@ const typesOf = ({ status }: any) => status.conditions.map(({ type }: any) => ty
 const running = (name: string) =>
   gateway.cluster.pod(name).until(({ status }) => status?.phase === 'Running');
 
-test('the manager of an unnamed write is shown, and stored only once another manager writes', async () => {
+test('a write without fieldManager has an implied manager, which is stored only once another manager writes', async () => {
   const path = `${CORE}/configmaps/implied`;
   const stored = await gateway.cluster.create(object('ConfigMap', 'implied', { data: { a: '1' } }));
   expect(stored.metadata.managedFields).toBeUndefined();
@@ -41,7 +41,7 @@ test('the manager of an unnamed write is shown, and stored only once another man
   ]);
 });
 
-test('the oldest of many updaters are merged', async () => {
+test('merges the oldest of many Update managers into ancient-changes', async () => {
   let last = await gateway.cluster.create(object('ConfigMap', 'many', {}));
   for (const name of 'abcdefghijkl')
     last = await gateway.cluster.patch('cm', 'many', { data: { [name]: '' } }, { fieldManager: name });

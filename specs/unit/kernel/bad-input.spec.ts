@@ -39,7 +39,7 @@ test.each([
   ],
   ['no containers', podNamed('web', { containers: [] }), 'INVALID', /spec\.containers: Required value/],
   [
-    'two containers of one name',
+    'duplicate container name',
     podNamed('web', { containers: [container, container] }),
     'INVALID',
     /spec\.containers\[1\]\.name: Duplicate value: "main"/,

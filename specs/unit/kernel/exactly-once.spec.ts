@@ -312,7 +312,7 @@ describe('a caller-supplied request ID', () => {
   });
 });
 
-test("an effect's own ID is retried after a refusal, and does not create a deleted object again", async () => {
+test("a create with an effect's request ID can be retried after a rejection, but never recreates a deleted object", async () => {
   const world = new KernelWorld();
   const host = await world.host('h1');
   const client = world.client();

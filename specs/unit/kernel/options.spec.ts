@@ -57,7 +57,7 @@ test('checks preconditions in the header and in the body', async () => {
   await expect(api.ask('patch', 'configmaps/a', {}, { metadata: stale })).rejects.toMatchObject(conflict);
 });
 
-test('orphanDependents is honoured, and so is a selector in the body of a list', async () => {
+test('honours orphanDependents in a delete, and a label selector in the body of a list', async () => {
   expect((await api.ask('list', 'pods', {}, { labelSelector: 'x=y' })).items).toEqual([]);
   const { metadata } = await api.ask('delete', 'configmaps/a', {}, { orphanDependents: true });
   expect(metadata.finalizers).toEqual(['orphan']);

@@ -7,7 +7,7 @@ import { apiWorld, configMap, secret } from '../../support/api-world.ts';
 const names = ({ items }: any) => items.map(({ metadata }: any) => metadata.name);
 const gone = { code: 'GONE' };
 
-test('later pages show the snapshot of the first, also from another host', async () => {
+test("later pages use the first page's snapshot, even when another host serves them", async () => {
   const { world, host, client, until, ask } = await apiWorld();
   await until(client.apply([...'abcde'].map((name) => configMap(name))));
   await world.host('h2');

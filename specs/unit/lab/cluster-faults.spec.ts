@@ -48,7 +48,7 @@ test.each([
   expect(await phaseAfter('1m')).toBe('Running');
 });
 
-test('overlapping faults are healed separately, and closing ends the rest', async () => {
+test('overlapping faults are healed separately, and closing the cluster ends the remaining ones', async () => {
   const first = await cluster.faults.partition('n2');
   await cluster.faults.partition('n2');
   const crash = await cluster.faults.crashHost('h2');

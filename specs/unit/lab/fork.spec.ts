@@ -94,7 +94,7 @@ test('a fork can be limited to a namespace', async () => {
   expect(workloads(await forkCluster(cluster, { kinds: [], namespace: 'data' }))).toEqual(['Pod data/bare']);
 });
 
-test('a fork of a past revision has deleted objects, even if a Secret has changed since', async () => {
+test('a fork of a past revision includes objects deleted since, even if a Secret has changed', async () => {
   const asOf = revision();
   await cluster.delete('deployments', 'shop');
   await cluster.patch('secrets', 'data/key', { stringData: { password: 'changed' } });

@@ -1,4 +1,5 @@
-// The history checker accepts a clean history and what the contract allows, and rejects a doctored history for every check.
+// The history checker accepts a valid history and the anomalies that the API contract allows. Each check rejects at
+// least one deliberately corrupted history.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkHistory, summarize } from '../../../lab/history/check.ts';
@@ -38,12 +39,12 @@ class Script {
     return this.events.find(({ object }) => object?.writer === this.at(label).id)!;
   }
 
-  /** Changes a version wherever it was seen. */
+  /** Modifies a version in every reply and event that contains it. */
   rewrite(label: string, change: Partial<Version>): void {
     Object.assign(this.versionOf(label), change);
   }
 
-  /** As if all watches had expired before their first event. */
+  /** Simulates all watches expiring before their first event. */
   expireWatches(): void {
     for (const watch of this.watches) Object.assign(watch, { events: [], isExpired: true });
   }
@@ -64,7 +65,7 @@ class Script {
     const before = this.#stored.get(name);
     if (verb === 'list') return { objects: all, revision: this.#revision };
     if (verb === 'get') return { objects: [before!] };
-    // Other kinds take the revisions in between.
+    // Leaves gaps in the revisions, as writes to other kinds would.
     this.#revision += 10;
     const revision = this.#revision;
     const fields = [...(before?.fields ?? Array(FIELDS).fill(0))];
@@ -135,7 +136,7 @@ const bookmarkAt = (event: WatchEvent): WatchEvent => ({ ...event, type: 'BOOKMA
 const DOCTORED: readonly [CheckName, string, Doctor][] = [
   [
     'lost-write',
-    'a late copy of a delete removes the next object',
+    'a delayed duplicate delete removes the next object',
     (h) => drop(h.operations, h.at('delete second')),
   ],
   [
@@ -177,7 +178,7 @@ const DOCTORED: readonly [CheckName, string, Doctor][] = [
     'a reply shows a later write',
     (h) => (h.at('merge').objects = h.at('strategic').objects),
   ],
-  ['foreign-reply', 'a delete of nothing is acknowledged', (h) => (h.at('missing').status = 200)],
+  ['foreign-reply', 'a delete of a missing object is acknowledged', (h) => (h.at('missing').status = 200)],
   [
     'foreign-reply',
     'two deletes report the same object',
@@ -271,7 +272,7 @@ const ALLOWED: readonly [string, Doctor][] = [
     (h) => ['delete first', 'delete second'].map((one) => (h.at(one).deletedUid = undefined)),
   ],
   [
-    'expired watches, and versions that nobody saw',
+    'expired watches, and versions that no client observed',
     unwatched((h) => ['merge', 'enabling', 'delete first'].map((one) => fail(one, 504)(h))),
   ],
   [
@@ -296,7 +297,7 @@ test.each(DOCTORED)('%s: %s', (check, _title, doctor) => {
   expect(findingsAfter(doctor).map((found) => found.check)).toContain(check);
 });
 
-test('every check has a doctored history and is documented', () => {
+test('every check has a corrupted history that triggers it, and is documented', () => {
   expect(new Set(DOCTORED.map(([check]) => check))).toEqual(new Set(CHECKS));
   const reference = readFileSync(join(import.meta.dirname, '../../../docs/reference/scenarios.md'), 'utf8');
   expect(CHECKS.filter((check) => !reference.includes(`\`${check}\``))).toEqual([]);

@@ -15,10 +15,10 @@ test.each([
     replyFrom('2.10.27', { sync_interval: 120e9, sync_always: true }),
     true,
   ],
-  ['2.10 as it comes', replyFrom('2.10.27', { sync_interval: 120e9 }), false, 120_000],
+  ['2.10 with default settings', replyFrom('2.10.27', { sync_interval: 120e9 }), false, 120_000],
   ['2.10 that syncs more often', replyFrom('2.10.27', { sync_interval: 5e9 }), false, 5_000],
-  ['2.10 that does not tell', replyFrom('2.10.27'), undefined],
-  ['2.9, which does not know the setting', replyFrom('2.9.10', { max_memory: 1, store_dir: '/x' }), false],
+  ['2.10 that does not report the setting', replyFrom('2.10.27'), undefined],
+  ['2.9, which lacks the setting', replyFrom('2.9.10', { max_memory: 1, store_dir: '/x' }), false],
 ])('parses the sync setting of a server: %s', (_name, reply, syncAlways, syncEveryMs = undefined) => {
   expect(parseServerInfo(reply)).toEqual({ name: 'n1', version: reply.server.ver, syncAlways, syncEveryMs });
 });

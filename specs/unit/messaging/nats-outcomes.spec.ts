@@ -72,7 +72,7 @@ const sent = (subject: string) => received.all.filter((one) => one === subject).
 const request = () => nats.bus.request('work', text(''), { timeoutMs: 30_000 });
 
 describe.each([
-  ['the first copy', []],
+  ['the first attempt', []],
   ['a copy sent after "no responders"', [NO_RESPONDERS]],
 ])('the reply to %s of a write', (_name, before) => {
   test.each<[string, string, Reply]>([

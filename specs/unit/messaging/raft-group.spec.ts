@@ -13,18 +13,18 @@ const member = (state: string, more: Partial<RaftMember> = {}): RaftMember => {
 };
 
 test.each([
-  ['nobody answers', [], [false, false]],
-  ['one alone cannot elect anybody', ['FOLLOWER'], [false, false]],
-  ['a leader that only its own side hears of', ['LEADER'], [false, false]],
-  ['a leader is there', ['FOLLOWER', 'LEADER'], [true, false]],
-  ['most are there, and none leads', ['FOLLOWER', 'FOLLOWER'], [false, true]],
-  ['an election that nobody has won yet', ['FOLLOWER', 'CANDIDATE'], [false, true]],
+  ['no member responds', [], [false, false]],
+  ['a single follower has no quorum', ['FOLLOWER'], [false, false]],
+  ['a leader without a quorum', ['LEADER'], [false, false]],
+  ['a leader with a quorum', ['FOLLOWER', 'LEADER'], [true, false]],
+  ['a quorum without a leader', ['FOLLOWER', 'FOLLOWER'], [false, true]],
+  ['an election in progress', ['FOLLOWER', 'CANDIDATE'], [false, true]],
 ] as const)('detects a leader or the need for an election: %s', (_, states, expected) => {
   const members = states.map((state) => member(state));
   expect([hasRaftLeader(members), needsElection(members)]).toEqual(expected);
 });
 
-test('a group with empty logs is left to elect its first leader', () => {
+test('does not request an election for a group whose logs are all empty', () => {
   const empty = member('FOLLOWER', { pindex: 0, pterm: 0 });
   expect(needsElection([empty, empty, empty])).toBe(false);
   expect(needsElection([empty, member('FOLLOWER')])).toBe(true);

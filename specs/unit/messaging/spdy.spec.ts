@@ -216,9 +216,9 @@ test('a client and a server exchange data on several streams, which end or reset
 });
 
 test.each([
-  ['an even number', openFrame(2, new HeaderWriter().block({}))],
+  ['an even ID', openFrame(2, new HeaderWriter().block({}))],
   ['no headers', openFrame(1, Buffer.alloc(0))],
-  ['a number that was used', Buffer.concat([1, 1].map((id) => openFrame(id, new HeaderWriter().block({}))))],
+  ['a reused ID', Buffer.concat([1, 1].map((id) => openFrame(id, new HeaderWriter().block({}))))],
 ])('a stream with %s closes the connection', async (_, bytes) => {
   const { server, up } = pair();
   up.write(bytes);

@@ -107,7 +107,7 @@ test("grants the name to another machine with a higher epoch after the holder's 
   expect(contextOf(walk([claim('3', 500)], taken)).epoch).toBe(70_001);
 });
 
-test('treats a rebooted machine as a new holder, and records a Rebooted Event', () => {
+test('treats a rebooted machine as a new holder of the node name, and records a Rebooted Event', () => {
   expect(replyTo(ready(), claim('1', 5_000, 'b2'))).toEqual({ granted: false, holder: '10.0.0.1' });
   const booted = walk([claim('1', 70_000, 'b2')], silent());
   expect(contextOf(booted)).toMatchObject({ holder: { machine: '1', boot: 'b2' }, epoch: 70_000 });

@@ -130,7 +130,7 @@ test('with a zero grace period and a finalizer, keeps taking status reports unti
   expect(stepper.step(free, { type: 'object.changed', at: 3 } as never).done).toBe(true);
 });
 
-test('a yielding pod is stopped on its node before it is rescheduled', () => {
+test('a pod that loses a scheduling conflict is stopped on its node before it is rescheduled', () => {
   const yielding = walk(PATHS.yielding!);
   const effects = [
     { type: 'announce', params: { fact: 'unscheduled', node: 'n1', message: 'too near' } },
@@ -143,7 +143,7 @@ test('a yielding pod is stopped on its node before it is rescheduled', () => {
   expect(specOf(placing)).toEqual({});
 });
 
-test('ignores a yield result from an earlier run request', () => {
+test('ignores a scheduling conflict that was found for an earlier run request', () => {
   const again = stepper.step(walk(PATHS.bound!), { type: 'xstate.after.reorder.pod.bound', at: 2 } as never);
   expect(again.value).toBe('bound');
   expect(

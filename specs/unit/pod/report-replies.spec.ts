@@ -20,8 +20,12 @@ test.each([
   ['new', report, { accepted: true, unknown: false }],
   ['a duplicate', { ...report, counter: 10 }, { accepted: true, unknown: false }],
   ['from another node', { ...report, node: 'n2' }, { accepted: false, unknown: true }],
-  ['about a former pod of this name', { ...report, uid: 'v' }, { accepted: false, unknown: true }],
-  ['from a clock set back', { ...report, counter: 3 }, { accepted: false, unknown: false, counter: 10 }],
+  ['for a previous pod with the same name', { ...report, uid: 'v' }, { accepted: false, unknown: true }],
+  [
+    'numbered lower after a clock was set back',
+    { ...report, counter: 3 },
+    { accepted: false, unknown: false, counter: 10 },
+  ],
 ])('replies to a report that is %s', (_what, event, expected) => {
   expect(Pod.answer!(event, record, {})).toEqual(expected);
 });

@@ -41,7 +41,7 @@ test('evicted pods are deleted first, then the oldest, and never a running pod',
   expect(await names(cluster)).toEqual(['a', 'b', 'newest', 'running']);
 });
 
-test('a pod that a finalizer holds does not cause more deletions', async () => {
+test('a pod that waits for a finalizer does not cause more deletions', async () => {
   await using cluster = await start(1);
   await run(cluster, 'held', 'good', ['example.com/hold']);
   await run(cluster, 'kept', 'good');

@@ -80,7 +80,7 @@ test.each([
   ]);
 });
 
-test('the next run is the first minute that the range contains', () => {
+test('the next run of a minute range with a step is the first matching minute', () => {
   const minute = fc.nat(59);
   const property = fc.property(
     minute,

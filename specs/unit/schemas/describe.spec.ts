@@ -23,7 +23,7 @@ test('meta annotates a copy of a codec and leaves the shared original unchanged'
   expect(isRight(inner.decode({ id: 1 }))).toBe(true);
 });
 
-test("describes Troupe's shapes", () => {
+test('describes struct, list, map and enum codecs', () => {
   expect(describeCodec(outer)).toEqual({
     name: 'Outer',
     type: 'object',
@@ -103,7 +103,7 @@ test('generates exactly one table for every struct of a Pod', () => {
   );
 });
 
-test('a shape inside an io-ts type reports the field path of an error', () => {
+test('a struct codec nested in an io-ts type reports the field path of an error', () => {
   const result = t.type({ pod: outer }).decode({ pod: { inner: { id: 'x' } } });
   if (isRight(result)) throw new Error('it decoded');
   expect(result.left.map(({ context, message }) => [context.map(({ key }) => key), message])).toEqual([

@@ -38,22 +38,22 @@ test('sets the defaults of a Job', () => {
 
 test.each<[string, object, RegExp]>([
   [
-    'pods that never end',
+    'no restartPolicy',
     restarting(),
     /^Job\.batch "sum" is invalid: spec\.template\.spec\.restartPolicy: Required value: valid values: "OnFailure", "Never"$/,
   ],
   [
-    'fewer than none',
+    'negative completions',
     { completions: -1 },
     /spec\.completions: Invalid value: -1: must be greater than or equal to 0/,
   ],
   [
-    'no number of indexes',
+    'Indexed mode without completions',
     { completionMode: 'Indexed', parallelism: 2 },
     /spec\.completions: Required value: when completion mode is Indexed/,
   ],
   [
-    'a selector of its own',
+    'a selector without manualSelector',
     { selector: { matchLabels: { a: 'b' } } },
     /spec\.selector: .*: `selector` not auto-generated/,
   ],
@@ -62,35 +62,39 @@ test.each<[string, object, RegExp]>([
     restarting('Never', { 'job-name': 'other' }),
     /spec\.template\.metadata\.labels\[job-name\]: .*: must be 'sum'/,
   ],
-  ['a selector by hand that is none', { manualSelector: true }, /spec\.selector: Required value/],
+  ['manualSelector but no selector', { manualSelector: true }, /spec\.selector: Required value/],
   [
-    'a selector by hand that selects others',
+    'a manual selector that does not match the template',
     { manualSelector: true, selector: { matchLabels: { a: 'b' } } },
     /spec\.template\.metadata\.labels: .*: `selector` does not match template `labels`/,
   ],
   [
-    'a policy about failures of pods that are restarted',
+    'a podFailurePolicy and restartPolicy OnFailure',
     { ...codes({}), ...restarting('OnFailure') },
     /restartPolicy: Invalid value: "OnFailure": only "Never" is supported when podFailurePolicy is specified/,
   ],
   [
-    'a policy about success',
+    'exit code 0 in an In rule',
     codes({ values: [0, 1] }),
     /values\[0\]: Invalid value: 0: must not be 0 for the In operator/,
   ],
-  ['a disorder', codes({ values: [3, 1] }), /onExitCodes\.values: Invalid value: \[3,1\]: must be ordered/],
   [
-    'a policy about nobody',
+    'unsorted exit codes',
+    codes({ values: [3, 1] }),
+    /onExitCodes\.values: Invalid value: \[3,1\]: must be ordered/,
+  ],
+  [
+    'a rule for an unknown container',
     codes({ containerName: 'x' }),
     /containerName: Invalid value: "x": must be one of the container/,
   ],
   [
-    'a rule about nothing',
+    'a rule without exit codes or conditions',
     failing({ action: 'Count' }),
     /rules\[0\]: .*specifying one of OnExitCodes and OnPodConditions is required/,
   ],
   [
-    'a pod made up for too early',
+    'a podFailurePolicy and podReplacementPolicy TerminatingOrFailed',
     { ...codes({}), podReplacementPolicy: 'TerminatingOrFailed' },
     /podReplacementPolicy: Unsupported value: "TerminatingOrFailed": supported values: "Failed"/,
   ],

@@ -183,7 +183,7 @@ test.each([
   [Buffer.from('a: b\n', 'utf16le'), 'UTF-16 without a byte order mark'],
   [Buffer.from('\ufeffa: b\n', 'utf16le').subarray(0, -1), 'not valid UTF-16'],
   [Buffer.from('fffe000061000000', 'hex'), 'UTF-32'],
-])('names the encoding of bytes that it cannot read (%#)', (bytes, message) => {
+])('reports the encoding of a file that it cannot decode (%#)', (bytes, message) => {
   expect(() => decodeText(bytes, 'web.yaml')).toThrow(message);
 });
 
@@ -191,6 +191,6 @@ test.each([
   ['```yaml\na: 1\n```\n', 'Markdown code fence'],
   ['// note\n{\n"a": 1}\n', 'JSON has no comments'],
   ['a: 1\nb:\u00a02\nc: 3\n', 'no-break space'],
-])('names the mistake in pasted text (%#)', (text, hint) => {
+])('gives a hint for common mistakes in pasted text (%#)', (text, hint) => {
   expect(parseFailure(text)).toContain(hint);
 });

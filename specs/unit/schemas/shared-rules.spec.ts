@@ -2,7 +2,7 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { findCondition, isConditionTrue } from '../../../schemas/conditions.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 
-describe('rules that kinds share', () => {
+describe('helpers shared by all kinds', () => {
   it('doubles a back-off up to its limit', () => {
     const delays = [0, 1, 2, 3, 5_000].map((attempt) => backOff(attempt, 100, 500));
     expect(delays).toEqual([100, 200, 400, 500, 500]);

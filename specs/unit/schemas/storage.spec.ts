@@ -107,42 +107,47 @@ const IMMUTABLE =
   'spec: Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
 
 test.each<[string, object, object, string]>([
-  ['a volume is named', claim('c', '1Gi'), claim('c', '1Gi', { volumeName: 'v' }), 'valid'],
-  ['a bound claim asks for more', bound('3Gi'), bound('4Gi'), 'valid'],
   [
-    'a bound claim asks for less',
+    'volumeName is set on an unbound claim',
+    claim('c', '1Gi'),
+    claim('c', '1Gi', { volumeName: 'v' }),
+    'valid',
+  ],
+  ['a bound claim requests more storage', bound('3Gi'), bound('4Gi'), 'valid'],
+  [
+    'a bound claim requests less than its capacity',
     bound('3Gi'),
     bound('2Gi'),
     'spec.resources.requests.storage: Forbidden: field can not be less than status.capacity',
   ],
-  ['what could not be had is taken back', bound('9Gi'), bound('4Gi'), 'valid'],
+  ['a request is reduced after a failed expansion', bound('9Gi'), bound('4Gi'), 'valid'],
   [
-    'a claim without a volume asks for more',
+    'an unbound claim requests more storage',
     claim('c', '1Gi'),
     claim('c', '2Gi'),
     `${IMMUTABLE}\n  spec.resources.requests.storage: "1Gi" -> "2Gi"`,
   ],
   [
-    'another volume',
+    'a changed volumeName',
     bound('3Gi'),
     bound('3Gi', { volumeName: 'w' }),
     `${IMMUTABLE}\n  spec.volumeName: "v" -> "w"`,
   ],
   [
-    'another source',
+    'a changed volume source',
     volume('v', '1Gi'),
     volume('v', '1Gi', { hostPath: { path: '/other' } }),
     'spec.persistentvolumesource: Forbidden: spec.persistentvolumesource is immutable after creation\n' +
       '  spec.hostPath.path: "/data/v" -> "/other"',
   ],
   [
-    'other parameters',
+    'changed StorageClass parameters',
     storageClass('s'),
     storageClass('s', { parameters: { a: 'b' } }),
     'parameters: Forbidden: updates to parameters are forbidden.',
   ],
   [
-    'another reclaimPolicy',
+    'a changed reclaimPolicy',
     storageClass('s'),
     storageClass('s', { reclaimPolicy: 'Retain' }),
     'reclaimPolicy: Forbidden: updates to reclaimPolicy are forbidden.',

@@ -65,7 +65,7 @@ test('every field is read, or listed in schemas/unsupported-fields.ts', () => {
   expect([...served].filter((field) => !EXPLAINED.has(field) && !read.has(field.split('.')[1]!))).toEqual([]);
 });
 
-test('every listed field is served', () => {
+test('every field in the exception lists belongs to a served kind', () => {
   expect([...EXPLAINED].filter((field) => !served.has(field))).toEqual([]);
 });
 
@@ -75,7 +75,7 @@ function warningsOf(spec: object, container: object = {}, annotations: object = 
   return orThrow(validate(deployment(1, { template: own }), { strict: true })).warnings;
 }
 
-test('a warning names the path and the consequence', () => {
+test('a warning about an unsupported field states its path and the consequence', () => {
   expect(warningsOf({ hostUsers: false, securityContext: { seLinuxChangePolicy: 'Recursive' } })).toEqual([
     'spec.template.spec.hostUsers: not supported by Troupe: containers will not start',
     'spec.template.spec.securityContext.seLinuxChangePolicy: not supported by Troupe: the field has no effect',

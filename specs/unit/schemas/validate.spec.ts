@@ -331,7 +331,7 @@ describe('Pod updates', () => {
       `${MAY_CHANGE}\n  spec.containers[0].command: null -> ["sh"]`,
     ],
     [
-      'grace',
+      'termination grace period',
       (spec) => {
         spec.terminationGracePeriodSeconds = 1;
       },

@@ -46,7 +46,7 @@ async function isolatedPod(firewall: Firewall, spec: object = {}, maxPayloadByte
   return { clock: world.clock, host, agent, start, state, reasons, runtime: drivers.runtime };
 }
 
-test('no container starts while its rules cannot be written', async () => {
+test('no container starts while the firewall rules of its pod cannot be written', async () => {
   const firewall = Object.assign(new RecordingFirewall(), { isBroken: true });
   const { clock, state, reasons } = await isolatedPod(firewall);
   expect(await state()).toEqual(['Pending', 'True']);
@@ -56,14 +56,14 @@ test('no container starts while its rules cannot be written', async () => {
   expect(await state()).toEqual(['Running', 'False']);
 });
 
-test('a node reports rules that do not fit in a message', async () => {
+test('a node reports NetworkPolicyUnavailable when its rules exceed the message size limit', async () => {
   const ports = Array.from({ length: 3_000 }, (_, i) => ({ port: 10_000 + i }));
   const spec = { ingress: [{ from: [{ podSelector: {} }], ports }] };
   const { state } = await isolatedPod(new RecordingFirewall(), spec, 140_000);
   expect(await state()).toEqual(['Pending', 'True']);
 });
 
-test("on another runtime's network the pod runs, and both node and pod report it", async () => {
+test('on an unmanaged network, the pod runs and both node and pod report that policies are not enforced', async () => {
   const { state, reasons } = await isolatedPod(UNMANAGED_FIREWALL);
   expect(await state()).toEqual(['Running', 'True']);
   expect(reasons).toContain('NetworkPolicyNotEnforced');

@@ -81,7 +81,10 @@ function bootstrap(...args: string[]): { status: number | null; stdout: string; 
   return { status, stdout, stderr: stderr.replace(/\d+\.\d s/g, '0.0 s') };
 }
 
-/** A jest that prints its side, folders and last argument, reports `counts` for each run and ends with `code`. */
+/**
+ * A Jest stub that prints TROUPE_SPEC_SIDE, its folders and its last argument, reports `counts` for each run and exits
+ * with `code`.
+ */
 const jestThat = (counts: object, code: number) => `
   const folders = process.argv.slice(3, process.argv.indexOf('--ci')).map((path) => require('path').basename(path));
   console.log(process.env.TROUPE_SPEC_SIDE, folders.join(), process.argv.at(-1));
@@ -121,13 +124,13 @@ test('prints compile errors and starts nothing', async () => {
 
 const PASSING = { passed: 20, failed: 0, skipped: 0, brokenFiles: 0 };
 
-test('test runs the memory side and installs no Debian package', async () => {
+test('`npm test` runs the specs on in-memory adapters and installs no Debian package', async () => {
   await write({ [JEST]: jestThat(PASSING, 0), 'setup/debian.json': 'not read' });
   const { status, stdout } = bootstrap('test', 'a.spec');
   expect([status, stdout]).toEqual([0, 'memory conformance,unit a.spec\n22 passed, 0 failed\n']);
 });
 
-test('test:system runs the real side and the system specs', async () => {
+test('`npm run test:system` runs the conformance specs on real adapters, and the system specs', async () => {
   await write({ [JEST]: jestThat(PASSING, 0) });
   const { status, stdout } = bootstrap('test:system', 'b.spec');
   expect([status, stdout]).toEqual([0, 'real conformance b.spec\nreal system b.spec\n40 passed, 0 failed\n']);
@@ -146,7 +149,7 @@ test('a filter that matches no spec fails', async () => {
   expect([status, stderr]).toEqual([1, expect.stringContaining('no spec in this suite matches "typo"')]);
 });
 
-test('test runs every part despite failures, and reports the counts per part', async () => {
+test('`npm test` runs every part despite failures, and reports the counts per part', async () => {
   await write({
     [BIOME]: 'console.log("cli/main.ts lint/style"); process.exit(1);',
     [JEST]: jestThat({ passed: 3, failed: 2, skipped: 0, brokenFiles: 1 }, 1),

@@ -17,7 +17,7 @@ const configMap = (name: string, data = {}) => ({
   data,
 });
 
-test('the sums over all hosts describe the cluster, without a label per object', async () => {
+test('metrics summed over all hosts describe the cluster, without per-object labels', async () => {
   await using cluster = await startCluster({ time: 'virtual', hosts: 2 });
   await cluster.advance('10s');
   await cluster.apply(webDeployment('shopfront', 7));
@@ -50,7 +50,7 @@ test('the sums over all hosts describe the cluster, without a label per object',
   expect(both + (await cluster.metrics('n1'))).not.toMatch(/shopfront|default/);
 });
 
-test('clusters in one process count separately', async () => {
+test('clusters in one process have separate metrics', async () => {
   await using first = await startCluster({ time: 'virtual' });
   await using second = await startCluster({ time: 'virtual' });
   await first.apply(configMap('a'));
@@ -77,7 +77,7 @@ test('an agent measures each pod start once, and not again after it restarts', a
   expect(metric(await cluster.metrics('n1'), 'troupe_pod_start_duration_seconds_count')).toBe(0);
 });
 
-test("a user's kind shows its backlog, quarantine and dead letters", async () => {
+test('reports the mailbox depth, quarantines and dead letters of a custom kind', async () => {
   const fail = assign(() => {
     throw new Error('broken');
   });
@@ -102,7 +102,7 @@ test("a user's kind shows its backlog, quarantine and dead letters", async () =>
   expect(metric(await cluster.metrics('h1'), 'troupe_actors', { state: 'armed' })).toBe(1);
 });
 
-test('a commit that loses the compare-and-set is a conflict', async () => {
+test('counts a commit that loses the compare-and-set as a conflict', async () => {
   await using cluster = await startCluster({ time: 'virtual' });
   await cluster.apply(configMap('a'));
   const { bucket } = cluster.hosts[0]!.kernel;
@@ -136,7 +136,7 @@ describe('through a gateway', () => {
   });
   afterAll(() => gateway.close());
 
-  test('every path needs a role, and system:monitoring is enough', async () => {
+  test('every metrics path requires authorization, which system:monitoring grants', async () => {
     const statuses = (options: object) =>
       Promise.all(
         [...PATHS, '/metrics/hosts', '/metrics/nodes'].map(
@@ -150,7 +150,7 @@ describe('through a gateway', () => {
     expect(await statuses({ headers })).toEqual(Array(5).fill(200));
   });
 
-  test('it counts its own requests, and unknown paths create no labels', async () => {
+  test('the gateway counts its own requests, and unknown paths create no labels', async () => {
     await gateway.request('POST', '/api/v1/namespaces/default/configmaps', { body: configMap('a') });
     await gateway.request('GET', '/api/v1/namespaces/default/configmaps/missing');
     for (const path of ['/api/v1/junk', '/junk', '/api/v1/%zz']) await gateway.request('GET', path);
@@ -169,11 +169,11 @@ describe('through a gateway', () => {
     ['/metrics/hosts/%3E', 503, 'host ">" is not connected'],
     ['/api/v1/nodes/n9/proxy/metrics', 404, 'nodes "n9" not found'],
     ['/api/v1/nodes/n1/proxy/metrics/cadvisor', 404, 'the proxy subresource of a node serves only /metrics'],
-  ])('%s is an error', async (path, status, message) => {
+  ])('GET %s returns an error', async (path, status, message) => {
     expect(await gateway.request('GET', path)).toMatchObject({ status, value: { message } });
   });
 
-  test('the guide lists exactly the families that are served', async () => {
+  test('the monitoring guide lists exactly the metric families that are served', async () => {
     const texts = await Promise.all(PATHS.map(async (path) => (await gateway.request('GET', path)).text));
     const served = [...texts.join('').matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
     const guide = readFileSync('docs/operations/monitoring.md', 'utf8')
@@ -184,7 +184,7 @@ describe('through a gateway', () => {
   });
 });
 
-test('a family has a bounded number of series, and label values stay text', () => {
+test('limits the number of series in a metric family, and escapes label values', () => {
   const tally = new Tally('state');
   tally.add(['a"} 1\nforged 2']);
   for (let index = 0; index < MAX_SERIES + 10; index += 1) tally.add([`s${index}`]);

@@ -52,7 +52,7 @@ test.each([
   expect(tracingSettings({ ...endpoint, ...env })).toEqual({ warnings: [`tracing is off: ${reason}`] });
 });
 
-test('a variable without effect is a warning, and tracing stays on', () => {
+test('an unsupported variable causes a warning, and tracing stays on', () => {
   expect(
     tracingSettings({ ...endpoint, OTEL_METRICS_EXPORTER: 'otlp', OTEL_CONFIG_FILE: '/etc/otel.yaml' }),
   ).toEqual({

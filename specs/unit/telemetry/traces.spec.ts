@@ -134,7 +134,7 @@ test("a client's request is a child of the application's active span", async () 
   expect(named('cri StartContainer')).toMatchObject([{ traceId: own.traceId }]);
 });
 
-test('the gateway decides once whether a request is sampled, and traces reads only on request', async () => {
+test('the gateway makes one sampling decision per request, and traces reads only with a traceparent', async () => {
   const { NOT_RECORD, RECORD_AND_SAMPLED } = SamplingDecision;
   const { spans, exporter } = register({
     shouldSample: (_context, _traceId, name) => ({
@@ -177,7 +177,7 @@ test('the gateway decides once whether a request is sampled, and traces reads on
   ]);
 });
 
-test('spans name objects and error codes, and hold no values', async () => {
+test('spans contain object names and error codes, but no field values', async () => {
   const { named, exporter } = register();
   await using cluster = await startCluster({ time: 'virtual' });
   const value = 'hunter2-hunter2';

@@ -136,7 +136,7 @@ describe('a driver with node-local volumes', () => {
     expect(other.storage.requests).toEqual([]);
   });
 
-  test('provisions on another node after the Node has been deleted for long enough', async () => {
+  test('provisions on another node only several minutes after the original Node is deleted', async () => {
     await world.remove('nodes', node);
     await world.advanceSeconds(300);
     expect(other.storage.volumes.size).toBe(0);

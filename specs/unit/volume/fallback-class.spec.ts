@@ -1,4 +1,5 @@
-// The built-in default StorageClass takes a classless claim only when a pod needs it and no classless volume fits.
+// The built-in default StorageClass is assigned to a claim without a class only when a pod needs the claim and no
+// volume without a class fits.
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { DEFAULT_CLASS, FALLBACK_CLASS } from '../../../schemas/volume/default-class.ts';
 
@@ -33,14 +34,14 @@ async function outcome(name: string): Promise<string> {
   return `${status?.phase} ${spec?.storageClassName ?? spec?.volumeName ?? ''}`.trim();
 }
 
-test('a claim that no volume fits gets the class when a pod needs it', async () => {
+test('a claim without a matching volume gets the fallback class when a pod needs it', async () => {
   await Promise.all([volume('1Mi'), claim('a')]);
   expect(await outcome('a')).toBe('Pending');
   await pod('a');
   expect(await outcome('a')).toBe('Bound troupe-local-path');
 });
 
-test('a volume that follows its claim and pod in a manifest is bound; a second claim falls back', async () => {
+test('binds a volume that is created just after its claim and pod, and a second claim gets the fallback class', async () => {
   await Promise.all([claim('a'), claim('b'), pod('a'), pod('b')]);
   await cluster.advance('1s');
   await volume('1Gi');

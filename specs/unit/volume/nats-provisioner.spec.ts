@@ -61,14 +61,19 @@ test('while no provisioner responds, a claim waits with an Event and can be dele
 });
 
 test.each([
-  ['nonsense', { made: 'yes' }, {}, 'invalid response from "nats.troupe.dev/shared" to provision'],
+  [
+    'a malformed response',
+    { made: 'yes' },
+    {},
+    'invalid response from "nats.troupe.dev/shared" to provision',
+  ],
   [
     'an invalid volume',
     { done: true, capacityBytes: 1, source: {}, isOnNode: false },
     {},
     'spec: Required value: must specify a volume type',
   ],
-  ['a refusal', {}, { 'Nats-Service-Error': 'the disk is full' }, 'the disk is full'],
+  ['an error', {}, { 'Nats-Service-Error': 'the disk is full' }, 'the disk is full'],
 ])('records an Event when the provisioner replies with %s', async (_what, reply, headers, why) => {
   const subject = `troupe.${world.cluster}.storage.shared.provision`;
   world.network.bus('maker').subscribe(subject, (message) => message.respond(encode(reply), headers));

@@ -206,7 +206,8 @@ test('retries with back-off when a driver expands a volume to less than requeste
   await world.create(claim('web', '1Gi', FAST));
   const { volumeName = '' } = (await world.claim('web')).spec!;
   const { storage } = agent;
-  // Stops a retry loop without back-off, so that the spec fails instead of hanging.
+  // The fake driver expands too little for 30 requests only, so a retry loop without back-off fails the spec instead of
+  // hanging it.
   storage.grownBytes = 1024 ** 3;
   const expand = storage.handle.bind(storage);
   storage.handle = (verb, body) => {

@@ -1,4 +1,4 @@
-// Every workload backs off when the API refuses what it creates, whatever the cause, and recovers afterwards.
+// Every workload backs off when the API rejects its create requests, for any cause, and recovers afterwards.
 import { isWebhookError, webhookDenial } from '../../../actors/admission/webhooks/review.ts';
 import { type Cluster, startCluster } from '../../../index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -17,7 +17,7 @@ import {
 const WORKLOADS = ['replicasets', 'deployments', 'statefulsets', 'daemonsets', 'jobs', 'cronjobs'];
 const named = (object: KubeObject, name: string) => ({ ...object, metadata: { name } });
 
-/** One workload of each kind that creates pods. They want 1 + 3 + 3 + 1 + 3 pods. */
+/** One workload of each kind that creates pods, with 1 + 3 + 3 + 1 + 3 desired pods. */
 function podWorkloads(cpu = '100m'): KubeObject[] {
   const spec = {
     ...template().spec,
@@ -36,7 +36,7 @@ function podWorkloads(cpu = '100m'): KubeObject[] {
   ];
 }
 
-/** Webhooks are called only with `api`. */
+/** Starts a cluster. Webhooks are called only if `api` is true. */
 async function start(api = false): Promise<Cluster> {
   const cluster = await startCluster({ time: 'virtual', seed: 1, api, onWarning: () => {} });
   await cluster.faults.delayMessages(1);
@@ -51,7 +51,7 @@ const enforce = (cluster: Cluster, level: string) =>
     metadata: { labels: { 'pod-security.kubernetes.io/enforce': level } },
   });
 
-/** Its Service has no endpoints, so every call fails. */
+/** Registers a webhook whose Service has no endpoints, so every call fails. */
 async function brokenWebhook(cluster: Cluster, rules: object[]): Promise<void> {
   await cluster.apply(
     '{apiVersion: v1, kind: Service, metadata: {name: hook}, spec: {ports: [{port: 443}]}}',
@@ -61,7 +61,7 @@ async function brokenWebhook(cluster: Cluster, rules: object[]): Promise<void> {
 }
 const removeWebhook = (cluster: Cluster) => cluster.delete('validatingwebhookconfigurations', 'spec');
 
-/** Attempts fall at 0, 1, 3, … 63, 127 and 255 s. Each of these workloads must retry once from 70 to 240 s. */
+/** Retries occur at 0, 1, 3, … 63, 127 and 255 s, so each workload must retry once between 70 and 240 s. */
 async function expectBackOff(cluster: Cluster, workloads: number): Promise<void> {
   await cluster.advance('70s');
   const commits = new Map<string, number>();
@@ -152,7 +152,7 @@ test('invalid pods are retried with a back-off, and at once when the template is
   expect(await count(cluster, 'pods')).toBe(8);
 }, 60_000);
 
-test('workloads that outlast the start of their namespace’s deletion back off without Events', async () => {
+test('workloads in a terminating namespace back off without recording Events', async () => {
   await using cluster = await start(true);
   await brokenWebhook(cluster, [{ ...rulesFor(...WORKLOADS)[0], operations: ['DELETE'] }]);
   await cluster.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'old' } });
@@ -202,7 +202,7 @@ test.each([
   60_000,
 );
 
-test('a webhook’s denial with code 500 is a refusal, unlike other internal errors', () => {
+test('treats a webhook denial with code 500 as a webhook error, unlike other internal errors', () => {
   expect(isWebhookError(webhookDenial('check.example.dev', { code: 500 }))).toBe(true);
   expect(isWebhookError(new TroupeError('INTERNAL', 'the store failed'))).toBe(false);
 });

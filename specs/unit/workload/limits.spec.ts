@@ -1,4 +1,4 @@
-// Workloads that are far too large: refused past the limits, and created in bounded batches below them.
+// Very large workloads are rejected above the limits, and their pods are created in bounded batches below them.
 import { inBatches } from '../../../actors/workload/batches.ts';
 import { limitReplicas } from '../../../actors/workload/limits.ts';
 import { startCluster, systemClock } from '../../../index.ts';
@@ -32,7 +32,7 @@ test.each([
   await expect(cluster.apply(object, { dryRun: true })).rejects.toThrow(text);
 });
 
-test('scale obeys the configured limit, and the cluster refuses pods past its own', async () => {
+test('enforces maxReplicas on scale requests, and maxPods on pod creation', async () => {
   cluster = await startCluster({ limits: { maxReplicas: 3, maxPods: 3 } });
   await cluster.create(deployment(3));
   await expect(cluster.scale('deploy', 'web', 4)).rejects.toThrow('less than or equal to 3');
@@ -72,7 +72,7 @@ test.each([
   180_000,
 );
 
-test('the workloads of a host share one bound on requests in flight', async () => {
+test('all workloads on a host share one limit on requests in flight', async () => {
   const scope: any = { signal: new AbortController().signal, world: { clock: systemClock() } };
   const count = { now: 0, peak: 0, done: 0 };
   const work = async () => {

@@ -42,7 +42,7 @@ const count = (names: string, leaving: string[] = [], revision = 5) => ({
 test.each([
   ['no pods exist', 3, '', {}, 3, ''],
   ['one is missing', 3, 'ab', {}, 1, ''],
-  ['deletes the first two of two surplus pods', 1, 'abc', {}, 0, 'ab'],
+  ['deletes two surplus pods in order', 1, 'abc', {}, 0, 'ab'],
   ['does not repeat pending creations', 3, 'a', { making: ['x', 'y'] }, 0, ''],
   ['a pod with a pending deletion counts until it terminates', 3, 'abc', { ending: { a: 'uid-a' } }, 0, ''],
   [

@@ -78,7 +78,7 @@ test('Deployment, ReplicaSet, Pod and Endpoints actors communicate on mailbox su
 });
 
 test.each(['deployment', 'replicaset', 'daemonset', 'statefulset', 'job', 'cronjob'])(
-  'a %s stored as `working` by 0.1.0 keeps its retry timer, and can be stored for 0.1.0 again',
+  'upgrades a %s stored as `working` by 0.1.0 with its retry timer, and downgrades it again',
   (name) => {
     const definition = DEFINITIONS.find(({ kind }) => kind.singular === name)!;
     const deadlines = { [`xstate.after.20000.${name}.working`]: 5 };

@@ -1,4 +1,5 @@
-// Zero values equal absence, and objects that were stored with them, or before a rule existed, keep working.
+// Zero values are equivalent to absent fields. Objects that were stored with zero values, or before a validation rule
+// existed, keep working.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { HeartbeatWorld } from '../../support/heartbeat-world.ts';
@@ -18,7 +19,7 @@ async function setup(object: KubeObject) {
   const until = (work: Promise<unknown>): Promise<any> => world.clock.until(work);
   await until(world.api.create(object));
   await world.advanceSeconds(3);
-  /** Bypasses validation, to store what an older release would have. */
+  /** Writes to the store without validation, to simulate a record from an older release. */
   const store = async (plural: string, change: (spec: any) => void, name = 'web') => {
     const key = `${plural}.default.${name}`;
     const bucket = await world.network.store('release').bucket('troupe_spec');
@@ -98,7 +99,7 @@ test.each(['', null])('clusterIP: %j keeps the allocated address', async (cluste
   expect((await until(api.patch('services', 'web', { spec }))).spec).toEqual(before.spec);
 });
 
-test('an invalid stored object can be edited and deleted, but gains no new errors', async () => {
+test('an invalid stored object can be edited and deleted, but an edit cannot add validation errors', async () => {
   const { world, api, until, store } = await setup(statefulSet(0));
   const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'd' } };
   const invalid = { volumeClaimTemplates: [{ ...claim, spec: { volumeMode: 'Filesystem' } }] };

@@ -152,7 +152,7 @@ export function crashDelayMs({ strikes, settings }: ContainerContext): number {
   return strikes === 0 ? 0 : backOff(strikes - 1, settings.backOffBaseMs, settings.backOffMostMs);
 }
 
-/** Seconds from `at` until `by`, capped at `most` in case the clock is set back. */
+/** Seconds from `at` until `by`, capped at `maxSeconds` in case the clock is set back. */
 export function secondsLeft(by: number, at: number, maxSeconds = Number.POSITIVE_INFINITY): number {
   return Math.min(maxSeconds, Math.max(0, Math.ceil((by - at) / 1_000)));
 }

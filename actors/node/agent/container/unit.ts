@@ -103,7 +103,10 @@ export class ContainerUnit {
     if (image !== this.state.context.settings.image) this.send({ type: 'image.changed', image });
   }
 
-  /** Repeated after each step, until the machine is in a state that can act on it. */
+  /**
+   * Notifies the machine if the current run uses an outdated image. Called after each step, because only some states
+   * handle the event.
+   */
   private checkImage(): void {
     if (this.cell && this.own.container.image !== this.spec.image) {
       this.send({ type: 'container.outdated', at: this.options.node.clock.now() });

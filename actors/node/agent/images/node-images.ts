@@ -13,7 +13,7 @@ export class NodeImages implements ImageManager {
   private readonly collector: ImageCollector | undefined;
   private readonly report: ImageReporter;
 
-  /** Without `disk`, images are never removed. `tell` is called with the node's images whenever they change. */
+  /** Without `disk`, images are never removed. `onChange` is called with the node's images whenever they change. */
   constructor(
     node: Omit<NodeScope, 'images'>,
     disk: DiskUsage | undefined,

@@ -11,7 +11,7 @@ export interface ImageUse {
   readonly usedAt: number;
 }
 
-/** Older entries of `handed` are dropped, because the file includes them by then. */
+/** Older entries of `requestTimes` are dropped, because the file includes them by then. */
 const REQUEST_RETENTION_MS = 3_600_000;
 const FILE = 'images.json';
 

@@ -1,12 +1,12 @@
-// Removes the containers of a terminated pod, with their writable layers and logs. Their last runs move to the pod's
-// file, so that a restarted agent still reports how they ended.
+// Removes the containers of a terminated pod, with their writable layers and logs. Their last runs are saved in the
+// pod's checkpoint, so that a restarted agent still reports their exit status.
 import type { Observation } from '../container/run.ts';
 import { LABEL } from '../scope.ts';
 import { logFolderOf } from './sandbox.ts';
 import type { PodWorker } from './worker.ts';
 
 /**
- * Call {@link saveRemovedRuns} afterwards, because on a full disk the pod's file can only be written once the
+ * Call {@link saveRemovedRuns} afterwards, because on a full disk the checkpoint can only be written once the
  * containers are removed.
  */
 export async function removeDeadContainers(worker: PodWorker): Promise<void> {

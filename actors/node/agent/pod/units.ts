@@ -12,7 +12,7 @@ import type { PodCheckpoint } from './checkpoint.ts';
 import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
 import type { RuntimeContainerState } from './runtime-state.ts';
 
-/** The pod, as its containers see it. */
+/** The parts of the pod worker that its containers use. */
 export interface ContainerOwner {
   readonly node: NodeScope;
   readonly checkpoint: PodCheckpoint;

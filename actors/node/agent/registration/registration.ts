@@ -116,7 +116,7 @@ export class Registration {
     this.delivery.changed(0);
   }
 
-  /** Stops reporting until `announce` is called again. */
+  /** Stops reporting until `startReporting` is called again. */
   stopReporting(): void {
     this.isReporting = false;
   }

@@ -38,7 +38,7 @@ export type AttachmentsOptions = Pick<
   readonly wire: Pick<Wire, 'sendEvent'>;
 };
 
-/** The PersistentVolume currently refuses to attach to the pod. */
+/** Thrown while the PersistentVolume refuses to attach to the pod. */
 export class AttachRefused extends VolumeProblem {}
 
 export class Attachments {

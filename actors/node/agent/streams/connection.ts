@@ -4,7 +4,10 @@ import type { Clock } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import type { Connection } from '../../ports/runtime.ts';
 
-/** A connection error arrives on a separate stream, possibly just after the empty data stream has ended. */
+/**
+ * How long to wait for a connection error. It arrives on a separate stream, possibly just after the empty data stream
+ * has ended.
+ */
 const REFUSAL_MS = 1_000;
 
 export async function pumpConnection(

@@ -116,8 +116,8 @@ export class NodeStreams {
   }
 
   /**
-   * Fails the stream once `why` returns a reason, unless the stream ends by itself shortly after. Returns a function
-   * that stops watching.
+   * Fails the stream once `endReason` returns a reason, unless the stream ends by itself shortly after. Returns a
+   * function that stops watching.
    */
   private failWhenGone(
     worker: PodWorker,

@@ -30,7 +30,7 @@ export class RequeuePass {
     });
   }
 
-  /** Evaluates the next pod. `woken` holds the pods that are already being retried. */
+  /** Evaluates the next pod. `requeued` holds the pods that are already being retried. */
   next(woken: ReadonlyMap<string, unknown>): RequeueResult {
     const { value: pod, done } = this.queue.next();
     if (done) return 'all';

@@ -113,7 +113,7 @@ test.each<[string, string, Uint8Array]>([
   ['invalid base64', 'create', text(secret({ data: { a: CANARY } }))],
   ['a wrong type', 'create', text(secret({ data: { a: { [CANARY64]: CANARY } } }))],
   ['a wrong map', 'apply', text(secret({ stringData: CANARY }))],
-  ['a wrong type to patch in', 'patch', text({ data: { a: [CANARY] } })],
+  ['a patch with a wrong type', 'patch', text({ data: { a: [CANARY] } })],
   ['an invalid patch', 'patch', text(CANARY)],
   ['a patch with a prototype', 'patch', new TextEncoder().encode(`{"data": {"__proto__": "${CANARY}"}}`)],
   ['a wrong kind', 'replace', text({ ...secret({ stringData: { a: CANARY } }), kind: 'ConfigMap' })],

@@ -155,7 +155,7 @@ test.each<[string, JsonSchema, unknown]>([
 test.each<[string, JsonSchema]>([
   ['a repeated pattern', { type: 'string', pattern: `(?:${'ab'.repeat(1_500)}){1000}` }],
   ['folded ranges', { type: 'string', pattern: `(?i)${'[B-\\x{1E942}]'.repeat(100)}` }],
-  ['blanks', ruled(`(true${' '.repeat(60_000)})`)],
+  ['whitespace', ruled(`(true${' '.repeat(60_000)})`)],
   ['brackets', ruled('('.repeat(5_000))],
   ['branches', { type: 'integer', anyOf: times(5_000, (minimum) => ({ minimum })) }],
 ])('a definition is rejected for the cost of %s', (_name, schema) => {

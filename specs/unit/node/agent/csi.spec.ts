@@ -339,17 +339,20 @@ describe('driver capabilities', () => {
     expect(requests.map(([, request]) => request.readonly)).toEqual([isSupported, undefined, true]);
   });
 
-  test.each([true, false])('node_expansion_required: %s', async (isRequired) => {
-    nodeExpansionRequired = isRequired;
-    expect(await volumes.expand(expansion, { staged: root })).toEqual({ done: true, capacityBytes: 128 });
-    expect(requests.map(([, request]) => request.capacityRange.requiredBytes)).toEqual(
-      isRequired ? [100, 128] : [100],
-    );
-    const unmounted = await volumes.expand(expansion, { staged: join(root, 'absent') });
-    expect(unmounted.isNodeExpansionDeferred ?? false).toBe(isRequired);
-  });
+  test.each([true, false])(
+    'expands on the node only if node_expansion_required is set: %s',
+    async (isRequired) => {
+      nodeExpansionRequired = isRequired;
+      expect(await volumes.expand(expansion, { staged: root })).toEqual({ done: true, capacityBytes: 128 });
+      expect(requests.map(([, request]) => request.capacityRange.requiredBytes)).toEqual(
+        isRequired ? [100, 128] : [100],
+      );
+      const unmounted = await volumes.expand(expansion, { staged: join(root, 'absent') });
+      expect(unmounted.isNodeExpansionDeferred ?? false).toBe(isRequired);
+    },
+  );
 
-  test('an offline controller is not called while the volume is attached', async () => {
+  test('a driver with only offline expansion gets no ControllerExpandVolume call while the volume is attached', async () => {
     const attached = { ...expansion, isAttached: true };
     await expect(volumes.expand(attached, { staged: root })).rejects.toThrow('only offline expansion');
     await volumes.expand({ ...attached, deferredBytes: 128 }, { staged: root });

@@ -1,4 +1,5 @@
-// Reclaiming disk space, on the manual clock: free space follows the writable layers that the runtime holds.
+// Disk space reclamation, on the manual clock. Simulated free space depends on the writable layers that the runtime
+// holds.
 import type { Levels } from '../../../../actors/node/ports/machine.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
@@ -97,7 +98,7 @@ test.each(['writer', 'batch'])('%s keeps its status across an agent restart', as
   expect(await fixture.clock.until(fixture.runtime.listPodSandbox())).toHaveLength(1);
 });
 
-test('space is freed when the disk is too full to write the pod file', async () => {
+test("frees space even when the disk is too full to write the pod's checkpoint", async () => {
   await using fixture = await setup();
   await fixture.run('writer');
   const write = fixture.files.write.bind(fixture.files);

@@ -182,7 +182,7 @@ test('sends a heartbeat every second', async () => {
 
 test.each([
   ['that was stopped', 'stop'],
-  ['that its actor did not know', 'unknown'],
+  ['that was unknown to its actor', 'unknown'],
 ] as const)(
   'does not rerun a pod %s if the agent crashed before its removal was acknowledged',
   async (_how, why) => {

@@ -85,7 +85,7 @@ test('a deadline that is set later fails the pod', async () => {
   });
 });
 
-test('empty security options block no pod', async () => {
+test('a pod with empty seLinuxOptions or windowsOptions still runs', async () => {
   const securityContext = { seLinuxOptions: {}, windowsOptions: { hostProcess: false } };
   const { host } = await setup({ securityContext }, { securityContext: { seLinuxOptions: { level: '' } } });
   expect(host.lastReportOf('web').status.phase).toBe('Running');

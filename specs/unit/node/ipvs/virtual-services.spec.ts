@@ -162,8 +162,8 @@ describe('nftables filter for IPVS', () => {
   const verdicts = (route: PortRoute) => text(route).match(/\S.* : goto \S+(?=,| })/g);
 
   test.each<[string, Partial<PortRoute>, string[]]>([
-    ['everywhere', {}, ['inside', 'bear-own', 'bear-own', 'bear-own']],
-    ['nowhere', { targets: [] }, ['refuse', 'refuse', 'refuse', 'refuse']],
+    ['on this node and others', {}, ['inside', 'bear-own', 'bear-own', 'bear-own']],
+    ['on no node', { targets: [] }, ['refuse', 'refuse', 'refuse', 'refuse']],
     ['on this node', { isOutsideLocal: true }, ['inside', 'local-accept', 'local-accept', 'local-accept']],
     [
       'on other nodes only',

@@ -5,8 +5,8 @@ import type { Run } from '../../../../actors/node/drivers/network/real-routes.ts
 const BRIDGE = { bridge: 'troupe0', podCIDR: '10.244.1.0/24' };
 
 /**
- * A fake machine on which `link add` fails with `refusal`. With `others`, the CNI plugin created the bridge after the
- * check.
+ * A fake machine on which `link add` fails with `refusal`. With `cniWinsRace`, the CNI plugin created the bridge after
+ * the check.
  */
 function fakeMachine(others: boolean, refusal: string) {
   const done: string[] = [];

@@ -120,10 +120,10 @@ describe('stale UDP flows', () => {
 
   test.each([
     ['to a target', flow('10.96.0.2', 80, '10.244.1.2', 53), []],
-    ['to a pod that is gone', flow('10.96.0.2', 80, '10.244.1.9', 53), ['10.244.1.9']],
-    ['to a port that is gone', flow('10.96.0.2', 80, '10.244.1.2', 54), ['10.244.1.2']],
+    ['to a removed pod', flow('10.96.0.2', 80, '10.244.1.9', 53), ['10.244.1.9']],
+    ['to a removed port', flow('10.96.0.2', 80, '10.244.1.2', 54), ['10.244.1.2']],
     ['without NAT, from before the Service', flow('10.96.0.2', 80, '10.96.0.2', 80), ['10.96.0.2']],
-    ['by a node port to a pod that is gone', flow('192.0.2.1', 30_053, '10.244.1.9', 53), ['10.244.1.9']],
+    ['through a node port to a removed pod', flow('192.0.2.1', 30_053, '10.244.1.9', 53), ['10.244.1.9']],
     [
       'to a node port, from before the Service',
       flow('192.0.2.1', 30_053, '192.0.2.1', 30_053),
@@ -139,8 +139,8 @@ describe('stale UDP flows', () => {
   test.each([
     ['to its address', flow('10.96.0.2', 80, '10.244.1.2', 53), ['10.244.1.2']],
     ['to its node port', flow('192.0.2.1', 30_053, '10.244.1.2', 53), ['10.244.1.2']],
-    ['of a program at that port', replied(flow('192.0.2.1', 30_053, '192.0.2.1', 30_053)), []],
-    ['to another that has not changed', flow('10.96.0.4', 80, '10.244.1.9', 53), []],
+    ['to a local process on the same port', replied(flow('192.0.2.1', 30_053, '192.0.2.1', 30_053)), []],
+    ['to another, unchanged Service', flow('10.96.0.4', 80, '10.244.1.9', 53), []],
   ])('checks a flow %s after the Service is deleted', (_what, line, expected) => {
     const other = route(3, { protocol: 'udp' });
     expect(staleBackends(line, [udp, other], [other])).toEqual(expected);
@@ -148,8 +148,8 @@ describe('stale UDP flows', () => {
 
   test.each([
     ['from outside', '192.0.2.9', ['10.244.3.2']],
-    ['of a pod', '10.244.1.4', []],
-    ['of the node', '192.0.2.1', []],
+    ['from a pod', '10.244.1.4', []],
+    ['from the node', '192.0.2.1', []],
   ])('checks a flow %s to a remote pod through a node port with a Local policy', (_what, from, expected) => {
     const all = [...targets, { ip: '10.244.3.2', port: 53, isLocal: false }];
     const localOnly = { ...udp, targets: all, isOutsideLocal: true };

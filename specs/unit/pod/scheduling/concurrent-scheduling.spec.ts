@@ -145,8 +145,8 @@ function settled({ pods, log }: ConcurrentSchedulers, rule: Rule) {
 }
 
 /**
- * Counts the pods that were in the other zone at any time before this binding. A pod that has yielded since may still
- * have been observed there, so it is treated like a deleted pod.
+ * Counts the pods that were in the other zone at any time before this binding. A pod that has since been moved by a
+ * scheduling conflict may still have been observed there, so it is treated like a deleted pod.
  */
 function countInOtherZone({ log }: ConcurrentSchedulers, zone: string, before: number): number {
   const inOtherZone = log.slice(0, before).filter(({ object }) => {

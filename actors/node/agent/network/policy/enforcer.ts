@@ -89,7 +89,7 @@ export class PolicyEnforcer {
     while (!signal.aborted) {
       update();
       this.isCheckDue = true;
-      // Independent of the hosts. A failure shows in the node's condition.
+      // Reapplies the rules even if no host is reachable. A failure is reported in the node's condition.
       await this.apply().catch(() => {});
       await clock.sleep(limits.packetsLookMs, signal);
     }

@@ -21,7 +21,7 @@ export class NodeZone {
     this.options = options;
   }
 
-  /** Loads the cached zone. Call it before `learn`. */
+  /** Loads the cached zone. Call it before `update`. */
   async load(): Promise<void> {
     if (this.isRead) return;
     this.isRead = true;
