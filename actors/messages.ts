@@ -21,14 +21,14 @@ import { CidrClaimed, NodeDescribed, NodeEvict, NodeHeard, NodeSilent, NodeSpare
 import { BudgetCounted, DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
 import {
   NodeState,
+  PodBindingConflict,
   PodEvict,
-  PodGaveWay,
   PodGone,
   PodGranted,
   PodHeld,
   PodPlace,
   PodRefused,
-  PodUnplaced,
+  PodUnschedulable,
 } from './pod/events.ts';
 import { ServiceBalanced } from './service/events.ts';
 import { POLICY_MAIL_MESSAGES, POLICY_NODE_MESSAGES } from './service/network-policy/messages.ts';
@@ -230,7 +230,7 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     answer: ReportAnswer,
   },
   { subject: toPod, from: itself, about: 'A node has reserved resources for the pod.', body: PodGranted },
-  { subject: toPod, from: itself, about: 'No node can run the pod now.', body: PodUnplaced },
+  { subject: toPod, from: itself, about: 'No node can run the pod now.', body: PodUnschedulable },
   {
     subject: toPod,
     from: 'its reconcile step',
@@ -243,7 +243,7 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     subject: toPod,
     from: itself,
     about: 'A conflicting pod was bound first.',
-    body: PodGaveWay,
+    body: PodBindingConflict,
   },
   { subject: toPod, from: itself, about: 'The node has removed the pod.', body: PodGone },
   { subject: toNamespace, from: itself, about: 'The namespace is empty.', body: NamespaceEmpty },

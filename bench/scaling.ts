@@ -16,11 +16,11 @@ const BALANCE_MS = 5_000;
 
 /** `host-scaling`: the busiest of three hosts. The baseline is a single host. */
 export async function hostScaling(): Promise<Figure[]> {
-  const baseline = await busiestOf(1);
-  return [{ name: 'host-scaling', value: await busiestOf(3), unit: 'CPU ms/pod', baseline }];
+  const baseline = await measureBusiestHost(1);
+  return [{ name: 'host-scaling', value: await measureBusiestHost(3), unit: 'CPU ms/pod', baseline }];
 }
 
-async function busiestOf(count: number): Promise<number> {
+async function measureBusiestHost(count: number): Promise<number> {
   await using testbed = await openTestbed();
   const hosts: ChildProcess[] = [];
   while (hosts.length < count) hosts.push(await testbed.spawn('host', `h${hosts.length}`));

@@ -18,10 +18,10 @@ const MIB = 2 ** 20;
 /** `SOAK_PODS` selects a single size. */
 export async function soak(): Promise<Figure[]> {
   const pods = Number(process.env.SOAK_PODS);
-  return pods > 0 ? soakOf(pods) : [...(await soakOf(USUAL_PODS)), ...(await soakOf(10 * USUAL_PODS))];
+  return pods > 0 ? runSoak(pods) : [...(await runSoak(USUAL_PODS)), ...(await runSoak(10 * USUAL_PODS))];
 }
 
-async function soakOf(pods: number): Promise<Figure[]> {
+async function runSoak(pods: number): Promise<Figure[]> {
   await using testbed = await openTestbed();
   let host = await testbed.spawn('soak-host', 'h1');
   const restart = async () => {

@@ -68,7 +68,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       cluster: context.cluster,
       name,
       defaultStorageClass: true,
-      ...storeOf(options),
+      ...hostStoreOptions(options),
       ...given,
     });
     const { directory } = options;
@@ -112,14 +112,14 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   }
 }
 
-function storeOf({
+function hostStoreOptions({
   directory,
   clock,
 }: HostProcessOptions): Pick<HostOptions, 'freeDiskBytes' | 'isStoreExternal'> {
-  const place = directory === undefined ? undefined : statePaths(directory);
-  const plan = place && readPlan(place);
-  return place && plan?.privateServer
-    ? { freeDiskBytes: diskGauge(place.nats, clock) }
+  const paths = directory === undefined ? undefined : statePaths(directory);
+  const plan = paths && readPlan(paths);
+  return paths && plan?.privateServer
+    ? { freeDiskBytes: diskGauge(paths.nats, clock) }
     : { isStoreExternal: true };
 }
 

@@ -9,14 +9,14 @@ const INTERVAL_MS = 60_000;
 /** The timestamp that nats-server appends when it rotates its own log. It never removes those files. */
 const NATS_SUFFIX = /^\.\d{4}(\.\d\d){5}\.\d{9}$/;
 
-export interface Logs {
+export interface LogFiles {
   readonly files: readonly string[];
   readonly natsLog: string;
 }
 
 /** Rotates once a minute until `signal` is aborted. */
 export async function keepLogsBounded(
-  logs: Logs,
+  logs: LogFiles,
   { clock, signal, log }: { clock: Clock; signal: AbortSignal; log: (line: string) => void },
 ): Promise<void> {
   while (!signal.aborted) {
@@ -25,7 +25,7 @@ export async function keepLogsBounded(
   }
 }
 
-export async function rotateLogs({ files, natsLog }: Logs, log: (line: string) => void): Promise<void> {
+export async function rotateLogs({ files, natsLog }: LogFiles, log: (line: string) => void): Promise<void> {
   for (const result of await Promise.allSettled([...files.map(rotate), pruneNatsLogs(natsLog)])) {
     if (result.status === 'rejected' && result.reason.code !== 'ENOENT')
       log(`log rotation failed: ${result.reason.message}`);

@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
 
 /** The part of a plan that decides which files a machine has. */
-export interface Membership {
+export interface MachineMembership {
   readonly joined?: { readonly role: 'host' | 'node' };
 }
 
@@ -42,7 +42,7 @@ const credentialFiles = (role: string): RegExp =>
     `context.json ${role}.creds ${role}.nk ${role}-token.creds${role === 'host' ? ' system.creds' : ''}`,
   );
 
-function plannedFiles({ joined }: Membership): RegExp[] {
+function plannedFiles({ joined }: MachineMembership): RegExp[] {
   const byRole = { host: [HOST, STORE], node: [NODE, AGENT, STORAGE] };
   if (joined) return [SUPERVISOR, credentialFiles(joined.role), ...byRole[joined.role]];
   return [SUPERVISOR, ...byRole.host, ...byRole.node];
@@ -87,7 +87,10 @@ function matches(path: string, patterns: readonly RegExp[]): boolean {
 }
 
 /** Relative paths of the files that Troupe created, and of all others. */
-export function stateFiles(directory: string, plan?: Membership): { own: string[]; foreign: string[] } {
+export function stateFiles(
+  directory: string,
+  plan?: MachineMembership,
+): { own: string[]; foreign: string[] } {
   const patterns = [...recognizedFiles(directory), ...(plan ? plannedFiles(plan) : [])];
   const entries = entriesOf(directory);
   return {
@@ -97,7 +100,7 @@ export function stateFiles(directory: string, plan?: Membership): { own: string[
 }
 
 /** Call before the first plan is written. Errors: `SETUP` if a user's file has a name that the plan needs. */
-export function checkNamesAreFree(directory: string, plan: Membership): void {
+export function checkNamesAreFree(directory: string, plan: MachineMembership): void {
   const needed = plannedFiles(plan);
   const taken = stateFiles(directory)
     .foreign.filter((path) => SHARED_FOLDERS.includes(path) || matches(path, needed))
@@ -125,7 +128,7 @@ export function refuseTakenNames(directory: string, taken: readonly string[]): v
 /** Removes Troupe's files except `kept`, then empty folders. The plan is removed last, so that this can be retried. */
 export async function removeStateFiles(
   directory: string,
-  plan: Membership | undefined,
+  plan: MachineMembership | undefined,
   kept: readonly string[],
 ): Promise<void> {
   const paths = stateFiles(directory, plan).own.filter((path) => !kept.includes(path));

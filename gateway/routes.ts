@@ -14,7 +14,7 @@ import { handleBinding } from './objects/pod-subresources.ts';
 import { handleReview } from './objects/reviews.ts';
 import { methodNotAllowed, type PathParams, resourceNotFound } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
-import { openapiIndex, openapiOf } from './openapi/documents.ts';
+import { openapiDocument, openapiIndex } from './openapi/documents.ts';
 import { openapiV2 } from './openapi/v2.ts';
 import type { Aggregation } from './proxy/aggregation.ts';
 import { withProxies } from './proxy/routes.ts';
@@ -99,12 +99,12 @@ function addDiscoveryRoutes(
   const core = resourcesFor(SERVED_KINDS);
   get('/api', ({ headers }) => groupsResponse(core, true, headers.accept));
   get('/apis', async ({ headers }) => groupsResponse(await served(), false, headers.accept));
-  get('/apis/:group', async (_request, { group }) => found(groupDocument(await served(), group!)));
-  get('/api/:version', (_request, { version }) => found(resourcesDocument(core, version!)));
+  get('/apis/:group', async (_request, { group }) => jsonOrNotFound(groupDocument(await served(), group!)));
+  get('/api/:version', (_request, { version }) => jsonOrNotFound(resourcesDocument(core, version!)));
   get('/apis/:group/:version', async (_request, { group, version }) =>
-    found(resourcesDocument(await served(), `${group}/${version}`)),
+    jsonOrNotFound(resourcesDocument(await served(), `${group}/${version}`)),
   );
-  get('/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discovered(kinds)) }));
+  get('/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discoverCustomKinds(kinds)) }));
   get('/openapi/v3/api/:version', ({ query }, { version }) => openapiResponse(kinds, version!, query));
   get('/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
     openapiResponse(kinds, `${group}/${version}`, query),
@@ -112,12 +112,12 @@ function addDiscoveryRoutes(
   get('/openapi/v2', ({ headers }) => openapiV2(SERVED_KINDS, headers.accept));
 }
 
-function found(value: object | undefined): GatewayResponse {
+function jsonOrNotFound(value: object | undefined): GatewayResponse {
   if (value) return { value };
   throw resourceNotFound();
 }
 
-async function discovered(kinds: Discovery): Promise<Kind[]> {
+async function discoverCustomKinds(kinds: Discovery): Promise<Kind[]> {
   return (await kinds.refresh()).all.filter((kind) => !SERVED_KINDS.includes(kind));
 }
 
@@ -127,9 +127,9 @@ async function openapiResponse(
   groupVersion: string,
   query: URLSearchParams,
 ): Promise<GatewayResponse> {
-  const custom = (await discovered(kinds)).filter(({ apiVersion }) => apiVersion === groupVersion);
+  const custom = (await discoverCustomKinds(kinds)).filter(({ apiVersion }) => apiVersion === groupVersion);
   const described = await Promise.all(custom.map((kind) => kinds.withSchema(kind)));
-  const value = openapiOf(groupVersion, SERVED_KINDS, described.flat());
+  const value = openapiDocument(groupVersion, SERVED_KINDS, described.flat());
   if (!value) throw resourceNotFound();
   const headers = query.has('hash') ? { 'Cache-Control': 'public, max-age=31536000, immutable' } : undefined;
   return { value, headers };

@@ -3,7 +3,7 @@ import * as E from 'fp-ts/lib/Either.js';
 import { isMap, isScalar, isSeq, LineCounter, type Node } from 'yaml';
 import { type Cause, TroupeError } from './errors.ts';
 import { isPlainObject } from './shape.ts';
-import { hintFor, reasonOf, syntaxError, syntaxTrees } from './yaml/syntax.ts';
+import { hintFor, syntaxError, syntaxErrorMessage, syntaxTrees } from './yaml/syntax.ts';
 import { ValueReader } from './yaml/values.ts';
 
 export { toYaml } from './yaml/print.ts';
@@ -70,7 +70,7 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
       if (problem) {
         // An error at the end of the file belongs to its last line with text.
         const before = text.trimEnd().split(/\r\n?|\n/, lines.linePos(problem.pos[0]).line);
-        throw parseError(file, before.length, reasonOf(problem) + hintFor(before.at(-1)!));
+        throw parseError(file, before.length, syntaxErrorMessage(problem) + hintFor(before.at(-1)!));
       }
       const value = reader.document(tree.contents);
       const lineOf = (path: string) => lineOfPath(tree.contents!, reader, segmentsOf(path), lines);

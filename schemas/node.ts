@@ -49,7 +49,7 @@ export const nodeCondition = struct(
 );
 
 /** The condition of a node that cannot announce load balancer addresses, so that other nodes take them over. */
-export const NO_BALANCING = 'LoadBalancersUnavailable';
+export const LOAD_BALANCERS_UNAVAILABLE = 'LoadBalancersUnavailable';
 
 const systemInfo = struct(
   'NodeSystemInfo',

@@ -2,9 +2,9 @@
 // no further program starts, and the setup unwinds and removes its temporary files.
 import { spawn } from 'node:child_process';
 
-const OUTPUT_KEPT = 256 * 1024;
+const MAX_OUTPUT_LENGTH = 256 * 1024;
 const KILL_AFTER_MS = 10_000;
-const PIPES_BOUND_MS = 2_000;
+const PIPE_CLOSE_TIMEOUT_MS = 2_000;
 const children = new Set();
 let stoppedBy;
 
@@ -59,7 +59,7 @@ export function runLast(program, args, { cwd, env, quiet = false, shielded = fal
     let output = '';
     let late = false;
     const capture = (chunk) => {
-      output = (output + chunk).slice(-OUTPUT_KEPT);
+      output = (output + chunk).slice(-MAX_OUTPUT_LENGTH);
     };
     for (const stream of quiet ? [child.stdout, child.stderr] : [])
       stream.setEncoding('utf8').on('data', capture);
@@ -88,6 +88,6 @@ export function runLast(program, args, { cwd, env, quiet = false, shielded = fal
     });
     child.once('close', end);
     // A service that a package started may hold the pipes open after the installation has finished.
-    child.once('exit', (code, signal) => timers.push(setTimeout(end, PIPES_BOUND_MS, code, signal)));
+    child.once('exit', (code, signal) => timers.push(setTimeout(end, PIPE_CLOSE_TIMEOUT_MS, code, signal)));
   });
 }

@@ -2,7 +2,7 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
-import type { Held, NodeClaim, NodeClaimAnswer } from '../../schemas/protocols/node-holder.ts';
+import type { NodeClaim, NodeClaimAnswer, NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
@@ -31,11 +31,11 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
     status: nodeStatus,
     checkStatus: checkNodeStatus,
     answer: (event, _before, after) =>
-      event.type === 'node.claim' ? answerClaim(event as NodeClaim, after as Held) : undefined,
+      event.type === 'node.claim' ? answerClaim(event as NodeClaim, after as NodeNameGrant) : undefined,
   });
 }
 
-function answerClaim(claim: NodeClaim, context: Held): NodeClaimAnswer {
+function answerClaim(claim: NodeClaim, context: NodeNameGrant): NodeClaimAnswer {
   if (isHolder(context, claim)) return { granted: true, epoch: context.epoch };
   return { granted: false, holder: context.holder?.address };
 }

@@ -17,9 +17,9 @@ import type { View } from '../kernel/store/view.ts';
 
 /** The prefix length of a node's share of the pod network. */
 export const NODE_PREFIX = 24;
-const VIEW_MS = 1_000;
+const VIEW_TIMEOUT_MS = 1_000;
 
-function idOfRange(cidr: string): ActorId {
+function cidrRecordId(cidr: string): ActorId {
   return { plural: 'podcidrs', namespace: '', name: cidr.replace(/[./]/g, '-') };
 }
 
@@ -76,8 +76,8 @@ function* candidates(
   const abandoned: { readonly cidr: string; readonly node: string }[] = [];
   for (const cidr of subnetsOf(podNetwork, NODE_PREFIX)) {
     if (avoid.some((other) => overlaps(other, cidr))) continue;
-    const seen = scope.view.get(keyOf(idOfRange(cidr)));
-    const owner = seen && ownerIn(seen);
+    const entry = scope.view.get(keyOf(cidrRecordId(cidr)));
+    const owner = entry && cidrOwnerOf(entry);
     if (!owner) free.push(cidr);
     else if (isOurs(owner, scope)) own.unshift(cidr);
     else if (isOwnerInView(owner, scope)) continue;
@@ -121,9 +121,9 @@ async function tryAllocate(
   machine: string | undefined,
   scope: EffectScope,
 ): Promise<boolean> {
-  const id = idOfRange(cidr);
+  const id = cidrRecordId(cidr);
   const stored = scope.view.get(keyOf(id)) === undefined ? undefined : await readPlainRecord(bucket, id);
-  const owner = stored && ownerIn(stored);
+  const owner = stored && cidrOwnerOf(stored);
   if (owner && isOurs(owner, scope)) return true;
   if (owner && (await nodeExists(bucket, owner))) return false;
   const record = plainRecord({
@@ -135,12 +135,12 @@ async function tryAllocate(
   try {
     const revision = await writePlainRecord(bucket, id, record, stored?.revision ?? 0);
     // The next allocation reads the view.
-    await scope.view.reach(revision, VIEW_MS).catch(() => {});
+    await scope.view.reach(revision, VIEW_TIMEOUT_MS).catch(() => {});
     return true;
   } catch (error) {
     if (!hasCode(error, 'STALE_REVISION', 'UNSURE')) throw error;
     const now = await readPlainRecord(bucket, id);
-    return now !== undefined && isOurs(ownerIn(now), scope);
+    return now !== undefined && isOurs(cidrOwnerOf(now), scope);
   }
 }
 
@@ -150,7 +150,7 @@ interface Owner {
   readonly machine?: string;
 }
 
-function ownerIn({ record }: Pick<PlainRecord, 'record'>): Owner {
+function cidrOwnerOf({ record }: Pick<PlainRecord, 'record'>): Owner {
   return record.object.spec as unknown as Owner;
 }
 
@@ -159,8 +159,8 @@ function isOurs({ node, uid }: Owner, scope: EffectScope): boolean {
 }
 
 function isOwnerInView({ node, uid }: Owner, { view }: EffectScope): boolean {
-  const seen = view.get(keyOf({ plural: 'nodes', namespace: '', name: node }));
-  return seen?.record.object.metadata.uid === uid;
+  const entry = view.get(keyOf({ plural: 'nodes', namespace: '', name: node }));
+  return entry?.record.object.metadata.uid === uid;
 }
 
 /** Reads the store, because a lagging view can miss a new node that has just allocated its CIDR. */

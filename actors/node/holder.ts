@@ -1,50 +1,58 @@
 // Tracks which machine holds a node's name. There is one holder at a time, identified by an increasing epoch. Messages
 // from a machine with an older epoch are rejected, and it ignores requests for a newer one. Another machine is refused
 // the name until the holder's heartbeats stop. Pure.
-import type { Held, Holder } from '../../schemas/protocols/node-holder.ts';
+import type { NodeNameGrant, NodeNameHolder } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 
 /**
  * How long a name conflict stays in effect after the other machine's last request. It retries well within this time.
  */
-export const CONTEST_MS = 60_000;
+export const NAME_CONFLICT_MS = 60_000;
 /** Time that a new holder gets to become ready, so that two machines do not keep taking the name from each other. */
 const READY_WITHIN_MS = 10_000;
 
-export function isHolder({ holder }: Held, { machine, boot }: Holder): boolean {
+export function isHolder({ holder }: NodeNameGrant, { machine, boot }: NodeNameHolder): boolean {
   return holder?.machine === machine && holder.boot === boot;
 }
 
 /** Whether the holder's time to become ready has elapsed. */
-export function isIdle({ heldAt = 0 }: Held, at: number): boolean {
+export function isIdle({ heldAt = 0 }: NodeNameGrant, at: number): boolean {
   return at - heldAt > READY_WITHIN_MS;
 }
 
 /** Avoids a write for every retry of the same contender. */
-export function isNewContest({ contested }: Held, { machine, boot }: Holder, at: number): boolean {
+export function isNewContest(
+  { contested }: NodeNameGrant,
+  { machine, boot }: NodeNameHolder,
+  at: number,
+): boolean {
   if (contested?.machine !== machine || contested.boot !== boot) return true;
-  return at - contested.at > CONTEST_MS / 2;
+  return at - contested.at > NAME_CONFLICT_MS / 2;
 }
 
-export function isContested({ contested }: Held, at: number): boolean {
-  return contested !== undefined && at - contested.at <= CONTEST_MS;
+export function isContested({ contested }: NodeNameGrant, at: number): boolean {
+  return contested !== undefined && at - contested.at <= NAME_CONFLICT_MS;
 }
 
 /** The epoch is derived from the time, so it also increases when the Node object is deleted and recreated. */
-export function grantNodeName({ epoch = 0 }: Held, claim: Holder, at: number): Held {
+export function grantNodeName(
+  { epoch = 0 }: NodeNameGrant,
+  claim: NodeNameHolder,
+  at: number,
+): NodeNameGrant {
   return { holder: holderOf(claim), epoch: Math.max(epoch + 1, at), heldAt: at, contested: undefined };
 }
 
-export function contestedBy(claim: Holder, at: number): Held['contested'] {
+export function contestedBy(claim: NodeNameHolder, at: number): NodeNameGrant['contested'] {
   return { ...holderOf(claim), at };
 }
 
-function holderOf({ machine, boot, address }: Holder): Holder {
+function holderOf({ machine, boot, address }: NodeNameHolder): NodeNameHolder {
   return { machine, boot, ...(address !== undefined && { address }) };
 }
 
 /** The Event for a takeover by another machine, or by the same one after a reboot. */
-export function takeoverEvent(name: string, { holder }: Held, claim: Holder): Occurrence {
+export function takeoverEvent(name: string, { holder }: NodeNameGrant, claim: NodeNameHolder): Occurrence {
   if (holder?.machine === claim.machine) {
     const message = `Node ${name} has been rebooted, boot id: ${claim.boot}`;
     return { type: 'Warning', reason: 'Rebooted', message };
@@ -55,13 +63,17 @@ export function takeoverEvent(name: string, { holder }: Held, claim: Holder): Oc
   return { type: 'Warning', reason: 'NodeReplaced', message };
 }
 
-export function nameConflictEvent(name: string, { holder }: Held, claim: Holder): Occurrence {
+export function nameConflictEvent(
+  name: string,
+  { holder }: NodeNameGrant,
+  claim: NodeNameHolder,
+): Occurrence {
   const message =
     `another machine${at(claim)} cannot register as node ${name} while the current ` +
     `one${at(holder)} is sending heartbeats: give it another name`;
   return { type: 'Warning', reason: 'NodeNameConflict', message };
 }
 
-function at(holder: Holder | undefined): string {
+function at(holder: NodeNameHolder | undefined): string {
   return holder?.address === undefined ? '' : ` at ${holder.address}`;
 }

@@ -40,7 +40,7 @@ export class Liveness {
   private readonly limits: LivenessLimits;
   /** By node key. Cleared after this host was disconnected or stalled, since it may have missed heartbeats. */
   private readonly nodes = new Map<string, HeartbeatRecord>();
-  private readonly beats: Subscription;
+  private readonly heartbeats: Subscription;
   private readonly stopStatus: () => void;
   private readonly evictionLimiter: EvictionRateLimiter;
   /** Nodes for which the last check found an event. */
@@ -56,7 +56,7 @@ export class Liveness {
     this.evictionLimiter = new EvictionRateLimiter(host, limits);
     const { bus, clock } = host.world;
     // The subject identifies the node. Apart from the epoch, the payload is informational.
-    this.beats = bus.subscribe(host.subjects.beats, ({ subject, data }) =>
+    this.heartbeats = bus.subscribe(host.subjects.beats, ({ subject, data }) =>
       this.onHeartbeat(tokenOf(subject), data),
     );
     this.stopStatus = bus.onStatus(() => this.nodes.clear());
@@ -68,16 +68,16 @@ export class Liveness {
     this.stopped = true;
     this.stopStatus();
     this.evictionLimiter.stop();
-    this.beats.unsubscribe();
+    this.heartbeats.unsubscribe();
     this.timer.cancel();
   }
 
   /** Ignores heartbeats of unknown nodes, which bounds memory, and those with an outdated epoch. */
   private onHeartbeat(token: string, data: Uint8Array): void {
     const key = `nodes._.${token}`;
-    const seen = this.host.view.get(key);
-    if (seen === undefined) return;
-    const { epoch } = seen.record.actor.context as unknown as NodeContext;
+    const entry = this.host.view.get(key);
+    if (entry === undefined) return;
+    const { epoch } = entry.record.actor.context as unknown as NodeContext;
     if (epoch !== undefined && epochIn(data) < epoch) return;
     const now = this.host.world.clock.monotonic();
     this.nodes.set(key, { sinceAt: now, hasHeartbeat: true });
@@ -93,15 +93,16 @@ export class Liveness {
     for (const key of this.nodes.keys()) {
       if (this.host.view.get(key) === undefined) this.nodes.delete(key);
     }
-    for (const seen of this.host.view.all('nodes')) {
-      const heartbeat = this.nodes.get(seen.key);
+    for (const entry of this.host.view.all('nodes')) {
+      const heartbeat = this.nodes.get(entry.key);
       if (heartbeat === undefined) {
         // No heartbeat since this host started listening, so the timeout starts now.
-        this.nodes.set(seen.key, { sinceAt: now, hasHeartbeat: false });
+        this.nodes.set(entry.key, { sinceAt: now, hasHeartbeat: false });
         continue;
       }
-      const state = seen.record.actor as unknown as State<NodeContext>;
-      if (this.heartbeatEvent(seen.key, state) && this.host.owns(idOfKey(seen.key))) this.due.add(seen.key);
+      const state = entry.record.actor as unknown as State<NodeContext>;
+      if (this.heartbeatEvent(entry.key, state) && this.host.owns(idOfKey(entry.key)))
+        this.due.add(entry.key);
     }
     for (const key of this.evictionLimiter.due().keys()) this.due.add(key);
     for (const key of this.due) this.notify(key);

@@ -5,7 +5,7 @@ import { assign, setup } from 'xstate';
 import type { Node, NodeStatus } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Held } from '../../schemas/protocols/node-holder.ts';
+import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import { clientStatusOf } from './client-status.ts';
@@ -24,7 +24,7 @@ import { conditionsIn } from './status.ts';
 import { withTaints } from './taints.ts';
 import { withTopology } from './topology.ts';
 
-export interface NodeContext extends Held {
+export interface NodeContext extends NodeNameGrant {
   readonly object: Node;
   readonly described?: Readonly<Record<string, unknown>>;
   readonly clientStatus?: NodeStatus;

@@ -52,12 +52,12 @@ export type BindingVerdict =
 export async function verifyBinding(
   scope: EffectScope<Pod>,
   nodeName: string,
-  order?: string,
+  requestId?: string,
 ): Promise<BindingVerdict> {
   await scope.view.reach(scope.fence, VIEW_TIMEOUT_MS);
   for (let attempt = 1; ; attempt += 1) {
     const isComplete = await waitForBoundClaims(scope, nodeName);
-    const standing = await checkRules(scope, nodeName, order);
+    const standing = await checkRules(scope, nodeName, requestId);
     if (standing.verdict !== 'stays' || isComplete) return standing;
     if (attempt >= MAX_VOLUME_CHECKS || scope.signal.aborted) return { verdict: 'lacks' };
   }
@@ -66,7 +66,7 @@ export async function verifyBinding(
 async function checkRules(
   scope: EffectScope<Pod>,
   nodeName: string,
-  order?: string,
+  requestId?: string,
 ): Promise<BindingVerdict> {
   const { view, object } = scope;
   const table = nodeTableOf(view);
@@ -74,9 +74,9 @@ async function checkRules(
   await waitForTurn(table, scope.world.clock);
   const key = keyOf(scope.self);
   const newest = view.get(key);
-  if (order !== undefined && newest && newest.revision > scope.fence) {
+  if (requestId !== undefined && newest && newest.revision > scope.fence) {
     // Skip superseded requests, so that an overloaded host does not repeat the same check.
-    if (runRequestId(newest.record.actor.context as unknown as PodContext) !== order)
+    if (runRequestId(newest.record.actor.context as unknown as PodContext) !== requestId)
       return { verdict: 'overtaken' };
   }
   const self = table.placed.get(key);

@@ -10,21 +10,21 @@ const UPDATE_RETRY_MS = 5_000;
 type Enqueue = (action: AnyType) => void;
 
 /** Sets the timer for taint-based eviction, or cancels it if the deadline is undefined. */
-export function setEvictionTimer(leavesAt: number | undefined, at: number, enqueue: Enqueue): void {
+export function setEvictionTimer(evictAt: number | undefined, at: number, enqueue: Enqueue): void {
   enqueue(cancel('eviction.due'));
-  if (leavesAt !== undefined) enqueue(due('eviction.due', Math.max(0, leavesAt - at)));
+  if (evictAt !== undefined) enqueue(startTimer('eviction.due', Math.max(0, evictAt - at)));
 }
 
-export function armUpdate(enqueue: Enqueue): void {
-  enqueue(due('update.due', UPDATE_RETRY_MS));
+export function setUpdateTimer(enqueue: Enqueue): void {
+  enqueue(startTimer('update.due', UPDATE_RETRY_MS));
 }
 
 export function setOrphanTimer(before: PodContext, after: PodContext, enqueue: Enqueue): void {
-  const isGone = after.node?.exists === false;
-  if (isGone === (before.node?.exists === false)) return;
-  enqueue(isGone ? due('orphan.due', ORPHAN_GRACE_MS) : cancel('orphan.due'));
+  const isNodeDeleted = after.node?.exists === false;
+  if (isNodeDeleted === (before.node?.exists === false)) return;
+  enqueue(isNodeDeleted ? startTimer('orphan.due', ORPHAN_GRACE_MS) : cancel('orphan.due'));
 }
 
 /** Starts a timer that is independent of the current state. The timer's ID is also its event type. */
-const due = (type: 'eviction.due' | 'orphan.due' | 'update.due', delay: number) =>
+const startTimer = (type: 'eviction.due' | 'orphan.due' | 'update.due', delay: number) =>
   raise({ type }, { id: type, delay });

@@ -26,7 +26,7 @@ export const PodGranted = t.intersection(
 );
 
 /** No node fits the pod. `message` has the wording of kube-scheduler. */
-export const PodUnplaced = t.intersection(
+export const PodUnschedulable = t.intersection(
   [
     t.type({ type: t.literal('pod.unplaced'), message: t.string }),
     t.partial({
@@ -55,7 +55,7 @@ export const PodRefused = t.type(
 );
 
 /** The pod's binding conflicts with a pod that was bound earlier. */
-export const PodGaveWay = t.type(
+export const PodBindingConflict = t.type(
   { type: t.literal('pod.gaveWay'), message: t.string, order: t.string },
   'PodGaveWay',
 );
@@ -93,11 +93,11 @@ export type PodEvict = t.TypeOf<typeof PodEvict>;
 
 export const PodEvent = t.union([
   PodGranted,
-  PodUnplaced,
+  PodUnschedulable,
   PodHeld,
   PodPlace,
   PodRefused,
-  PodGaveWay,
+  PodBindingConflict,
   PodGone,
   NodeReported,
   NodeState,

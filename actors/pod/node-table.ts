@@ -103,10 +103,10 @@ export class NodeTable implements SchedulerSnapshot {
   }
 
   namespaceLabels(namespace: string): Labels {
-    const seen = this.view.get(keyOf({ plural: 'namespaces', namespace: '', name: namespace }));
+    const entry = this.view.get(keyOf({ plural: 'namespaces', namespace: '', name: namespace }));
     return {
       'kubernetes.io/metadata.name': namespace,
-      ...(seen?.record.object.metadata.labels ?? NO_LABELS),
+      ...(entry?.record.object.metadata.labels ?? NO_LABELS),
     };
   }
 
@@ -171,8 +171,8 @@ export class NodeTable implements SchedulerSnapshot {
 
   /** True if the view already shows a newer state of the pod than its record at revision `fence`. */
   private isSuperseded(key: string, { uid }: PodInfo, fence: number): boolean {
-    const seen = this.view.get(key);
-    const isNewest = seen?.record.object.metadata.uid === uid && seen.revision <= fence;
+    const entry = this.view.get(key);
+    const isNewest = entry?.record.object.metadata.uid === uid && entry.revision <= fence;
     return !isNewest && this.view.revision >= fence;
   }
 

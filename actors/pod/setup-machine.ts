@@ -25,7 +25,7 @@ import {
   missedStop,
   runRequestId,
 } from './context-updates.ts';
-import { armUpdate, setEvictionTimer, setOrphanTimer } from './deadlines.ts';
+import { setEvictionTimer, setOrphanTimer, setUpdateTimer } from './deadlines.ts';
 import { BY_GARBAGE_COLLECTION, disruptionTargetCondition, PREEMPTED } from './disruption.ts';
 import type { PodEvent } from './events.ts';
 import { preemptedEvent, taintEvictionEvent } from './eviction-events.ts';
@@ -46,7 +46,7 @@ export const podSetup = setup({
     ...kernelEffects,
     syncSpec: enqueueActions(({ context, enqueue }) => {
       enqueue(ownEffect({ type: 'update', params: { node: boundNodeName(context.object) } }));
-      armUpdate(enqueue);
+      setUpdateTimer(enqueue);
     }),
     storeNodeState: enqueueActions(({ context, event, enqueue }) => {
       const after = {

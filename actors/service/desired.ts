@@ -81,11 +81,11 @@ export function sliceFor(
 }
 
 export function endpointsFor(service: Service, backends: readonly Backend[]): Endpoints {
-  const { subsets, isTruncated: isCut } = subsetsFor(service, backends);
+  const { subsets, isTruncated: isOverCapacity } = subsetsFor(service, backends);
   const metadata = metadataFor(service, service.metadata.name, {
     [ENDPOINTS_MANAGED_BY]: ENDPOINTS_CONTROLLER,
   });
-  if (isCut) metadata.annotations = { [OVER_CAPACITY]: 'truncated' };
+  if (isOverCapacity) metadata.annotations = { [OVER_CAPACITY]: 'truncated' };
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }
 

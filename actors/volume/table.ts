@@ -7,7 +7,7 @@ import type { NodeSelector } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { matchesNodeSelector } from '../../schemas/pod/node-selector.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import type { Held } from '../../schemas/protocols/node-holder.ts';
+import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import { PROVISIONERS } from '../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
@@ -311,7 +311,7 @@ export class StorageTable {
 export const NO_CLASS = ' ';
 
 export function toStorageNode({ object: node, actor }: ActorRecord<Node>): StorageNode {
-  const { heldAt } = actor.context as Held;
+  const { heldAt } = actor.context as NodeNameGrant;
   const { name, labels = {}, annotations = {} } = node.metadata;
   const { conditions = [] } = node.status ?? {};
   return {

@@ -10,7 +10,7 @@ import type { SelectorWatch } from '../kernel/dispatch/watch.ts';
 import { type DependentsOutdated, outdated, patchMetadata } from '../kernel/dispatch/writes.ts';
 import type { ActorContext } from '../kernel/registry/definition.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
-import { budgetSelector } from '../pod/disruption/budgets.ts';
+import { budgetSelector } from '../pod/disruption/observe.ts';
 
 /** The part of a summary that adoption reads. */
 export interface Adoptable {

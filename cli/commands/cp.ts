@@ -66,13 +66,16 @@ async function mustExist(local: string): Promise<void> {
   });
 }
 
-async function openRemote(session: Session, place: RemoteFileSpec, flags: CopyFlags): Promise<Remote> {
+async function openRemote(session: Session, location: RemoteFileSpec, flags: CopyFlags): Promise<Remote> {
   const client: Client = await session.client();
-  const name = `${place.namespace ?? session.namespace}/${place.pod}`;
+  const name = `${location.namespace ?? session.namespace}/${location.pod}`;
   const pod = await getActivePod(client, name, 'exec into');
   const container = chooseContainer(session, pod, flags.container);
   const { signal } = session.io;
-  return { path: place.path, run: (words, stdin) => client.exec(name, words, { container, stdin, signal }) };
+  return {
+    path: location.path,
+    run: (words, stdin) => client.exec(name, words, { container, stdin, signal }),
+  };
 }
 
 async function upload(session: Session, source: string, remote: Remote, flags: CopyFlags): Promise<void> {
@@ -81,7 +84,7 @@ async function upload(session: Session, source: string, remote: Remote, flags: C
   const to = isFolder ? path.posix.join(remote.path, name) : path.posix.normalize(remote.path);
   const target = to.length > 1 && to.endsWith('/') ? to.slice(0, -1) : to;
   const keep = flags.preserve === false ? ['--no-same-permissions', '--no-same-owner'] : [];
-  const tar = await remote.run([...tarIn(target), ...keep, '-xmf', '-'], true);
+  const tar = await remote.run([...tarInParentOf(target), ...keep, '-xmf', '-'], true);
   const progress = new CopyProgress(session);
   const [errors, drained] = [forwardStderr(session, tar), discard(tar.stdout)];
   for (const part of [errors, drained]) part.catch(() => {});
@@ -115,7 +118,7 @@ async function download(session: Session, remote: Remote, target: string): Promi
   if (!(await stat(path.dirname(to)).catch(() => undefined))?.isDirectory()) {
     throw new UsageError(`${path.dirname(to)} is not a directory`);
   }
-  const tar = await remote.run([...tarIn(from), '-cf', '-', `./${name}`]);
+  const tar = await remote.run([...tarInParentOf(from), '-cf', '-', `./${name}`]);
   const progress = new CopyProgress(session);
   const errors = forwardStderr(session, tar);
   errors.catch(() => {});
@@ -138,8 +141,8 @@ async function download(session: Session, remote: Remote, target: string): Promi
   await checkTarExit(session, tar);
 }
 
-function tarIn(place: string): string[] {
-  return ['tar', '-C', path.posix.dirname(place)];
+function tarInParentOf(location: string): string[] {
+  return ['tar', '-C', path.posix.dirname(location)];
 }
 
 /** Forwards the standard error of the container's tar. */

@@ -138,7 +138,7 @@ async function describeByKind(
     case 'nodes':
       return describeNode(page, object as Node, await podsOnNode(client, object.metadata.name), events);
     case 'namespaces':
-      return describeNamespace(page, object, ...(await limitsIn(client, object.metadata.name)));
+      return describeNamespace(page, object, ...(await listQuotasAndRanges(client, object.metadata.name)));
     case 'resourcequotas':
       return describeQuota(page, object);
     case 'limitranges':
@@ -223,7 +223,7 @@ async function podsOnNode(client: Client, node: string): Promise<Pod[]> {
 
 // COMPAT(0.1.0): tolerates hosts without quotas and limit ranges.
 /** The user may lack permission for these lists, and an older host does not serve them. */
-function limitsIn(client: Client, namespace: string) {
+function listQuotasAndRanges(client: Client, namespace: string) {
   const itemsOf = <T>(list: Promise<{ readonly items: readonly T[] }>) =>
     list.then(
       ({ items }) => items,

@@ -36,7 +36,7 @@ export interface GetOptions {
   readonly ignoreNotFound?: boolean;
 }
 
-interface Listing extends GetOptions {
+interface ListingOptions extends GetOptions {
   /** Overrides the kind's default columns. */
   readonly columns?: (wide: boolean) => Column[];
 }
@@ -90,7 +90,7 @@ export function declareListing(command: Parameters<CommandDefinition['declare']>
 export async function getObjects(
   session: Session,
   selections: Selection[],
-  options: Listing,
+  options: ListingOptions,
 ): Promise<number> {
   const output = parseOutputFormat(options.output);
   const named = selections.some(({ names }) => names.length > 0);
@@ -144,7 +144,7 @@ function print(
   session: Session,
   found: { kind: Kind; objects: KubeObject[] }[],
   output: OutputFormat | undefined,
-  options: Listing,
+  options: ListingOptions,
   named: boolean,
 ): void {
   const { stdout } = session.io;
@@ -176,7 +176,7 @@ function warnNoResources(session: Session, found: { kind: Kind }[], { allNamespa
 
 function tableOf(
   kind: Kind,
-  options: Listing,
+  options: ListingOptions,
   output: OutputFormat | undefined,
   hasSeveralKinds: boolean,
 ): Table {
@@ -192,7 +192,7 @@ function tableOf(
 async function watch(
   session: Session,
   selections: Selection[],
-  options: Listing,
+  options: ListingOptions,
   output: OutputFormat | undefined,
 ): Promise<number> {
   const [selection, ...more] = selections;

@@ -51,12 +51,12 @@ export const command: CommandDefinition<HistoryFlags> = {
     if (!history.complete)
       session.warn(`Warning: changes before revision ${changes[0]!.revision} are not retained`);
     if (output) session.io.stdout.write(documentText({ ...history, changes }, output));
-    else for (const line of changes.flatMap(linesOf)) session.print(oneLine(line));
+    else for (const line of changes.flatMap(formatChange)) session.print(oneLine(line));
     return 0;
   },
 };
 
-function linesOf({ revision, time, type, cause, state, diff = [], truncated }: ObjectChange): string[] {
+function formatChange({ revision, time, type, cause, state, diff = [], truncated }: ObjectChange): string[] {
   const why = [cause.type, cause.name, cause.user && `by ${cause.user}`, cause.from && `from ${cause.from}`]
     .filter(Boolean)
     .join(' ');

@@ -70,7 +70,7 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
     );
   }
   const output = parseOutputFormat(options.output, ['json', 'yaml', 'name']);
-  const body = await bodyOf(session, options);
+  const body = await readPatchBody(session, options);
   const client = await session.client();
   for (const { kind, names } of await discoverSelections(session, args, 'patch')) {
     if (names.length === 0) throw new UsageError('resource(s) were provided, but no name was specified');
@@ -91,7 +91,7 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
   }
 }
 
-async function bodyOf(
+async function readPatchBody(
   session: Session,
   { patch: text, patchFile, type }: PatchCommandOptions,
 ): Promise<object> {

@@ -31,7 +31,7 @@ function describeFields(
   const sorted = Object.entries(fields).sort(([left], [right]) => (left < right ? -1 : 1));
   for (const [key, value] of sorted) {
     if (value === null || value === undefined) continue;
-    const label = labelOf(key);
+    const label = fieldLabel(key);
     if (typeof value !== 'object') page.line(level, `${label}:  ${value}`);
     else if (!Array.isArray(value)) {
       page.line(level, `${label}:`);
@@ -47,7 +47,7 @@ function describeFields(
 }
 
 /** Converts a field name such as `podCIDR` to the label `Pod CIDR`. */
-function labelOf(key: string): string {
+function fieldLabel(key: string): string {
   const words = key.replace(/([a-z\d])([A-Z])/g, '$1 $2').replace(/([A-Z]+)([A-Z][a-z])/g, '$1 $2');
   return words.charAt(0).toUpperCase() + words.slice(1);
 }

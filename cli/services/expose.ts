@@ -31,8 +31,8 @@ interface Port {
 
 /** Errors: a UsageError with kubectl's message. */
 export function generateExposingService(object: KubeObject, flags: ExposeFlags): KubeObject {
-  const known = portsIn(object);
-  const selector = flags.selector ? parseLabels(flags.selector) : selectorIn(object);
+  const known = declaredPorts(object);
+  const selector = flags.selector ? parseLabels(flags.selector) : defaultSelector(object);
   const labels = flags.labels ? parseLabels(flags.labels) : object.metadata.labels;
   const ports = generatePorts(flags, known);
   const { type, externalIp, clusterIp, sessionAffinity, loadBalancerIp } = flags;
@@ -62,7 +62,7 @@ function podSpecIn({ kind, spec }: KubeObject): PodSpec | undefined {
 const isWorkload = (kind: string) => kind === 'Deployment' || kind === 'ReplicaSet';
 
 /** Returns the object's ports, in declaration order. */
-function portsIn(object: KubeObject): Port[] {
+function declaredPorts(object: KubeObject): Port[] {
   const pod = podSpecIn(object);
   if (pod) {
     const ports = pod.containers.flatMap((container) => container.ports ?? []);
@@ -76,7 +76,7 @@ function portsIn(object: KubeObject): Port[] {
   throw new UsageError(`cannot expose a ${object.kind}${version === undefined ? '' : `.${group}`}`);
 }
 
-function selectorIn(object: KubeObject): Record<string, string> {
+function defaultSelector(object: KubeObject): Record<string, string> {
   if (isWorkload(object.kind)) {
     const { matchLabels = {}, matchExpressions = [] } = (object.spec as unknown as Replicated).selector ?? {};
     if (matchExpressions.length === 0) return matchLabels;

@@ -6,7 +6,7 @@ import type { SimResult } from '../../lab/engine/result.ts';
 import { groupFailures } from '../../lab/engine/summary.ts';
 import { type Fork, forkCluster } from '../../lab/fork/fork.ts';
 import { buildReport, type RunSummary, summaryOf } from '../../lab/reports/build.ts';
-import { counted, type FailureReport, hasFailed, type Report } from '../../lab/reports/report.ts';
+import { type FailureReport, hasFailed, pluralize, type Report } from '../../lab/reports/report.ts';
 import { UsageError } from '../errors.ts';
 import { parsePointFlag } from '../point-in-time.ts';
 import type { Session } from '../session.ts';
@@ -62,7 +62,7 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
       return summaryOf(result);
     });
     const groups = groupFailures(runs);
-    progress.update(`shrinking ${counted(groups.length, 'failure')}`);
+    progress.update(`shrinking ${pluralize(groups.length, 'failure')}`);
     const failures = await pool.map(groups, async (group, run): Promise<FailureReport> => {
       const original = examples.get(outcomeOf(group.example))!;
       const shrunk =
@@ -107,7 +107,7 @@ async function forkIfRequested(session: Session, flags: SimFlags): Promise<Fork 
     namespace: session.globals.namespace,
   });
   await session.close();
-  const size = `${counted(fork.objects.length, 'object')} and ${counted(fork.nodes.length, 'node')}`;
+  const size = `${pluralize(fork.objects.length, 'object')} and ${pluralize(fork.nodes.length, 'node')}`;
   session.warn(`Copied ${size} from cluster "${session.cluster}"`);
   return fork;
 }

@@ -19,7 +19,7 @@ export interface TopRow {
   readonly memoryShare: string;
 }
 
-export interface TopTable {
+export interface TopTableOptions {
   readonly withNamespace: boolean | undefined;
   readonly noHeaders: boolean;
   readonly containers: boolean;
@@ -77,7 +77,7 @@ export function nodeRows(
   return [...sorted(rows, sortBy), ...unmeasured.map(unknownRow)];
 }
 
-export function topTable(kind: 'pods' | 'nodes', rows: readonly TopRow[], options: TopTable): string {
+export function topTable(kind: 'pods' | 'nodes', rows: readonly TopRow[], options: TopTableOptions): string {
   const known = (row: TopRow, text: string) => (row.cpuShare === UNKNOWN ? UNKNOWN : text);
   const name = {
     header: options.containers && kind === 'pods' ? 'POD' : 'NAME',

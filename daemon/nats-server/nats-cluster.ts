@@ -67,7 +67,7 @@ export async function startNatsCluster(options: NatsClusterOptions): Promise<Nat
   const file = join(directory, 'cluster.json');
   const saved = readSharedSettings(file);
   for (let attempt = 1; ; attempt += 1) {
-    const shared = saved ?? (await newShared(count, options.host));
+    const shared = saved ?? (await newSharedSettings(count, options.host));
     writePrivate(file, `${JSON.stringify(shared, null, 2)}\n`);
     try {
       return await startAll(options, shared, clock);
@@ -172,7 +172,7 @@ async function waitForCluster(host: string, { urls, credentials, clock }: Cluste
   }
 }
 
-async function newShared(count: number, host = '127.0.0.1'): Promise<SharedSettings> {
+async function newSharedSettings(count: number, host = '127.0.0.1'): Promise<SharedSettings> {
   const ports: { client: number; route: number }[] = [];
   for (let index = 0; index < count; index += 1) {
     ports.push({ client: await freePort(host), route: await freePort(host) });

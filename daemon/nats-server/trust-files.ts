@@ -165,14 +165,14 @@ export async function prepareTls(
   keys = paths,
 ): Promise<TlsFiles> {
   const authority =
-    readCertified(keys.authority, keys.authorityKey) ?? (await createAuthority(keys, cluster, now));
+    readCertificateAndKey(keys.authority, keys.authorityKey) ?? (await createAuthority(keys, cluster, now));
   const { certificate, key } = paths;
-  const before = readCertified(certificate, key);
+  const before = readCertificateAndKey(certificate, key);
   const isNew = !before || !isCertificateUsable(before.certificate, authority, names, now, RENEW_BEFORE_MS);
   if (isNew) {
     // A server without the CA key cannot renew its certificate, so it gets a long-lived one.
     const lifeMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
-    writeCertified(paths, await newServerCertificate(authority, names, now, lifeMs));
+    writeCertificateAndKey(paths, await newServerCertificate(authority, names, now, lifeMs));
   }
   if (keys !== paths) writePrivate(paths.authority, authority.certificate);
   return { certificate, key, authority: paths.authority, ca: authority.certificate, isNew };
@@ -188,10 +188,10 @@ export async function renewTls(
   now: number,
   keys: ServerPaths,
 ): Promise<void> {
-  const authority = readCertified(keys.authority, keys.authorityKey);
+  const authority = readCertificateAndKey(keys.authority, keys.authorityKey);
   if (!authority)
     throw new TroupeError('SETUP', `the certificate signing key ${keys.authorityKey} is missing`);
-  writeCertified(paths, await newServerCertificate(authority, names, now, AUTHORITY_MS));
+  writeCertificateAndKey(paths, await newServerCertificate(authority, names, now, AUTHORITY_MS));
   writePrivate(paths.authority, authority.certificate);
 }
 
@@ -254,12 +254,12 @@ async function createAuthority(
   return authority;
 }
 
-function writeCertified(paths: ServerPaths, { certificate, key }: CertificateWithKey): void {
+function writeCertificateAndKey(paths: ServerPaths, { certificate, key }: CertificateWithKey): void {
   writePrivate(paths.key, key);
   writePrivate(paths.certificate, certificate);
 }
 
-function readCertified(certificate: string, key: string): CertificateWithKey | undefined {
+function readCertificateAndKey(certificate: string, key: string): CertificateWithKey | undefined {
   if (!existsSync(certificate) || !existsSync(key)) return undefined;
   return { certificate: readFileSync(certificate, 'utf8'), key: readFileSync(key, 'utf8') };
 }

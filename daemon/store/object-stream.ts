@@ -40,7 +40,7 @@ export async function nextRevision(access: StoreAccess, after: number): Promise<
 }
 
 /** Purging beyond the end of a stream empties it and makes `revision` its next sequence number. */
-export async function restartAt(access: StoreAccess, revision: number): Promise<void> {
+export async function purgeToRevision(access: StoreAccess, revision: number): Promise<void> {
   await request(access, 'PURGE', { seq: revision });
 }
 

@@ -6,7 +6,13 @@
 import type { Bucket, Entry } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { clusterKey, existingBucket, nextRevision, restartAt, type StoreAccess } from './object-stream.ts';
+import {
+  clusterKey,
+  existingBucket,
+  nextRevision,
+  purgeToRevision,
+  type StoreAccess,
+} from './object-stream.ts';
 
 const MAX_ROUNDS = 200;
 const STALL_MS = 15_000;
@@ -100,7 +106,7 @@ export async function loadSnapshot(
   const bucket = await store.bucket(bucketsOf(cluster).objects, { replicas });
   const byTime = Math.floor(clock.now()) * REVISIONS_PER_MS;
   let revision = Math.max(byTime, snapshot.revision, await bucket.lastRevision()) + 1;
-  await restartAt(access, revision + 1);
+  await purgeToRevision(access, revision + 1);
   if ((await bucket.lastRevision()) < revision)
     throw new TroupeError('UNSUPPORTED', `NATS did not advance the revision of bucket "${bucket.name}"`);
   // The cluster record is written last, so that no host starts on an incomplete restore.

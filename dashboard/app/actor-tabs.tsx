@@ -5,7 +5,7 @@ import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { EventRow } from '../model/protocol.ts';
 import { type Actor, POLL_MS } from './actor.ts';
 import { MessageList } from './actor-parts.tsx';
-import { urlOf } from './api.ts';
+import { apiUrl } from './api.ts';
 import { Empty, Loaded } from './notices.tsx';
 import { timeText, usePage } from './page.ts';
 import { useQuery } from './query.ts';
@@ -60,7 +60,7 @@ function Yaml({ actor }: TabProps): VNode {
 function Events({ actor: { key } }: TabProps): VNode {
   const page = usePage();
   return (
-    <Loaded result={useQuery<EventRow[]>(urlOf('events', { key }), { everyMs: 2 * POLL_MS })}>
+    <Loaded result={useQuery<EventRow[]>(apiUrl('events', { key }), { everyMs: 2 * POLL_MS })}>
       {(events) =>
         events.length === 0 ? (
           <Empty title="No Events">Events expire after one hour.</Empty>
@@ -89,7 +89,7 @@ function Logs({ actor: { key, details } }: TabProps): VNode {
   const [chosen, setChosen] = useState<string>();
   const [isPrevious, setIsPrevious] = useState(false);
   const container = chosen ?? containers[0];
-  const url = container && urlOf('logs', { key, container, previous: isPrevious ? 1 : undefined });
+  const url = container && apiUrl('logs', { key, container, previous: isPrevious ? 1 : undefined });
   const log = useQuery<string>(url, { everyMs: POLL_MS });
   const box = useRef<HTMLPreElement>(null);
   const isAtEnd = useRef(true);
@@ -136,7 +136,7 @@ function Logs({ actor: { key, details } }: TabProps): VNode {
 }
 
 function Scheduling({ actor: { key, details } }: TabProps): VNode {
-  const report = useQuery<PlacementReport>(urlOf('why', { key }), {
+  const report = useQuery<PlacementReport>(apiUrl('why', { key }), {
     everyMs: 2 * POLL_MS,
     stamp: details.data,
   });

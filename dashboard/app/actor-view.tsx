@@ -28,7 +28,7 @@ function SelectedActor({ object }: { readonly object: string }): VNode {
         <ActorChart actor={actor} />
       </section>
       <div class="stack">
-        {data && route.at === undefined && !session.run && <Vitals inspection={data} />}
+        {data && route.at === undefined && !session.run && <ActorSummary inspection={data} />}
         <ActorTabs actor={actor} />
       </div>
     </div>
@@ -48,7 +48,13 @@ function References({ actor }: { readonly actor: Actor }): VNode {
   );
 }
 
-function Fact({ name, children }: { readonly name: string; readonly children: ComponentChildren }): VNode {
+function SummaryField({
+  name,
+  children,
+}: {
+  readonly name: string;
+  readonly children: ComponentChildren;
+}): VNode {
   return (
     <div>
       <dt>{name}</dt>
@@ -57,18 +63,22 @@ function Fact({ name, children }: { readonly name: string; readonly children: Co
   );
 }
 
-function Vitals({ inspection: { actor, owner } }: { readonly inspection: ActorInspection }): VNode | null {
+function ActorSummary({
+  inspection: { actor, owner },
+}: {
+  readonly inspection: ActorInspection;
+}): VNode | null {
   const { nowMs } = usePage().live;
   if (!actor) return null;
   const { quarantine, timers, settled } = actor;
   const activation = owner?.activation;
   return (
     <dl class="card vitals">
-      <Fact name="State">
+      <SummaryField name="State">
         <strong>{stateLabel(actor.state)}</strong>
         <small>{`${settled ? 'Settled' : 'Working'}, revision ${actor.revision}`}</small>
-      </Fact>
-      <Fact name="Timers">
+      </SummaryField>
+      <SummaryField name="Timers">
         {timers.length === 0 && <strong>None</strong>}
         {timers.map(({ name, dueMs }) => (
           <div key={name}>
@@ -76,8 +86,8 @@ function Vitals({ inspection: { actor, owner } }: { readonly inspection: ActorIn
             <small>{`Due in ${timeLabel(Math.max(0, Math.round((dueMs - nowMs) / 1_000) * 1_000))}`}</small>
           </div>
         ))}
-      </Fact>
-      <Fact name="Supervision">
+      </SummaryField>
+      <SummaryField name="Supervision">
         <strong class="status" data-health={quarantine ? 'bad' : activation?.failures ? 'warn' : 'good'}>
           {quarantine ? 'Quarantined' : activation?.failures ? 'Retrying' : 'Healthy'}
         </strong>
@@ -87,15 +97,15 @@ function Vitals({ inspection: { actor, owner } }: { readonly inspection: ActorIn
             : owner &&
               `${activation?.failures ?? 0} of ${owner.intensity} failures in ${timeLabel(owner.periodMs)}`}
         </small>
-      </Fact>
-      <Fact name="Host">
+      </SummaryField>
+      <SummaryField name="Host">
         <strong>{owner ? `${owner.host}, shard ${owner.shard}` : 'None'}</strong>
         <small>
           {activation
             ? `Mailbox ${activation.mailbox}/${owner.mailboxLimit}, effects ${activation.effects}`
             : 'Not in memory'}
         </small>
-      </Fact>
+      </SummaryField>
     </dl>
   );
 }

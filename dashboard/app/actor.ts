@@ -1,10 +1,10 @@
 // A hook that loads one actor's current state, or its state at the selected time.
 import type { ActorInspection } from '../../messaging/inspection.ts';
-import { type Line, linesOf } from '../model/conversation.ts';
+import { conversationLines, type Line } from '../model/conversation.ts';
 import { stateAt } from '../model/lanes.ts';
 import type { ActorHistory, ObjectDetails } from '../model/protocol.ts';
 import { stateLabel } from '../model/states.ts';
-import { urlOf } from './api.ts';
+import { apiUrl } from './api.ts';
 import { usePage } from './page.ts';
 import { type Result, useQuery } from './query.ts';
 
@@ -24,23 +24,23 @@ export const POLL_MS = 1_500;
 export function useActor(key: string): Actor {
   const { route, live, session } = usePage();
   const stamp = live.items.get(key)?.revision;
-  const inspection = useQuery<ActorInspection>(urlOf('actor', { key }), {
+  const inspection = useQuery<ActorInspection>(apiUrl('actor', { key }), {
     stamp,
     everyMs: session.run ? 0 : POLL_MS,
   });
   const { actor, owner } = inspection.data ?? {};
   const stored = `${stamp} ${actor?.revision}`;
-  const details = useQuery<ObjectDetails>(urlOf('object', { key, at: route.at }), {
+  const details = useQuery<ObjectDetails>(apiUrl('object', { key, at: route.at }), {
     subject: key,
     stamp: stored,
   });
-  const histories = useQuery<ActorHistory[]>(urlOf('history', { key }), { stamp: stored }).data ?? [];
+  const histories = useQuery<ActorHistory[]>(apiUrl('history', { key }), { stamp: stored }).data ?? [];
   const history = histories[0] ?? { key, commits: [] };
   const untilMs = route.at ?? Number.POSITIVE_INFINITY;
   const state = route.at === undefined ? actor?.state : stateAt(history, route.at);
   const states = history.commits.filter(({ atMs }) => atMs <= untilMs).map((commit) => commit.state);
   const visited = states.slice(0, states.findLastIndex((one) => stateLabel(one) !== stateLabel(state)) + 1);
-  const lines = linesOf(owner ? [{ key, ...owner }] : [], histories).filter(
+  const lines = conversationLines(owner ? [{ key, ...owner }] : [], histories).filter(
     ({ atMs }) => Math.floor(atMs) <= untilMs,
   );
   return { key, inspection, details, state, visited, lines };

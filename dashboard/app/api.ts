@@ -17,7 +17,7 @@ export function takeToken(): boolean {
 }
 
 /** Builds the URL of an API endpoint. An array value repeats its parameter, and undefined omits it. */
-export function urlOf(
+export function apiUrl(
   name: string,
   params: Record<string, string | number | readonly string[] | undefined> = {},
 ): string {

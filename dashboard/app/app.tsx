@@ -5,7 +5,7 @@ import { parseSelector } from '../../schemas/selector.ts';
 import type { SessionInfo, Snapshot } from '../model/protocol.ts';
 import { ALL_NAMESPACES } from '../model/route.ts';
 import { ActorView } from './actor-view.tsx';
-import { isOutage, urlOf } from './api.ts';
+import { apiUrl, isOutage } from './api.ts';
 import { ConversationView } from './conversation-view.tsx';
 import { Header } from './header.tsx';
 import { useShortcuts } from './keyboard.tsx';
@@ -19,7 +19,7 @@ import { TimeCard } from './time-card.tsx';
 const VIEWS = { map: MapView, actor: ActorView, conversation: ConversationView, timeline: MapView };
 
 export function App(): VNode {
-  const { data, problem } = useQuery<SessionInfo>(urlOf('session'));
+  const { data, problem } = useQuery<SessionInfo>(apiUrl('session'));
   if (data) return <Frame session={data} />;
   return <main>{problem && <ProblemNotice problem={problem} />}</main>;
 }
@@ -29,7 +29,7 @@ function Frame({ session }: { readonly session: SessionInfo }): VNode {
   const { view, at, selector = '', search, object, namespace: chosen = session.namespace } = navigation.route;
   const namespace = chosen === ALL_NAMESPACES ? '' : chosen;
   const live = useLive(namespace);
-  const past = useQuery<Snapshot>(at === undefined ? undefined : urlOf('snapshot', { namespace, at }), {
+  const past = useQuery<Snapshot>(at === undefined ? undefined : apiUrl('snapshot', { namespace, at }), {
     subject: namespace,
   });
   const pastItems = useMemo(() => new Map(past.data?.items.map((item) => [item.key, item])), [past.data]);

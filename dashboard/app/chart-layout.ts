@@ -47,14 +47,14 @@ const groupOf = (id: string): string => `group ${id}`;
 const widthOf = (lines: readonly string[]): number =>
   LABEL_CHARACTER * Math.max(0, ...lines.map(({ length }) => length));
 
-function linesOf(events: readonly string[]): readonly string[] {
+function labelLines(events: readonly string[]): readonly string[] {
   return events.length <= MAX_LINES
     ? events
     : [...events.slice(0, MAX_LINES - 1), `+${events.length - MAX_LINES + 1} more`];
 }
 
 /** A compact chart has no labels. */
-export function layoutOf({ states, transitions }: Statechart, isCompact: boolean): ChartLayout {
+export function layoutStatechart({ states, transitions }: Statechart, isCompact: boolean): ChartLayout {
   const graph = new Graph({ multigraph: true, compound: true });
   const spacing = isCompact
     ? { nodesep: 10, edgesep: 6, ranksep: 40 }
@@ -66,7 +66,7 @@ export function layoutOf({ states, transitions }: Statechart, isCompact: boolean
     const { id = '', name = 'any state', parent } = state ?? {};
     const loops = isCompact
       ? []
-      : linesOf(transitions.find(({ from, to }) => from === id && to === id)?.events ?? []);
+      : labelLines(transitions.find(({ from, to }) => from === id && to === id)?.events ?? []);
     const width = Math.max(name.length * NAME_CHARACTER, widthOf(loops) + 12) + 18;
     graph.setNode(nodeOf(id), { width, height: 32 + loops.length * LINE_HEIGHT });
     if (parents.has(id)) {
@@ -91,7 +91,7 @@ export function layoutOf({ states, transitions }: Statechart, isCompact: boolean
       .filter(({ from, to }) => from !== to && to !== '')
       .map((transition) => ({ v: nodeOf(transition.from), w: nodeOf(transition.to), transition })),
   ].map((edge, index) => {
-    const lines = isCompact ? [] : linesOf(edge.transition?.events ?? []);
+    const lines = isCompact ? [] : labelLines(edge.transition?.events ?? []);
     const size = { width: widthOf(lines), height: lines.length * LINE_HEIGHT, labelpos: 'c' };
     graph.setEdge(edge.v, edge.w, size, `${index}`);
     return { ...edge, name: `${index}`, lines };

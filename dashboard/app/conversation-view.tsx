@@ -1,10 +1,16 @@
 // The Conversation view: a sequence diagram of the messages of an object and of the objects that it owns.
 import type { VNode } from 'preact';
-import { isRoutine, type Line, linesOf, partiesOf, sinceLastRequest } from '../model/conversation.ts';
+import {
+  conversationLines,
+  isRoutine,
+  type Line,
+  partiesOf,
+  sinceLastRequest,
+} from '../model/conversation.ts';
 import type { ActorLog } from '../model/protocol.ts';
 import { POLL_MS } from './actor.ts';
 import { NoSelection, Outcome } from './actor-parts.tsx';
-import { urlOf } from './api.ts';
+import { apiUrl } from './api.ts';
 import { useFamily, useHistories } from './family.ts';
 import { Empty, Loaded } from './notices.tsx';
 import { partyIn, timeText, usePage } from './page.ts';
@@ -29,7 +35,7 @@ function Conversation({ object }: { readonly object: string }): VNode {
   const { route, href, live, session } = page;
   const family = useFamily(object);
   const keys = family.slice(0, MAX_ACTORS);
-  const logs = useQuery<ActorLog[]>(urlOf('messages', { key: keys.toSorted() }), {
+  const logs = useQuery<ActorLog[]>(apiUrl('messages', { key: keys.toSorted() }), {
     subject: object,
     stamp: live.items.get(object)?.revision,
     everyMs: session.run ? 0 : POLL_MS,
@@ -37,7 +43,7 @@ function Conversation({ object }: { readonly object: string }): VNode {
   const commits = logs.data?.map(({ messages }) => messages.findLast(({ revision }) => revision)?.revision);
   const histories = useHistories(keys, object, commits?.join()).data ?? [];
   const untilMs = route.at ?? Number.POSITIVE_INFINITY;
-  const all = linesOf(logs.data ?? [], histories).filter(({ atMs }) => Math.floor(atMs) <= untilMs);
+  const all = conversationLines(logs.data ?? [], histories).filter(({ atMs }) => Math.floor(atMs) <= untilMs);
   const chosen = (route.show ? all : sinceLastRequest(all, object)).filter(
     (line) => route.show === 'all' || !isRoutine(line),
   );

@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { familyOf } from '../model/map.ts';
 import type { ActorHistory, Item } from '../model/protocol.ts';
-import { urlOf } from './api.ts';
+import { apiUrl } from './api.ts';
 import { usePage } from './page.ts';
 import { type Result, useQuery } from './query.ts';
 
@@ -21,7 +21,7 @@ export function useKnownItems(): ReadonlyMap<string, Item> {
 /** The object, then its descendants with the most recently changed first. Includes deleted descendants. */
 export function useFamily(key: string | undefined): string[] {
   const known = useKnownItems();
-  const former = useQuery<string[]>(key && urlOf('former', { key })).data;
+  const former = useQuery<string[]>(key && apiUrl('former', { key })).data;
   return useMemo(() => {
     if (!key) return [];
     // Owners come before pods, and a pod that is no longer known was deleted since the last update.
@@ -42,7 +42,7 @@ export function useHistories(
 ): Result<ActorHistory[]> {
   const { live, session } = usePage();
   const key = keys.toSorted();
-  return useQuery(keys.length > 0 ? urlOf('history', { key }) : undefined, {
+  return useQuery(keys.length > 0 ? apiUrl('history', { key }) : undefined, {
     subject,
     stamp: [stamp, ...key.map((one) => live.items.get(one)?.revision)].join(),
     everyMs: session.run ? 0 : HISTORY_MS,

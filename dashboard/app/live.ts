@@ -1,7 +1,7 @@
 // A hook that follows the stream of changes, and reconnects when it breaks.
 import { useEffect, useState } from 'preact/hooks';
 import type { Item, Update } from '../model/protocol.ts';
-import { DISCONNECTED, pause, problemOf, request, urlOf } from './api.ts';
+import { apiUrl, DISCONNECTED, pause, problemOf, request } from './api.ts';
 
 export interface Live extends Omit<Update, 'changed' | 'removed'> {
   readonly items: ReadonlyMap<string, Item>;
@@ -79,7 +79,7 @@ async function follow(
     let live = { ...EMPTY, departed: shown.departed };
     let problem = DISCONNECTED;
     try {
-      for await (const updates of updatesIn(await request(urlOf('watch', { namespace }), signal))) {
+      for await (const updates of readUpdates(await request(apiUrl('watch', { namespace }), signal))) {
         live = applyUpdates(live, updates);
         // After a reconnection, the old objects stay until the new ones are complete.
         shown = live.isLoaded || !shown.isLoaded ? live : { ...shown, problem: live.problem };
@@ -95,7 +95,7 @@ async function follow(
 }
 
 /** Yields all the complete lines that have arrived. */
-async function* updatesIn({ body }: Response): AsyncGenerator<Update[]> {
+async function* readUpdates({ body }: Response): AsyncGenerator<Update[]> {
   const reader = body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (let part = await reader.read(); !part.done; part = await reader.read()) {

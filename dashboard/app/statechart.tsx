@@ -3,7 +3,13 @@ import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { ChartTransition, Statechart } from '../../messaging/inspection.ts';
 import { isActive, stateLabel, toneOfState } from '../model/states.ts';
-import { type Box, LINE_HEIGHT, layoutOf, type PlacedEdge, type PlacedState } from './chart-layout.ts';
+import {
+  type Box,
+  LINE_HEIGHT,
+  layoutStatechart,
+  type PlacedEdge,
+  type PlacedState,
+} from './chart-layout.ts';
 
 interface StatechartProps {
   readonly chart: Statechart;
@@ -21,7 +27,7 @@ const rectOf = ({ x, y, width, height }: Box, inset = 0) => ({
 
 export function StatechartView({ chart, state, visited, isCompact = false }: StatechartProps): VNode {
   const { width, height, start, states, edges } = useMemo(
-    () => layoutOf(chart, isCompact),
+    () => layoutStatechart(chart, isCompact),
     [JSON.stringify(chart), isCompact],
   );
   const path = [...visited, state];

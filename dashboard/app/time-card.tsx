@@ -2,11 +2,11 @@
 // For a replay it shows the timeline of the lab's report.
 import type { VNode } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
-import { barsOf, type LaneGroup, type Period } from '../model/lanes.ts';
+import { type LaneGroup, type Period, stateBars } from '../model/lanes.ts';
 import { buildClusterMap, groupBy } from '../model/map.ts';
 import type { ActorHistory, SessionInfo } from '../model/protocol.ts';
 import { Timeline } from '../timeline/timeline.tsx';
-import { urlOf } from './api.ts';
+import { apiUrl } from './api.ts';
 import { useFamily, useHistories, useKnownItems } from './family.ts';
 import { Notice } from './notices.tsx';
 import { type Page, partyIn, timeText, usePage } from './page.ts';
@@ -25,7 +25,7 @@ const DEFAULT_RANGE = '15m';
 /** The slider's period. It is frozen while the past is shown, so that the slider does not move under the pointer. */
 function usePeriod(): Period | undefined {
   const { route, live, namespace, session } = usePage();
-  const oldest = useQuery<number>(urlOf('oldest', { namespace }), { everyMs: 30_000 });
+  const oldest = useQuery<number>(apiUrl('oldest', { namespace }), { everyMs: 30_000 });
   const oldestMs = oldest.data ?? (oldest.problem && live.nowMs - RANGES.get('1h')!);
   const { at, range } = route;
   const held = useRef<Period & { readonly range?: string }>();
@@ -60,7 +60,12 @@ function groupsOf(page: Page, histories: readonly ActorHistory[], period: Period
     .toSorted((left, right) => (left.commits[0]?.revision ?? 0) - (right.commits[0]?.revision ?? 0))
     .map((history) => {
       const { kind, name } = partyIn(page, history.key);
-      return { kind, label: name, href: page.href({ object: history.key }), bars: barsOf(history, period) };
+      return {
+        kind,
+        label: name,
+        href: page.href({ object: history.key }),
+        bars: stateBars(history, period),
+      };
     })
     .filter(({ bars }) => bars.length > 0);
   return [...groupBy(lanes, ({ kind }) => [kind])].map(([title, own]) => ({ title, lanes: own }));

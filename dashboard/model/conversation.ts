@@ -13,7 +13,7 @@ export interface Line extends LoggedMessage {
   readonly isDerived?: boolean;
 }
 
-export function linesOf(logs: readonly ActorLog[], histories: readonly ActorHistory[]): Line[] {
+export function conversationLines(logs: readonly ActorLog[], histories: readonly ActorHistory[]): Line[] {
   const keys = new Set([...logs, ...histories].map(({ key }) => key));
   const lines = [...keys].flatMap((key) =>
     linesOfActor(
@@ -36,7 +36,10 @@ function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: rea
   const recorded = new Set(messages.map(({ revision }) => revision));
   const isUnrecorded = ({ revision, atMs, state }: Commit): boolean =>
     !recorded.has(revision) && (state === undefined || atMs <= (recordedSinceMs ?? atMs));
-  const lines: Line[] = [...commits.filter(isUnrecorded).map((commit) => derived(key, commit)), ...messages];
+  const lines: Line[] = [
+    ...commits.filter(isUnrecorded).map((commit) => lineFromCommit(key, commit)),
+    ...messages,
+  ];
   return lines.map((line) => ({
     ...line,
     name: line.type === 'timer' ? timerLabel(line.name) : line.name,
@@ -44,7 +47,7 @@ function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: rea
   }));
 }
 
-function derived(key: string, { atMs, revision, state, cause }: Commit): Line {
+function lineFromCommit(key: string, { atMs, revision, state, cause }: Commit): Line {
   const from = cause.from ?? (cause.user ? 'api' : key);
   const type = cause.type === 'timer' ? 'timer' : 'message';
   const isUnknown =

@@ -27,7 +27,7 @@ export interface Period {
 }
 
 /** Returns one bar for each interval spent in a state, clipped to the period and relative to its start. */
-export function barsOf({ commits }: ActorHistory, { startMs, endMs }: Period): Lane['bars'] {
+export function stateBars({ commits }: ActorHistory, { startMs, endMs }: Period): Lane['bars'] {
   const entered = commits.filter(
     ({ state }, index) => index === 0 || stateLabel(state) !== stateLabel(commits[index - 1]!.state),
   );

@@ -15,25 +15,25 @@ const TONES = new Map(
 );
 
 /** The paths of the innermost active states, such as `open.paying`. */
-export function leavesOf(state: unknown): string[] {
+export function activeLeafStates(state: unknown): string[] {
   if (typeof state === 'string') return [state];
   return Object.entries(state ?? {}).flatMap(([name, inner]) => {
-    const leaves = leavesOf(inner);
+    const leaves = activeLeafStates(inner);
     return leaves.length > 0 ? leaves.map((leaf) => `${name}.${leaf}`) : [name];
   });
 }
 
 export function isActive(id: string, state: unknown): boolean {
-  return leavesOf(state).some((leaf) => leaf === id || leaf.startsWith(`${id}.`));
+  return activeLeafStates(state).some((leaf) => leaf === id || leaf.startsWith(`${id}.`));
 }
 
 export function stateLabel(state: unknown): string {
-  return leavesOf(state).join(', ');
+  return activeLeafStates(state).join(', ');
 }
 
 /** Infers the colour of a state from its name. */
 export function toneOfState(state: unknown): Health | 'action' {
-  return TONES.get(leavesOf(state)[0]?.split('.').at(-1) ?? '') ?? 'action';
+  return TONES.get(activeLeafStates(state)[0]?.split('.').at(-1) ?? '') ?? 'action';
 }
 
 /** Formats `20000.pod.placing` as `after 20 s`. A timer that is not from `after` keeps its name. */

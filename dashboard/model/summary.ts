@@ -37,7 +37,7 @@ function keyFor(kind: Kind | undefined, namespace: string, name: unknown): strin
   return [keyOf({ plural: storedPlural(kind), namespace: kind.namespaced ? namespace : '', name })];
 }
 
-export function itemOf(object: UntypedObject, kind: Kind, kinds: KindTable): Item {
+export function mapItemOf(object: UntypedObject, kind: Kind, kinds: KindTable): Item {
   const { name, namespace = '', labels, ownerReferences = [], resourceVersion } = object.metadata;
   const owner = ownerReferences.find(({ controller }) => controller) ?? ownerReferences[0];
   const { health, status, reason } = verdictOf(object, kind);

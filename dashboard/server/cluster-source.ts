@@ -22,7 +22,7 @@ import type {
   Snapshot,
   Update,
 } from '../model/protocol.ts';
-import { itemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 import { Feed, problemOf } from './feed.ts';
 import { type Dashboard, serveDashboard } from './server.ts';
 import type { FoundObject, Source } from './source.ts';
@@ -111,7 +111,7 @@ class ClusterSource implements Source {
             return error.code === 'GONE' ? this.#readByName(kind, namespace, atMs) : [];
           },
         );
-        items.push(objects.map((object) => itemOf(object, kind, kinds)));
+        items.push(objects.map((object) => mapItemOf(object, kind, kinds)));
       }
       return { items: items.flat(), unreadable };
     });
@@ -202,7 +202,7 @@ class ClusterSource implements Source {
           labelSelector,
           asOf,
         });
-        items.push(list.items.map((object) => itemOf(object, kinds.find(plural)!, kinds)));
+        items.push(list.items.map((object) => mapItemOf(object, kinds.find(plural)!, kinds)));
       }
       return familyOf(key, items.flat());
     });

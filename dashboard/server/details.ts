@@ -2,7 +2,7 @@
 import { LAST_APPLIED } from '../../schemas/object.ts';
 import { toYaml } from '../../schemas/yaml/print.ts';
 import type { ObjectDetails } from '../model/protocol.ts';
-import { itemOf, referencesOf } from '../model/summary.ts';
+import { mapItemOf, referencesOf } from '../model/summary.ts';
 import type { FoundObject } from './source.ts';
 
 const HIDDEN = '(hidden)';
@@ -10,7 +10,7 @@ const HIDDEN = '(hidden)';
 const hideValues = (values: unknown): unknown =>
   values ? Object.fromEntries(Object.keys(values).map((key) => [key, HIDDEN])) : undefined;
 
-export function detailsOf({ object, kind, kinds }: FoundObject): ObjectDetails {
+export function objectDetailsOf({ object, kind, kinds }: FoundObject): ObjectDetails {
   const { managedFields: _owners, annotations: all, ...metadata } = object.metadata;
   const { [LAST_APPLIED]: _manifest, ...others } = all ?? {};
   const annotations = Object.keys(others).length > 0 ? others : undefined;
@@ -25,7 +25,7 @@ export function detailsOf({ object, kind, kinds }: FoundObject): ObjectDetails {
         data: hideValues(object.data),
       }
     : { ...object, metadata: { ...metadata, annotations } };
-  const item = itemOf(object, kind, kinds);
+  const item = mapItemOf(object, kind, kinds);
   const spec = (kind.plural === 'pods' ? object.spec : {}) as Record<string, { name: string }[] | undefined>;
   const containers = [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list = []) =>
     list.map(({ name }) => name),

@@ -9,7 +9,7 @@ import { hasCode } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { Item, Problem, Update } from '../model/protocol.ts';
-import { itemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 
 const PROBE_MS = 2_000;
 const UNRESPONSIVE_MS = 4_000;
@@ -157,7 +157,7 @@ export class Feed {
     for await (const { type, object } of this.#client.watch(qualifiedKindName(kind), options)) {
       if (stop.signal.aborted) return;
       if (type !== 'BOOKMARK') {
-        const item = itemOf(object, kind, this.#kinds);
+        const item = mapItemOf(object, kind, this.#kinds);
         stale.delete(item.key);
         this.#set(watch, item.key, type === 'DELETED' ? undefined : item);
       } else if (!watch.isListed) {

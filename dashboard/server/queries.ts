@@ -2,7 +2,7 @@
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type ActorLog, MAX_KEYS } from '../model/protocol.ts';
-import { detailsOf } from './details.ts';
+import { objectDetailsOf } from './details.ts';
 import type { Source } from './source.ts';
 
 type Query = (source: Source, params: URLSearchParams) => Promise<unknown>;
@@ -33,7 +33,7 @@ function timeIn(params: URLSearchParams): number | undefined {
 }
 
 /** Skips the actors that no longer exist or that the user may not get. */
-async function forEach<T>(params: URLSearchParams, read: (key: string) => Promise<T>): Promise<T[]> {
+async function readEachKey<T>(params: URLSearchParams, read: (key: string) => Promise<T>): Promise<T[]> {
   const keys = keysIn(params);
   const skip = (error: unknown): never[] => {
     if (hasCode(error, 'NOT_FOUND') || (keys.length > 1 && hasCode(error, 'FORBIDDEN', 'UNSUPPORTED')))
@@ -50,17 +50,17 @@ export const QUERIES: ReadonlyMap<string, Query> = new Map<string, Query>([
     (source, params) => source.snapshot(namespaceIn(params), timeIn(params) ?? refuse('at is required')),
   ],
   ['oldest', (source, params) => source.oldestMs(namespaceIn(params))],
-  ['object', async (source, params) => detailsOf(await source.object(keyIn(params), timeIn(params)))],
+  ['object', async (source, params) => objectDetailsOf(await source.object(keyIn(params), timeIn(params)))],
   ['actor', (source, params) => source.inspect(keyIn(params))],
   [
     'messages',
     (source, params) =>
-      forEach(params, async (key): Promise<ActorLog> => {
+      readEachKey(params, async (key): Promise<ActorLog> => {
         const { messages = [], recordedSinceMs } = (await source.inspect(key)).owner ?? {};
         return { key, messages, recordedSinceMs };
       }),
   ],
-  ['history', (source, params) => forEach(params, (key) => source.history(key))],
+  ['history', (source, params) => readEachKey(params, (key) => source.history(key))],
   ['former', (source, params) => source.formerFamily(keyIn(params))],
   ['events', (source, params) => source.events(keyIn(params))],
   [

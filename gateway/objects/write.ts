@@ -67,7 +67,7 @@ export async function createObject(
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
-  const body = await objectIn(request, target);
+  const body = await readBodyObject(request, target);
   // The host takes the name from the object, or generates one.
   const id = { ...target.id, name: '' };
   return writeResultResponse(
@@ -83,7 +83,7 @@ export async function replaceObject(
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
-  const body = await objectIn(request, target);
+  const body = await readBodyObject(request, target);
   const args = { body, options: writeOptions(request) };
   try {
     return writeResultResponse(request, target, await door.ask('replace', target.id, args));
@@ -117,7 +117,7 @@ export function writeResultResponse(
 }
 
 /** Errors: `BAD_REQUEST`, with kube-apiserver's wording, if the body has another kind than the path. */
-async function objectIn(request: GatewayRequest, { kind, id }: Target): Promise<Partial<KubeObject>> {
+async function readBodyObject(request: GatewayRequest, { kind, id }: Target): Promise<Partial<KubeObject>> {
   const body = (await request.body()) as Partial<KubeObject> | undefined;
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an object');

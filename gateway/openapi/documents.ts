@@ -3,7 +3,7 @@
 import { hashOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
-import { pathsOf } from './paths.ts';
+import { openapiPaths } from './paths.ts';
 import { Schemas } from './schemas.ts';
 
 /** Built on first use and cached, because codecs never change and walking them all is slow. */
@@ -32,7 +32,7 @@ export function openapiIndex(kinds: readonly Kind[], custom: readonly Kind[] = [
 }
 
 /** The document of a group version such as `v1` or `apps/v1`; undefined if no kind has that version. */
-export function openapiOf(
+export function openapiDocument(
   groupVersion: string,
   kinds: readonly Kind[],
   custom: readonly Kind[] = [],
@@ -55,7 +55,7 @@ function documentOf(groupVersion: string, kinds: readonly Kind[]): object {
   const schemas = new Schemas(groupVersion);
   const paths = kinds
     .filter(({ apiVersion }) => apiVersion === groupVersion)
-    .map((kind) => pathsOf(kind, schemas.add(kind)));
+    .map((kind) => openapiPaths(kind, schemas.add(kind)));
   return {
     openapi: '3.0.0',
     info: { title: 'Troupe', version: VERSION },

@@ -25,7 +25,7 @@ const COLLECTION = { get: 'list', post: 'post' } as const;
 const OBJECT = { get: 'get', put: 'put', patch: 'patch', delete: 'delete' } as const;
 
 /** Returns the operations by path. */
-export function pathsOf(
+export function openapiPaths(
   { apiVersion, kind, plural, resource = plural, namespaced }: Kind,
   schema: Schema,
 ): Record<string, Schema> {

@@ -4,7 +4,7 @@ import type { Untyped } from '../../schemas/any.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { GatewayResponse } from '../responses.ts';
-import { openapiOf } from './documents.ts';
+import { openapiDocument } from './documents.ts';
 
 const REQUESTED_TYPE = 'application/com.github.proto-openapi.spec.v2@v1.0+protobuf';
 /** The response uses a different media type, because Go clients cannot parse the one that they request. */
@@ -24,21 +24,21 @@ export function openapiV2(kinds: readonly Kind[], accept = ''): GatewayResponse 
 function swaggerOf(kinds: readonly Kind[]): string {
   const swagger = { swagger: '2.0', info: { title: 'Troupe', version: VERSION }, paths: {}, definitions: {} };
   for (const version of new Set(kinds.map(({ apiVersion }) => apiVersion))) {
-    const { paths, components } = openapiOf(version, kinds) as {
+    const { paths, components } = openapiDocument(version, kinds) as {
       paths: object;
       components: { schemas: object };
     };
     Object.assign(swagger.paths, paths);
     Object.assign(swagger.definitions, components.schemas);
   }
-  return JSON.stringify(swagger, (_key, value) => inV2(value)).replaceAll(
+  return JSON.stringify(swagger, (_key, value) => toV2Node(value)).replaceAll(
     '#/components/schemas/',
     '#/definitions/',
   );
 }
 
 /** Rewrites one node that has a different syntax in v2. */
-function inV2(node: Untyped): unknown {
+function toV2Node(node: Untyped): unknown {
   if (Array.isArray(node?.oneOf)) return { ...node, oneOf: undefined, type: 'string' };
   if (Array.isArray(node?.allOf)) return { ...node, allOf: undefined, ...node.allOf[0] };
   if (node?.in === 'query' || node?.in === 'path') return { ...node, schema: undefined, ...node.schema };

@@ -27,7 +27,7 @@ export async function forward(
   const sent = open(upstream, response.req, signal);
   try {
     response.req.pipe(sent);
-    const { reply } = await replyTo(sent);
+    const { reply } = await waitForResponse(sent);
     const { 'transfer-encoding': _, ...headers } = without(reply.headers, HOP_BY_HOP);
     const { location = '' } = reply.headers;
     if (upstream.prefix && /^\/(?!\/)/.test(location)) headers.location = upstream.prefix + location;
@@ -52,7 +52,7 @@ export async function forwardUpgrade(
   const headers = { ...upstream.headers, connection: 'Upgrade', upgrade: request.headers.upgrade };
   const sent = open({ ...upstream, headers }, request, signal).end();
   socket.once('close', () => sent.destroy());
-  const { reply, upgraded } = await replyTo(sent);
+  const { reply, upgraded } = await waitForResponse(sent);
   const shown = upgraded
     ? reply.headers
     : { 'content-type': reply.headers['content-type'], connection: 'close' };
@@ -81,7 +81,7 @@ function open({ target, path, headers }: Upstream, request: IncomingMessage, sig
   });
 }
 
-function replyTo(
+function waitForResponse(
   sent: ReturnType<typeof openRequest>,
 ): Promise<{ reply: IncomingMessage; upgraded?: Duplex }> {
   return new Promise((resolve, reject) => {

@@ -17,7 +17,7 @@ const MAX_POD_LANES = 60;
 
 const shortName = (path: string): string => path.replace(/^default\//, '');
 
-export function lanesOf({ steps, timeline, violation }: RunResult): LaneGroup[] {
+export function runLanes({ steps, timeline, violation }: RunResult): LaneGroup[] {
   const services = timeline.services.map(
     ({ service, spans }): Lane => ({
       label: shortName(service),

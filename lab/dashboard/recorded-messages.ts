@@ -13,7 +13,10 @@ type Sent = Extract<TraceEvent, { type: 'message' }>;
 const WRITES = new Set(['create', 'apply', 'replace', 'patch', 'delete', 'scale', 'evict', 'send', 'ask']);
 
 /** By actor: the messages that it received, and those that it sent to nodes and subscribers. */
-export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map<string, LoggedMessage[]> {
+export function messagesByActor(
+  events: readonly TraceEvent[],
+  kinds: KindTable,
+): Map<string, LoggedMessage[]> {
   const byStep = new Map<number, LoggedMessage>();
   const facts = new Set<string>();
   /** By actor: the step of the last request to the API. */

@@ -6,7 +6,7 @@ import { type ActorDefinition, DEFAULT_LIMITS } from '../../actors/kernel/regist
 import { passiveMachine } from '../../actors/kernel/registry/passive.ts';
 import { familyOf, groupBy } from '../../dashboard/model/map.ts';
 import type { ActorHistory, Item, SessionInfo, Snapshot, Update } from '../../dashboard/model/protocol.ts';
-import { itemOf, mappedKinds, storedPlural } from '../../dashboard/model/summary.ts';
+import { mapItemOf, mappedKinds, storedPlural } from '../../dashboard/model/summary.ts';
 import type { FoundObject, Source } from '../../dashboard/server/source.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { ActorInspection, LoggedMessage } from '../../messaging/inspection.ts';
@@ -15,8 +15,8 @@ import { definitionKind } from '../../schemas/custom/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
 import type { SimResult, TraceEvent } from '../engine/result.ts';
-import { lanesOf } from './lanes.ts';
-import { messagesIn } from './recorded-messages.ts';
+import { runLanes } from './lanes.ts';
+import { messagesByActor } from './recorded-messages.ts';
 
 type Change = Extract<TraceEvent, { type: 'change' }>;
 
@@ -43,7 +43,7 @@ export class RecordedSource implements Source {
       (crd) => customKind(crd).versions!,
     );
     this.#kinds = new KindTable([...SERVED_KINDS, ...custom.map((kind) => ({ ...kind, revision: 0 }))]);
-    this.#messages = messagesIn(events, this.#kinds);
+    this.#messages = messagesByActor(events, this.#kinds);
   }
 
   async session(): Promise<SessionInfo> {
@@ -54,7 +54,7 @@ export class RecordedSource implements Source {
         ? `The run was too long: its first ${recording!.discarded} steps are missing.`
         : [],
     ].flat();
-    const run = { groups: lanesOf(this.#run), violation, explanation, warnings };
+    const run = { groups: runLanes(this.#run), violation, explanation, warnings };
     return { title: `${scenario}, seed ${seed}`, namespace: this.#namespace, run };
   }
 
@@ -78,7 +78,7 @@ export class RecordedSource implements Source {
     return [...this.#changes].flatMap(([key, changes]) => {
       const kind = kinds.get(idOfKey(key).plural);
       const { object, revision = 0 } = choose(changes) ?? {};
-      return kind && object ? [{ ...itemOf(object, kind, this.#kinds), revision }] : [];
+      return kind && object ? [{ ...mapItemOf(object, kind, this.#kinds), revision }] : [];
     });
   }
 

@@ -7,7 +7,7 @@ import { FaultDriver } from './fault-driver.ts';
 import { invalidField } from './input-errors.ts';
 import { durationOf, isFault, type Plan, type PlannedStep, plannedSteps } from './plan.ts';
 import type { StepResult } from './result.ts';
-import { candidatesOf, matcherOf, type TargetedFault } from './targets.ts';
+import { candidateTargets, type TargetedFault, targetMatcher } from './targets.ts';
 import type { FaultTarget, Heal, Injection, LabWorld, WorldFault } from './world.ts';
 
 /**
@@ -105,7 +105,7 @@ export class Scheduler {
     const count = fault.count !== 'all' ? fault.count : state ? MAX_STATE_TARGETS : Number.POSITIVE_INFINITY;
     const held = new Map<string, Promise<void>>();
     while (!signal.aborted) {
-      for (const target of candidatesOf(fault, world, progress.random)) {
+      for (const target of candidateTargets(fault, world, progress.random)) {
         if (held.size < count && !held.has(target.name))
           held.set(target.name, this.#runFault(fault, progress, target).catch(onError));
       }
@@ -118,7 +118,7 @@ export class Scheduler {
 
   #nextMatch({ target }: TargetedFault): Promise<void> {
     const { world, signal } = this.#options;
-    const isMatch = matcherOf(target);
+    const isMatch = targetMatcher(target);
     return new Promise((resolve) => {
       const done = (): void => {
         unsubscribe();

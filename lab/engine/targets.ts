@@ -24,7 +24,7 @@ export function victimKind({ type, target }: TargetedFault): FaultTarget['kind']
   return hitsAnyMachine && target.kind === 'Host' ? 'Host' : 'Node';
 }
 
-export function matcherOf({
+export function targetMatcher({
   kind,
   namespace,
   name,
@@ -42,14 +42,14 @@ export function matcherOf({
 }
 
 /** All targets that the fault could hit now, in an order drawn from `random`. */
-export function candidatesOf(fault: TargetedFault, world: LabWorld, random: Random): FaultTarget[] {
+export function candidateTargets(fault: TargetedFault, world: LabWorld, random: Random): FaultTarget[] {
   const { target } = fault;
   const found: FaultTarget[] =
     target.kind === 'Host'
       ? world.hosts.filter((name) => name === (target.name ?? name)).map((name) => ({ kind: 'Host', name }))
       : world.objects
           .all(target.kind)
-          .filter(matcherOf(target))
+          .filter(targetMatcher(target))
           .flatMap((stored) => victimsOf(fault, stored, world));
   const sortKeyOf = (one: FaultTarget): string =>
     one.kind === 'Pod' ? `${one.pod.spec?.nodeName} ${one.name}` : one.name;

@@ -67,7 +67,7 @@ export class Callers {
   /**
    * Sends a JSON patch whose test fails, then a write that makes the test pass. A late duplicate would now be applied.
    */
-  async refuse(): Promise<void> {
+  async failPrecondition(): Promise<void> {
     const id = this.#recorder.nextId();
     await this.#request('json-patch', GATE, { ifWriter: id });
     await this.#request('merge-patch', GATE, { id });

@@ -5,7 +5,7 @@ import { ERRORS, hasCode, type Status, TroupeError } from '../../schemas/errors.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ApiClient } from './api-client.ts';
 import type { History, Operation, Verb, Watch } from './history.ts';
-import { bodyOf, type Request, versionOf } from './stamps.ts';
+import { type Request, stampedBody, versionOf } from './stamps.ts';
 
 export type Target = Pick<Operation, 'plural' | 'name'>;
 
@@ -41,7 +41,7 @@ export class Recorder implements History {
     const address = { ...target, namespace: this.#namespace };
     const [start, startMs] = [++this.#ticks, this.#clock.monotonic()];
     const reply = await client
-      .request(verb, address, bodyOf({ id, verb, base, ifWriter }, address))
+      .request(verb, address, stampedBody({ id, verb, base, ifWriter }, address))
       .then((value) => successOf(verb, value), failureOf);
     const request = {
       id,

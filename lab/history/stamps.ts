@@ -16,7 +16,7 @@ export interface Request extends Pick<Operation, 'id' | 'verb' | 'ifWriter'> {
   readonly base?: Version;
 }
 
-export function bodyOf({ id, verb, ifWriter, base }: Request, target: ActorId): object | undefined {
+export function stampedBody({ id, verb, ifWriter, base }: Request, target: ActorId): object | undefined {
   const stamp = { writer: String(id), [`field-${id % FIELDS}`]: String(id) };
   switch (verb) {
     case 'create':

@@ -93,7 +93,7 @@ export class Workload {
         this.#call(`creator ${index}`, () => this.#callers.recreate(name));
       for (const rival of ['first', 'second'])
         this.#call(`${rival} rival`, () => this.#callers.compareAndSet(CONTESTED));
-      this.#call('refused', () => this.#callers.refuse());
+      this.#call('refused', () => this.#callers.failPrecondition());
     }
   }
 

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { Timeline } from '../../dashboard/timeline/timeline.tsx';
-import { lanesOf } from '../dashboard/lanes.ts';
+import { runLanes } from '../dashboard/lanes.ts';
 import type { RunResult } from '../engine/result.ts';
 import {
   exampleTitle,
@@ -50,7 +50,7 @@ export function ReportView({ report }: { readonly report: Report }): VNode {
 }
 
 export function RunTimeline({ run }: { readonly run: RunResult }): VNode | null {
-  const groups = lanesOf(run);
+  const groups = runLanes(run);
   if (groups.length === 0 || run.endMs <= 0) return null;
   const marker = run.violation && { atMs: run.violation.atMs, label: 'Violated' };
   return (

@@ -39,7 +39,7 @@ const MAX_HITS_WIDTH = 64;
 
 export const hasFailed = ({ violation, divergence }: SeedReport): boolean => !!(violation || divergence);
 
-export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+export const pluralize = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 export function verdictText({ seeds, passed }: Report): string {
   if (seeds.length === 1) return `seed ${seeds[0]!.seed} ${passed ? 'passed' : 'failed'}`;
@@ -69,5 +69,5 @@ export function failureTitle({ example }: FailureReport): string {
 export function exampleTitle({ example, removedFaults }: FailureReport): string {
   if (removedFaults === undefined) return `Seed ${example.seed}`;
   const kept = example.steps.filter(({ isFault, hits }) => isFault && hits > 0).length;
-  return `Seed ${example.seed}, shrunk to ${counted(kept, 'fault')} (${removedFaults} removed)`;
+  return `Seed ${example.seed}, shrunk to ${pluralize(kept, 'fault')} (${removedFaults} removed)`;
 }

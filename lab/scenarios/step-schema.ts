@@ -41,9 +41,12 @@ function targeted(defaultKind: string, defaultCount: number | 'all' = 1): Fields
 const lasting = { durationMs: optional(positiveDuration) };
 const onNodes = { ...targeted('Node'), ...lasting };
 const onHosts = { ...targeted('Host'), ...lasting };
-const onShare = { percent: optional(percent, 100), ...lasting };
+const onPercentage = { percent: optional(percent, 100), ...lasting };
 const SUBJECT = /^((\*|[^\s.*>]+)\.)*(\*|>|[^\s.*>]+)$/;
-const onMessages = { ...onShare, subject: optional(matching('a NATS subject, such as node.*.run', SUBJECT)) };
+const onMessages = {
+  ...onPercentage,
+  subject: optional(matching('a NATS subject, such as node.*.run', SUBJECT)),
+};
 const container = optional(text);
 
 export const FAULT_FIELDS: Readonly<Record<FaultType, Fields>> = {
@@ -63,8 +66,8 @@ export const FAULT_FIELDS: Readonly<Record<FaultType, Fields>> = {
   'message-duplication': onMessages,
   'message-delay': { ...onMessages, delayMs: optional(positiveDuration, '1s') },
   'message-reordering': { ...onMessages, delayMs: optional(positiveDuration, '1s') },
-  'write-ack-loss': onShare,
-  'watch-break': onShare,
+  'write-ack-loss': onPercentage,
+  'watch-break': onPercentage,
   'store-outage': lasting,
   'store-restart': {},
   'clock-skew': { ...onNodes, offsetMs: required(offset) },

@@ -14,7 +14,7 @@ const LEAD_MS = 200;
 type Change = Extract<TraceEvent, { type: 'change' }>;
 
 /** `zeroMs` is the start of the fault phase on the timeline. */
-export function chainOf(
+export function causalChainOf(
   trace: SimTrace,
   zeroMs: number,
   steps: readonly StepResult[],

@@ -131,7 +131,7 @@ export class SimContainers {
   }
 
   #start(node: SimNode, id: string): void {
-    const container = node.runtime.runningContainers().find(({ definition: birth }) => birth.id === id);
+    const container = node.runtime.runningContainers().find(({ definition: created }) => created.id === id);
     // The runtime also reports the start of sandboxes.
     if (!container) return;
     const instance = this.#created.get(container.definition.config)!;

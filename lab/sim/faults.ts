@@ -7,7 +7,7 @@ import type { Instance } from './containers.ts';
 import type { SimHost } from './host.ts';
 import { matchesImage } from './images.ts';
 import type { Member } from './member.ts';
-import { shareRule } from './network-faults.ts';
+import { percentageRule } from './network-faults.ts';
 import type { SimWorld } from './world.ts';
 
 type Undo = () => void;
@@ -15,7 +15,7 @@ type Undo = () => void;
 export function injectFault(world: SimWorld, fault: WorldFault, injection: Injection): Undo {
   const { target, hit } = injection;
   const { running, probeFaults, pullFaults } = world.runtimes;
-  const counting = (isHit: boolean, what: string): boolean => {
+  const countHit = (isHit: boolean, what: string): boolean => {
     if (isHit) hit(what);
     return isHit;
   };
@@ -25,17 +25,17 @@ export function injectFault(world: SimWorld, fault: WorldFault, injection: Injec
   switch (fault.type) {
     case 'container-kill':
       for (const [id, { identity, node }] of [...running]) {
-        if (counting(isTarget(identity, fault.container), `${target!.name}/${identity.name}`))
+        if (countHit(isTarget(identity, fault.container), `${target!.name}/${identity.name}`))
           node.runtime.exitContainer(id, SIGKILL_EXIT_CODE);
       }
       return () => {};
     case 'probe-failure':
-      return including(probeFaults, (one) =>
-        counting(isTarget(one, fault.container), `probes of ${target!.name}`),
+      return addWithUndo(probeFaults, (one) =>
+        countHit(isTarget(one, fault.container), `probes of ${target!.name}`),
       );
     case 'pull-failure':
-      return including(pullFaults, (node, image) =>
-        counting(node === target!.name && matchesImage(fault.image ?? '*', image), `pulls of ${image}`),
+      return addWithUndo(pullFaults, (node, image) =>
+        countHit(node === target!.name && matchesImage(fault.image ?? '*', image), `pulls of ${image}`),
       );
     default:
       if (fault.type === 'disk-full' && target!.kind === 'Host')
@@ -53,8 +53,8 @@ function hitMachine(world: SimWorld, fault: WorldFault, injection: Injection): U
   if (!member) return () => {};
   // Even if the machine is down already, the fault keeps it from recovering.
   hit(name);
-  const isolating = (undo: Undo): Undo => {
-    const reconnect = including(world.runtimes.isolations, (other) => other === name);
+  const withIsolation = (undo: Undo): Undo => {
+    const reconnect = addWithUndo(world.runtimes.isolations, (other) => other === name);
     world.runtimes.changed();
     return () => {
       undo();
@@ -66,11 +66,11 @@ function hitMachine(world: SimWorld, fault: WorldFault, injection: Injection): U
     case 'node-kill':
       return node!.powerOff();
     case 'node-pause':
-      return isolating(node!.freeze());
+      return withIsolation(node!.freeze());
     case 'disk-full':
       return node!.fillDisk();
     case 'partition':
-      return isolating(injectClusterFault(world, fault, injection, member));
+      return withIsolation(injectClusterFault(world, fault, injection, member));
     default:
       return injectClusterFault(world, fault, injection, member);
   }
@@ -84,7 +84,7 @@ export function injectClusterFault(
   member?: Member,
 ): Undo {
   const { hit, durationMs } = injection;
-  if ('percent' in fault) return cluster.addRule(shareRule(fault, injection));
+  if ('percent' in fault) return cluster.addRule(percentageRule(fault, injection));
   switch (fault.type) {
     case 'store-outage':
       return cluster.addRule(outageRule(hit));
@@ -111,7 +111,7 @@ export function injectClusterFault(
   }
 }
 
-function including<T>(set: Set<T>, member: NoInfer<T>): Undo {
+function addWithUndo<T>(set: Set<T>, member: NoInfer<T>): Undo {
   set.add(member);
   return () => set.delete(member);
 }

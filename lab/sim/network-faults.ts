@@ -9,11 +9,11 @@ import { shortSubject } from './trace.ts';
 /** Longer than a request's timeout, so that a duplicate can arrive after the retry. */
 const MAX_DUPLICATE_DELAY_MS = 8_000;
 
-type ShareFault = Extract<FaultStep, { readonly percent: number }>;
+type PercentageFault = Extract<FaultStep, { readonly percent: number }>;
 
 /** The rule of a fault that hits a percentage of the traffic. */
-export function shareRule(
-  fault: ShareFault,
+export function percentageRule(
+  fault: PercentageFault,
   { random, hit }: Pick<Injection, 'random' | 'hit'>,
 ): NetworkFaults {
   const isDrawn = chance(random, fault.percent);

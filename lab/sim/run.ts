@@ -7,7 +7,7 @@ import type { Divergence, Recording, ReplayFile, Seed, SimResult } from '../engi
 import { runScenario } from '../engine/run.ts';
 import { stepsWithoutSecretValues, withoutSecretValues } from '../engine/secrets.ts';
 import type { Scenario } from '../scenarios/scenario.ts';
-import { chainOf, describeEvent } from './chain.ts';
+import { causalChainOf, describeEvent } from './chain.ts';
 import type { SimTrace } from './trace.ts';
 import { CODE_RULES, checkTargetStates, codeForRun, type UserCode } from './user-code.ts';
 import { SimWorld } from './world.ts';
@@ -96,7 +96,9 @@ export async function execute(
     ],
     traceHash: trace.hash,
     stats: { virtualMs: Math.round(timeline.elapsedMs), messages: trace.messages, commits: trace.commits },
-    ...(violation && { explanation: explain(steps, violation, chainOf(trace, zeroMs, steps, violation)) }),
+    ...(violation && {
+      explanation: explain(steps, violation, causalChainOf(trace, zeroMs, steps, violation)),
+    }),
     ...((violation || record) && { replay: file }),
     ...(record && { recording: recordingOf(trace, zeroMs) }),
     ...(expected &&

@@ -17,7 +17,7 @@ import { streamReplies } from '../reply-stream.ts';
 import { serveMicroService } from '../service.ts';
 import { type Client, crashAwareClock } from './client.ts';
 import type { Interest, MemoryNetwork } from './network.ts';
-import { prepareHeaders } from './sendable.ts';
+import { prepareHeaders } from './outgoing-headers.ts';
 
 export class MemoryBus implements Bus {
   readonly maxPayloadBytes: number;

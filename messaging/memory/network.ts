@@ -10,7 +10,7 @@ import { type BucketState, dropVolatile } from './bucket-state.ts';
 import { MemoryBus } from './bus.ts';
 import { Client } from './client.ts';
 import type { MessageFate, NetworkFaults } from './faults.ts';
-import { prepareHeaders } from './sendable.ts';
+import { prepareHeaders } from './outgoing-headers.ts';
 import { MemoryStore } from './store.ts';
 import { SubjectTree } from './subject-tree.ts';
 

@@ -64,7 +64,7 @@ export class Quorum {
     this.#replicas = info.config.num_replicas;
     if (!this.isReplicated) return info.state.last_seq;
     if (!hasBarrier) return this.#confirm();
-    if (isFollowed(info, clock.monotonic() - startedAt + TOLERANCE_MS)) return info.state.last_seq;
+    if (hasQuorumContact(info, clock.monotonic() - startedAt + TOLERANCE_MS)) return info.state.last_seq;
     throw new TroupeError('UNAVAILABLE', `stream ${stream}: its leader is not confirmed by a quorum`);
   }
 }
@@ -72,7 +72,7 @@ export class Quorum {
 /**
  * True if the leader has had contact with a quorum since the barrier. False for a deposed leader that still responds.
  */
-function isFollowed({ config, cluster }: StreamInfo, withinMs: number): boolean {
+function hasQuorumContact({ config, cluster }: StreamInfo, withinMs: number): boolean {
   // `active` is 0 for a replica that has never contacted the leader.
   const followers = (cluster?.replicas ?? []).filter(({ active = 0, current }) =>
     active > 0 ? active <= withinMs * NANOS_PER_MS : current,

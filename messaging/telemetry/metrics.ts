@@ -35,7 +35,7 @@ export function single(type: Family['type'], name: string, help: string, value: 
 }
 
 /** A counter with one series per combination of label values. */
-export class Tally {
+export class LabeledCounter {
   private readonly names: readonly string[];
   private readonly series = new Map<string, { labels: Labels; value: number }>();
 
@@ -94,7 +94,7 @@ export class Histogram {
 
 /** Request counts and latency of an API. Callers pass only verbs from a fixed list. */
 export class RequestMetrics {
-  private readonly requests = new Tally('verb', 'resource', 'code');
+  private readonly requests = new LabeledCounter('verb', 'resource', 'code');
   private readonly durations = new Map<string, Histogram>();
 
   /** Streams have no duration. */

@@ -1,20 +1,20 @@
 // Matches a NodeSelector against a node. Pods and PersistentVolumes both use it for node affinity.
 import type { NodeSelector, NodeSelectorRequirement, NodeSelectorTerm } from './affinity.ts';
 
-interface Located {
+interface LabeledNode {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
 }
 
 /** True when the node matches any of the selector's terms. */
-export function matchesNodeSelector({ nodeSelectorTerms }: NodeSelector, node: Located): boolean {
+export function matchesNodeSelector({ nodeSelectorTerms }: NodeSelector, node: LabeledNode): boolean {
   return nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 
 /** An empty term matches no node. */
 export function matchesTerm(
   { matchExpressions = [], matchFields = [] }: NodeSelectorTerm,
-  node: Located,
+  node: LabeledNode,
 ): boolean {
   if (matchExpressions.length + matchFields.length === 0) return false;
   const fields = { 'metadata.name': node.name };

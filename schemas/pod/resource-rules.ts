@@ -31,8 +31,8 @@ export function checkResources(resources: ResourceRequirements, path: string, fi
     }
   }
   const names = [...Object.keys(limits), ...Object.keys(requests)];
-  const isCommon = names.some((name) => name === 'cpu' || name === 'memory');
-  if (!isCommon && names.some((name) => name.startsWith(HUGE_PAGES))) {
+  const hasCpuOrMemory = names.some((name) => name === 'cpu' || name === 'memory');
+  if (!hasCpuOrMemory && names.some((name) => name.startsWith(HUGE_PAGES))) {
     findings.forbidden(path, 'HugePages require cpu or memory');
   }
 }

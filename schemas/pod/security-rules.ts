@@ -50,12 +50,12 @@ function checkIdentity(
       findings.required(at, 'must be set when type is Localhost');
     } else if (profile.type !== 'Localhost' && profile.localhostProfile) {
       findings.invalid(at, profile.localhostProfile, 'can only be set when type is Localhost');
-    } else if (field === 'seccompProfile') checkDescending(profile.localhostProfile, at, findings);
+    } else if (field === 'seccompProfile') checkProfilePath(profile.localhostProfile, at, findings);
   }
 }
 
 /** The path must stay inside the node's profile directory. */
-function checkDescending(profile: string | undefined, path: string, findings: Findings): void {
+function checkProfilePath(profile: string | undefined, path: string, findings: Findings): void {
   if (!profile) return;
   if (profile.startsWith('/')) findings.invalid(path, profile, 'must be a relative path');
   if (profile.split('/').includes('..')) findings.invalid(path, profile, "must not contain '..'");

@@ -28,17 +28,17 @@ export const NodeClaimAnswer = t.intersection(
 export type NodeClaimAnswer = t.TypeOf<typeof NodeClaimAnswer>;
 
 /** A machine and its boot ID. After a reboot, none of its earlier containers are running. */
-export interface Holder {
+export interface NodeNameHolder {
   readonly machine: string;
   readonly boot: string;
   readonly address?: string;
 }
 
-export interface Held {
-  readonly holder?: Holder;
+export interface NodeNameGrant {
+  readonly holder?: NodeNameHolder;
   readonly epoch?: number;
   /** Epoch milliseconds of the grant. */
   readonly heldAt?: number;
   /** Another machine has requested the name, which shortens the holder's heartbeat timeout. */
-  readonly contested?: Holder & { readonly at: number };
+  readonly contested?: NodeNameHolder & { readonly at: number };
 }

@@ -15,7 +15,7 @@ import { checkLabelSelector, matches, selectorOf } from '../selector.ts';
 import { list, struct } from '../shape.ts';
 import { checkJobSpec, fillJobSpec } from './job-rules.ts';
 import { type JobSpec, jobSpec } from './job-spec.ts';
-import { FORMER_JOB_NAME, FORMER_JOB_UID, JOB_NAME, JOB_UID } from './well-known-keys.ts';
+import { JOB_NAME, JOB_UID, LEGACY_JOB_NAME, LEGACY_JOB_UID } from './well-known-keys.ts';
 
 const condition = struct(
   'JobCondition',
@@ -68,8 +68,8 @@ export const jobKind: Kind<'jobs'> = {
 
 /** The labels that identify a Job's pods. */
 export function labelsOfJob({ name, uid }: Pick<ObjectMeta, 'name' | 'uid'>): Record<string, string> {
-  const names = { [JOB_NAME]: name, [FORMER_JOB_NAME]: name };
-  return uid === undefined ? names : { ...names, [JOB_UID]: uid, [FORMER_JOB_UID]: uid };
+  const names = { [JOB_NAME]: name, [LEGACY_JOB_NAME]: name };
+  return uid === undefined ? names : { ...names, [JOB_UID]: uid, [LEGACY_JOB_UID]: uid };
 }
 
 function checkJob({ metadata, spec = {} as JobSpec }: Job, findings: Findings): void {
@@ -102,7 +102,7 @@ function checkJobSelector(metadata: ObjectMeta, spec: JobSpec, findings: Finding
   }
   // The Job's name becomes a label value, which has a shorter length limit.
   checkLabels({ [JOB_NAME]: metadata.name }, 'spec.template.labels', findings);
-  for (const name of [JOB_NAME, JOB_UID, FORMER_JOB_NAME, FORMER_JOB_UID]) {
+  for (const name of [JOB_NAME, JOB_UID, LEGACY_JOB_NAME, LEGACY_JOB_UID]) {
     if (given[name] === undefined || given[name] === own[name]) continue;
     const detail = `must be '${own[name] ?? 'the uid of the new Job'}'`;
     findings.invalid(`spec.template.metadata.labels[${name}]`, given, detail);

@@ -73,7 +73,7 @@ export function checkStatefulSet({ spec = {} as StatefulSetSpec }: StatefulSet, 
   }
 }
 
-const MAY_CHANGE = [
+const MUTABLE_FIELDS = [
   'replicas',
   'ordinals',
   'template',
@@ -87,11 +87,11 @@ const MAY_CHANGE = [
 export function checkStatefulUpdate(before: StatefulSet, after: StatefulSet, findings: Findings): void {
   const [oldFields, newFields] = [before, after].map(({ spec }) => {
     const rest: Record<string, unknown> = { ...spec };
-    for (const field of MAY_CHANGE) delete rest[field];
+    for (const field of MUTABLE_FIELDS) delete rest[field];
     return rest;
   });
   if (describeChanges(oldFields, newFields, '').length === 0) return;
-  const quoted = MAY_CHANGE.map((field) => `'${field}'`);
+  const quoted = MUTABLE_FIELDS.map((field) => `'${field}'`);
   const fields = `${quoted.slice(0, -1).join(', ')} and ${quoted.at(-1)}`;
   findings.forbidden('spec', `updates to statefulset spec for fields other than ${fields} are forbidden`);
 }

@@ -10,14 +10,14 @@ export const REVISION = 'deployment.kubernetes.io/revision';
 /** The earlier revision numbers of a ReplicaSet. */
 export const REVISION_HISTORY = 'deployment.kubernetes.io/revision-history';
 /** On a ReplicaSet: the Deployment's desired and maximum replicas when the ReplicaSet was last scaled. */
-export const DESIRED = 'deployment.kubernetes.io/desired-replicas';
-export const ALLOWED = 'deployment.kubernetes.io/max-replicas';
+export const DESIRED_REPLICAS_ANNOTATION = 'deployment.kubernetes.io/desired-replicas';
+export const MAX_REPLICAS_ANNOTATION = 'deployment.kubernetes.io/max-replicas';
 
 /** On the pods of a Job: its name and uid, under Kubernetes' current and legacy label keys. */
 export const JOB_NAME = 'batch.kubernetes.io/job-name';
 export const JOB_UID = 'batch.kubernetes.io/controller-uid';
-export const FORMER_JOB_NAME = 'job-name';
-export const FORMER_JOB_UID = 'controller-uid';
+export const LEGACY_JOB_NAME = 'job-name';
+export const LEGACY_JOB_UID = 'controller-uid';
 /** The label and annotation with the completion index of an indexed Job's pod. */
 export const JOB_INDEX = 'batch.kubernetes.io/job-completion-index';
 /** The finalizer of a pod that its Job has not counted yet. */
@@ -40,8 +40,8 @@ const SYSTEM_ANNOTATIONS: ReadonlySet<string> = new Set([
   LAST_APPLIED,
   REVISION,
   REVISION_HISTORY,
-  DESIRED,
-  ALLOWED,
+  DESIRED_REPLICAS_ANNOTATION,
+  MAX_REPLICAS_ANNOTATION,
 ]);
 
 /** The user's annotations on a workload, which are copied to its newest revision. */

@@ -86,17 +86,17 @@ export function syntaxError({ errors }: Document): YAMLError | undefined {
 }
 
 /** Replacements for the package's messages that quote the file's text, which may be a password. */
-const UNQUOTED: Partial<Record<YAMLError['code'], string>> = {
+const REDACTED_MESSAGES: Partial<Record<YAMLError['code'], string>> = {
   BAD_DIRECTIVE: 'Invalid directive',
   BAD_DQ_ESCAPE: 'Invalid escape sequence; use single quotes for a string with a backslash',
   TAG_RESOLVE_FAILED: 'Invalid tag; quote a string that starts with "!"',
 };
 
 /** The message of a syntax error, without any text of the file. */
-export function reasonOf({ code, message }: YAMLError): string {
+export function syntaxErrorMessage({ code, message }: YAMLError): string {
   if (message.startsWith('Block scalar header includes'))
     return 'Invalid block scalar header; quote a string that starts with "|" or ">"';
-  return UNQUOTED[code] ?? (code === 'UNEXPECTED_TOKEN' ? message.split(': ')[0]! : message);
+  return REDACTED_MESSAGES[code] ?? (code === 'UNEXPECTED_TOKEN' ? message.split(': ')[0]! : message);
 }
 
 const HINTS: readonly (readonly [RegExp, string])[] = [

@@ -36,7 +36,7 @@ const servers = compareVersions(version, '2.11.0') >= 0;
 
 let lab: SpecLab;
 let client: Client;
-let agreement: ConvergenceCheck;
+let convergence: ConvergenceCheck;
 let churn: Churn;
 let unanswered = 0;
 /**
@@ -57,36 +57,36 @@ beforeAll(async () => {
       unanswered += 1;
     },
   });
-  agreement = new ConvergenceCheck(lab);
+  convergence = new ConvergenceCheck(lab);
   churn = new Churn(client, { users: USERS, hangMs: HANG_MS });
   await Promise.all(
     Array.from({ length: LONG_LIVED_PODS }, (_, index) => churn.createPod(`resident-${index + 1}`)),
   );
-  await agreement.untilSettled(churn.expectedPods, HANG_MS);
+  await convergence.untilSettled(churn.expectedPods, HANG_MS);
 }, 3 * HANG_MS);
 
 afterAll(async () => {
-  agreement?.close();
+  convergence?.close();
   await client?.close();
   expect(await lab?.remove()).toEqual([]);
 }, HANG_MS);
 
 test.each(faultScenarios({ servers, isWhole: runsAll }))(
   '$name: the cluster converges',
-  async ({ name, inject: strike, stopsAll }) => {
+  async ({ name, inject, stopsAll }) => {
     if (failedScenario !== undefined)
       throw new Error(`not tried, since not all settled after "${failedScenario}"`);
     failedScenario = name;
     churn.start();
     try {
-      await strike(lab.plan);
+      await inject(lab.plan);
       if (stopsAll) await untilUnanswered();
       else await churn.awaitAcknowledged(REQUESTS_PER_SCENARIO);
     } finally {
       await healAll(lab.plan);
       await churn.stop();
     }
-    await agreement.untilSettled(churn.expectedPods, HANG_MS);
+    await convergence.untilSettled(churn.expectedPods, HANG_MS);
     failedScenario = undefined;
   },
   4 * HANG_MS,
@@ -95,7 +95,7 @@ test.each(faultScenarios({ servers, isWhole: runsAll }))(
 test(
   'after more than a hundred pods were created and deleted, every node reaches each remaining pod by its IP',
   async () => {
-    await agreement.untilReachable(churn.expectedPods, HANG_MS);
+    await convergence.untilReachable(churn.expectedPods, HANG_MS);
     expect(churn.acknowledged).toBeGreaterThan(800);
   },
   2 * HANG_MS,

@@ -44,13 +44,13 @@ export class ConcurrentSchedulers {
 
   constructor(
     nodes: readonly KubeObject[],
-    rooms: readonly AllocatableResources[],
+    allocatable: readonly AllocatableResources[],
     pods: readonly KubeObject[],
   ) {
     this.nodes = nodes;
     this.views = Array.from({ length: HOSTS }, () => new SchedulingFixture());
     for (const [index, node] of nodes.entries()) {
-      this.reservations.set(node.metadata.name, new Reservations(rooms[index]!, new ManualClock()));
+      this.reservations.set(node.metadata.name, new Reservations(allocatable[index]!, new ManualClock()));
       this.store(`nodes._.${node.metadata.name}`, node, 'ready');
     }
     this.pods = pods.map((object, index) => {

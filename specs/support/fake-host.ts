@@ -247,8 +247,8 @@ export class FakeHost {
     if (plural === 'persistentvolumes') {
       this.volumes.push({ ...event, volume: name });
       try {
-        const lent = this.attachReply(event);
-        if (lent) message.respond(encode(lent));
+        const reply = this.attachReply(event);
+        if (reply) message.respond(encode(reply));
       } catch (error) {
         respondError(message, error as TroupeError);
       }

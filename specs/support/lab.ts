@@ -45,9 +45,9 @@ export async function startLab(...flags: string[]): Promise<SpecLab> {
     return result;
   };
   const remove = async () => {
-    const places = await machineFolders(directory);
+    const machineDirectories = await machineFolders(directory);
     const { code, stderr } = await troupe(['lab', 'down', ...labFlags]);
-    const left = await labLeftovers(name, directory, places);
+    const left = await labLeftovers(name, directory, machineDirectories);
     await rm(directory, { recursive: true, force: true });
     return code === 0 ? left : [`lab down ended with ${code}: ${stderr}`, ...left];
   };

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { openapiIndex, openapiOf } from '../../gateway/openapi/documents.ts';
+import { openapiDocument, openapiIndex } from '../../gateway/openapi/documents.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { kubectl } from './kubectl.ts';
 
@@ -87,7 +87,7 @@ function discovery(kinds: readonly Kind[]): [string, unknown][] {
     ['/openapi/v3', openapiIndex(kinds)],
     ...versions.map((version): [string, unknown] => [
       `/openapi/v3/${pathOf(version)}`,
-      openapiOf(version, kinds),
+      openapiDocument(version, kinds),
     ]),
     ['/api', { kind: 'APIVersions', versions: ['v1'] }],
     ['/apis', { apiVersion: 'v1', kind: 'APIGroupList', groups }],

@@ -79,16 +79,16 @@ function join(
 
 /** Joins in this process with the CLI's code, and returns the error text. */
 async function joinError(role: 'node' | 'host', name: string, token: string): Promise<string> {
-  const place = createStateDirectory(machineDirectory(`refused-${name}`));
+  const paths = createStateDirectory(machineDirectory(`refused-${name}`));
   const clock = systemClock();
   try {
     const { signal } = new AbortController();
-    await joinCluster({ token: parseJoinToken(token), role, name, paths: place, clock, signal });
+    await joinCluster({ token: parseJoinToken(token), role, name, paths: paths, clock, signal });
     return 'joined';
   } catch (error) {
     return errorText(error);
   } finally {
-    await rm(place.directory, { recursive: true });
+    await rm(paths.directory, { recursive: true });
   }
 }
 

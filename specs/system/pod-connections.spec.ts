@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitUntilAccepted } from '../../actors/node/agent/network/proxy/pending-connections.ts';
 import { ipamDir } from '../../actors/node/drivers/network/cni.ts';
-import { realArrivals } from '../../actors/node/drivers/network/real-arrivals.ts';
+import { realPendingConnections } from '../../actors/node/drivers/network/real-pending-connections.ts';
 import { rejectReleasedAddresses } from '../../actors/node/drivers/network/released-addresses.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
@@ -62,7 +62,7 @@ socket.write('?');`;
   afterAll(() => server?.kill('SIGKILL'));
 
   test('waits until the pod has accepted both queued connections and those that overflowed the queue', async () => {
-    const arrivals = realArrivals(world.run);
+    const arrivals = realPendingConnections(world.run);
     const { signal } = new AbortController();
     const pod = { ip: ADDRESS.p1, pid: server.pid! };
     const connectOnce = () => world.runAt('outside', ...node(CLIENT));

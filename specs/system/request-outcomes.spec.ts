@@ -35,13 +35,13 @@ test('each request has one outcome while hosts and services are stalled and kill
   await using first = new CounterService('counters-1', contextFile);
   await using second = new CounterService('counters-2', contextFile);
   await Promise.all([first.start(), second.start()]);
-  await using ofGateway = clientOf({
+  await using gatewayClient = clientOf({
     ...(await plane.connect('gateway')),
     clock,
     random,
     cluster: plane.cluster,
   });
-  const { url, authority, admin, stop } = await gatewayOf(ofGateway);
+  const { url, authority, admin, stop } = await gatewayOf(gatewayClient);
   await using _gateway = { [Symbol.asyncDispose]: stop };
   using https = httpsClient('https', url, {
     ca: authority.certificate,

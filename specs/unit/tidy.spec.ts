@@ -37,12 +37,12 @@ const LAYERS = [
   'bench|examples',
   'specs',
 ];
-const LONGEST_FILE = 350;
+const MAX_FILE_LINES = 350;
 /** Specs contain tables of cases, and expected strings stay on one line. */
-const LONGEST_SPEC = 500;
-const LONGEST_SPEC_LINE = 150;
-const LONGEST_FUNCTION = 70;
-const LONGEST_LINE = 120;
+const MAX_SPEC_LINES = 500;
+const MAX_SPEC_WIDTH = 150;
+const MAX_FUNCTION_LINES = 70;
+const MAX_LINE_WIDTH = 120;
 
 /**
  * Adapters are the real or simulated implementations of ports. They may use time, randomness, sockets, files and
@@ -209,13 +209,13 @@ test('no spec is skipped or focused', () => {
   expect(checks.restrictedReferences(specs, [DISABLED_SPECS])).toEqual([]);
 });
 
-test(`files have at most ${LONGEST_FILE} lines of at most ${LONGEST_LINE} characters`, () => {
-  expect(checks.longFiles(product, LONGEST_FILE, LONGEST_LINE)).toEqual([]);
-  expect(checks.longFiles(specs, LONGEST_SPEC, LONGEST_SPEC_LINE)).toEqual([]);
+test(`files have at most ${MAX_FILE_LINES} lines of at most ${MAX_LINE_WIDTH} characters`, () => {
+  expect(checks.longFiles(product, MAX_FILE_LINES, MAX_LINE_WIDTH)).toEqual([]);
+  expect(checks.longFiles(specs, MAX_SPEC_LINES, MAX_SPEC_WIDTH)).toEqual([]);
 });
 
-test(`functions have at most ${LONGEST_FUNCTION} lines`, () => {
-  expect(checks.longFunctions(product, LONGEST_FUNCTION)).toEqual([]);
+test(`functions have at most ${MAX_FUNCTION_LINES} lines`, () => {
+  expect(checks.longFunctions(product, MAX_FUNCTION_LINES)).toEqual([]);
 });
 
 test('every source file has an opening comment and a specific name', () => {

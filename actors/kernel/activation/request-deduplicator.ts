@@ -63,7 +63,7 @@ export class RequestDeduplicator {
         `"${actor.key}" was created by this request and has since been deleted`,
       );
     if (outcome) return repeatedReply(host, actor, message, outcome);
-    if (isOnlyCopy(identity) && unstoredByHost.get(host)?.has(id))
+    if (isFirstAttempt(identity) && unstoredByHost.get(host)?.has(id))
       throw new TroupeError('TIMEOUT', `this request to "${actor.key}" was answered already`);
     return undefined;
   }
@@ -101,7 +101,7 @@ export class RequestDeduplicator {
     const { cache, host } = this;
     // Without a commit, only a quorum read can prove that this host is not on the minority side of a partition.
     if (message.from === 'api' && !hasCopies(message.identity)) await cache.confirm();
-    if (isOnlyCopy(message.identity)) {
+    if (isFirstAttempt(message.identity)) {
       const unstored = unstoredByHost.get(host) ?? new RecentCache<true>(UNSTORED_BYTES);
       unstoredByHost.set(host, unstored);
       unstored.set(message.id, true, message.id.length + ENTRY_BYTES);
@@ -120,7 +120,7 @@ export class RequestDeduplicator {
   }
 }
 
-function isOnlyCopy(identity: Identity | undefined): boolean {
+function isFirstAttempt(identity: Identity | undefined): boolean {
   return typeof identity === 'object' && !identity.isRetry;
 }
 

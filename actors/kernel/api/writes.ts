@@ -97,11 +97,13 @@ export async function handleWrite(
   }
   if (!kind.convertAll) return earlier ? send(earlier) : host.ask(target, event, sender, send);
   const { value, headers } = earlier ?? (await host.router.ask(target, event, sender));
-  const shown = isStatus(value) ? value : await converted(value as KubeObject, kind).catch(unconverted);
+  const shown = isStatus(value)
+    ? value
+    : await converted(value as KubeObject, kind).catch(throwConversionFailed);
   send({ value: shown, headers });
 }
 
-function unconverted(error: unknown): never {
+function throwConversionFailed(error: unknown): never {
   throw appliedWithoutResult(`its result cannot be converted: ${asTroupeError(error).message}`);
 }
 

@@ -1,7 +1,13 @@
 // Serves a host's metrics on NATS. Gauges are computed at the scrape, and cover only the actors that this host owns, so
 // that their sum over all hosts is the cluster's.
 import { idOfKey } from '../../../messaging/identity.ts';
-import { type Family, family, processFamilies, single, Tally } from '../../../messaging/telemetry/metrics.ts';
+import {
+  type Family,
+  family,
+  LabeledCounter,
+  processFamilies,
+  single,
+} from '../../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../../messaging/telemetry/scrape.ts';
 import type { Host } from '../host.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
@@ -55,7 +61,7 @@ async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
 }
 
 function kernelFamilies({ catalog, door, hostedKind, shardCount, limits }: Host): Family[] {
-  const [active, depth] = [new Tally('resource'), new Tally('resource')];
+  const [active, depth] = [new LabeledCounter('resource'), new LabeledCounter('resource')];
   const counts = [...catalog.counts].filter(([, { messages }]) => messages > 0);
   for (const [resource] of counts) for (const tally of [active, depth]) tally.add([resource], 0);
   for (const activation of catalog.all) {
@@ -77,7 +83,7 @@ function kernelFamilies({ catalog, door, hostedKind, shardCount, limits }: Host)
 }
 
 async function actorFamilies(host: Host): Promise<Family[]> {
-  const [actors, quarantined] = [new Tally('resource', 'state'), new Tally('resource')];
+  const [actors, quarantined] = [new LabeledCounter('resource', 'state'), new LabeledCounter('resource')];
   let decoded = 0;
   for (const entry of [...host.view.everything()]) {
     const id = idOfKey(entry.key);

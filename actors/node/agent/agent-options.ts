@@ -1,13 +1,13 @@
 // The options of an agent: its ports to the machine and the cluster, the machine's capacity, and limits. Each optional
 // field documents its default.
 import type { World } from '../../../messaging/ports.ts';
-import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
+import type { AnnouncedAddresses } from '../drivers/network/announced-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
-import type { Arrivals } from '../ports/arrivals.ts';
 import type { DnsSockets } from '../ports/dns-sockets.ts';
 import type { Firewall } from '../ports/firewall.ts';
 import type { HealthServers } from '../ports/health-check.ts';
 import type { Cgroups, DiskUsage, Files, MachineLevels } from '../ports/machine.ts';
+import type { PendingConnections } from '../ports/pending-connections.ts';
 import type { PodRequests } from '../ports/pod-requests.ts';
 import type { Prober } from '../ports/prober.ts';
 import type { ApiRelay, PacketRules } from '../ports/proxy.ts';
@@ -74,9 +74,9 @@ export interface AgentOptions {
   /** Enforces NetworkPolicies. Default: none, for a node that carries no packets. */
   readonly firewall?: Firewall;
   /** Tracks connections that a pod has not accepted yet. Default: termination does not wait for them. */
-  readonly arrivals?: Arrivals;
+  readonly arrivals?: PendingConnections;
   /** Announces load balancer IPs. Default: disabled. */
-  readonly addressesHeld?: HeldAddresses;
+  readonly addressesHeld?: AnnouncedAddresses;
   /** Receives Kubernetes Events about pods. */
   readonly note?: RecordEvent;
   /** Parent of the pods' control groups. Default `/troupe`. */

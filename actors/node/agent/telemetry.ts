@@ -7,8 +7,8 @@ import {
   type Family,
   family,
   Histogram,
+  LabeledCounter,
   processFamilies,
-  Tally,
 } from '../../../messaging/telemetry/metrics.ts';
 import { endWith, isTraceparent, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
@@ -39,7 +39,7 @@ export class AgentTelemetry {
   }
 
   families(): Family[] {
-    const pods = new Tally('phase');
+    const pods = new LabeledCounter('phase');
     for (const phase of PHASES) pods.add([phase], 0);
     for (const worker of this.podWorkers().workers()) pods.add([worker.reportedPhase ?? 'Pending']);
     const help = 'Time from accepting a pod until it runs, with image pulls and init containers.';

@@ -8,12 +8,12 @@ export interface DnsEndpoint {
 }
 
 /** Returns the response to a query, or undefined to send none. Never rejects. */
-export type DnsResponder = (bytes: Uint8Array, transport: Way) => Promise<Uint8Array | undefined>;
+export type DnsResponder = (bytes: Uint8Array, transport: DnsTransport) => Promise<Uint8Array | undefined>;
 
 export interface DnsExchange {
   readonly server: DnsEndpoint;
   readonly bytes: Uint8Array;
-  readonly way: Way;
+  readonly way: DnsTransport;
   readonly timeoutMs: number;
   /** Messages that fail this check are ignored, because any sender can spoof a datagram. */
   readonly isAnswer: (bytes: Uint8Array) => boolean;
@@ -31,4 +31,4 @@ export interface DnsListener {
   close(): Promise<void>;
 }
 
-export type Way = 'udp' | 'tcp';
+export type DnsTransport = 'udp' | 'tcp';

@@ -4,9 +4,9 @@ import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { stateOf } from '../../kernel/store/record.ts';
 import { type BudgetContext, budgetStatus, decideEviction } from './budget.ts';
-import { observePods, WATCHES } from './budgets.ts';
 import { BudgetEvent, type DisruptionReply, type DisruptionRequest } from './events.ts';
 import { budgetMachine } from './machine.ts';
+import { observePods, WATCHES } from './observe.ts';
 
 export const PodDisruptionBudget = defineKind({
   schema: disruptionBudgetKind,

@@ -14,8 +14,8 @@ import { notFound } from '../../kernel/api/verbs.ts';
 import type { KindVerb, VerbHost } from '../../kernel/registry/definition.ts';
 import { decodeRecord, objectRevisionOf, stateOf } from '../../kernel/store/record.ts';
 import { type BudgetContext, decideEviction } from './budget.ts';
-import { budgetSelector, isPodReady } from './budgets.ts';
 import type { DisruptionReply } from './events.ts';
+import { budgetSelector, isPodReady } from './observe.ts';
 
 interface DeleteOptions {
   readonly gracePeriodSeconds?: number;

@@ -17,9 +17,9 @@ import {
 } from './refusals.ts';
 
 /** Nodes tried in one scheduling attempt. */
-const OFFERS = 5;
+const MAX_OFFERS_PER_ATTEMPT = 5;
 /** Limit, in characters, on the stored reasons why other nodes were filtered out. */
-const REASONS_KEPT = 1_024;
+const MAX_REASONS_LENGTH = 1_024;
 
 export interface Attempt {
   readonly pod: PodInfo;
@@ -31,12 +31,16 @@ export interface Attempt {
 export type Rejections = ReadonlyMap<string, readonly string[]>;
 
 export function planAttempt(pod: PodInfo, table: NodeTable): Attempt {
-  return { pod, choice: rankNodes(pod, table, OFFERS) };
+  return { pod, choice: rankNodes(pod, table, MAX_OFFERS_PER_ATTEMPT) };
 }
 
 /** The result when `node` accepted its offer. */
 export function scheduledResult({ choice }: Attempt, rejections: Rejections, node: string) {
-  return { type: 'pod.granted', node, decision: decisionOf(choice, refusalsOf(choice, rejections)) } as const;
+  return {
+    type: 'pod.granted',
+    node,
+    decision: summarizeDecision(choice, refusalsOf(choice, rejections)),
+  } as const;
 }
 
 /** The result when no node accepted: the reasons, and the preemption that would make room. */
@@ -73,16 +77,16 @@ function refusalsOf({ refused }: NodeRanking, rejections: Rejections): Map<strin
 }
 
 /** Summarizes the scheduling decision. The summary is small, since every Pod record stores it. */
-function decisionOf(
+function summarizeDecision(
   { ranked, fitting, refused: first }: NodeRanking,
   refused: ReadonlyMap<string, Refusal>,
 ): SchedulingDecision {
   const best = ranked.map(({ node, score }) => [node.name, Math.round(score)]);
-  const isAll = refused.size === 0;
+  const allFit = refused.size === 0;
   return {
     nodes: fitting.length + first.size,
     fit: fitting.length,
     scores: Object.fromEntries(best),
-    ...(!isAll && { refused: summarizeRefusals(refused.values()).slice(0, REASONS_KEPT) }),
+    ...(!allFit && { refused: summarizeRefusals(refused.values()).slice(0, MAX_REASONS_LENGTH) }),
   };
 }

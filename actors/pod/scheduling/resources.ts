@@ -64,7 +64,7 @@ export const nodeResources: Filter = (pod, snapshot) => (node) => {
   if (shortages.length === 0) return undefined;
   return {
     reasons: shortages.map(({ reason }) => reason),
-    isFull: shortages.every(({ exceedsCapacity: isForEver }) => !isForEver),
+    isFull: shortages.every(({ exceedsCapacity: isUnresolvable }) => !isUnresolvable),
   };
 };
 

@@ -22,18 +22,18 @@ import { backendOf } from '../backend.ts';
 import { ENDPOINTS_MANAGED_BY, MIRRORING_CONTROLLER, SLICE_CONTROLLER } from '../desired.ts';
 import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';
 
-const backendIn = summarize(({ record }) => backendOf(record.object));
-const zoneIn = summarize(({ record }) => record.object.metadata.labels?.['topology.kubernetes.io/zone']);
-const labelsIn = summarize(({ record }) => record.object.metadata.labels ?? {});
+const backendSummary = summarize(({ record }) => backendOf(record.object));
+const zoneSummary = summarize(({ record }) => record.object.metadata.labels?.['topology.kubernetes.io/zone']);
+const labelsSummary = summarize(({ record }) => record.object.metadata.labels ?? {});
 
 /** The Service that a slice names, if it names one. */
-function servedBy(slice: ViewEntry): Pick<ActorId, 'namespace' | 'name'>[] {
-  const name = labelsIn(slice)[SERVICE_NAME];
+function serviceOfSlice(slice: ViewEntry): Pick<ActorId, 'namespace' | 'name'>[] {
+  const name = labelsSummary(slice)[SERVICE_NAME];
   return name ? [{ namespace: idOfKey(slice.key).namespace, name }] : [];
 }
 
 const slicesByService = new ViewIndex(endpointSliceKind.plural, (slice) =>
-  servedBy(slice).map(({ namespace, name }) => `${namespace}/${name}`),
+  serviceOfSlice(slice).map(({ namespace, name }) => `${namespace}/${name}`),
 );
 const slicesByNode = new ViewIndex(endpointSliceKind.plural, ({ record }) => [
   ...new Set(record.object.endpoints.flatMap(({ nodeName }) => nodeName ?? [])),
@@ -45,7 +45,7 @@ export function slicesOf(view: View, { namespace, name }: ActorId): ViewEntry<En
 }
 
 export function isManaged(slice: ViewEntry): boolean {
-  return [SLICE_CONTROLLER, MIRRORING_CONTROLLER].includes(labelsIn(slice)[MANAGED_BY] ?? '');
+  return [SLICE_CONTROLLER, MIRRORING_CONTROLLER].includes(labelsSummary(slice)[MANAGED_BY] ?? '');
 }
 
 function selectorFor(labels: EndpointsContext['selector'] = {}): Selector | undefined {
@@ -60,20 +60,22 @@ function selectorFor(labels: EndpointsContext['selector'] = {}): Selector | unde
 /** Maps a slice by its service-name label, since its owner reference points to the Service, as in Kubernetes. */
 export const sliceWatch: MappedWatch = {
   kind: endpointSliceKind,
-  actors: (_slice, { entry }) => servedBy(entry),
+  actors: (_slice, { entry }) => serviceOfSlice(entry),
 };
 const serviceWatch: ReferenceWatch = { kind: serviceKind, references: ({ metadata }) => [metadata.name] };
 const podWatch: SelectorWatch = {
   kind: podKind,
   selector: (_endpoints, { record }) => selectorFor(stateOf(record).context.selector),
-  filter: (pod) => backendIn(pod) !== undefined,
-  summary: backendIn,
+  filter: (pod) => backendSummary(pod) !== undefined,
+  summary: backendSummary,
 };
 const zoneWatch: MappedWatch = {
   kind: nodeKind,
-  summary: zoneIn,
+  summary: zoneSummary,
   actors: ({ metadata }, { entry, view }) =>
-    zoneIn(entry) === undefined ? [] : [...slicesByNode.get(view, metadata.name).values()].flatMap(servedBy),
+    zoneSummary(entry) === undefined
+      ? []
+      : [...slicesByNode.get(view, metadata.name).values()].flatMap(serviceOfSlice),
 };
 
 export const WATCHES: readonly Watch[] = [serviceWatch, podWatch, sliceWatch, zoneWatch];
@@ -97,9 +99,9 @@ export function observeBackends({
     : [];
   const zoneOf = (name: string) => {
     const node = view.get(keyOf({ plural: nodeKind.plural, namespace: '', name }));
-    return node && zoneIn(node);
+    return node && zoneSummary(node);
   };
-  const backends = pods.map((pod) => backendIn(pod)!);
+  const backends = pods.map((pod) => backendSummary(pod)!);
   return {
     type: 'backends.observed',
     service,

@@ -1,10 +1,10 @@
 // Determines which nodes can announce a load balancer IP.
 
 import { isConditionTrue } from '../../../schemas/conditions.ts';
-import { NO_BALANCING, type Node } from '../../../schemas/node.ts';
+import { LOAD_BALANCERS_UNAVAILABLE, type Node } from '../../../schemas/node.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
-import { isPodReady } from '../../pod/disruption/budgets.ts';
+import { isPodReady } from '../../pod/disruption/observe.ts';
 
 /** The Kubernetes label that excludes a node from load balancers. */
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
@@ -13,6 +13,8 @@ const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
 export const mayAnnounce = summarize(({ record: { object: node } }: ViewEntry<Node>): boolean => {
   const { labels, deletionTimestamp } = node.metadata;
   const { conditions = [] } = node.status ?? {};
-  const isUnable = isConditionTrue(conditions, NO_BALANCING);
-  return deletionTimestamp === undefined && labels?.[EXCLUDED] === undefined && !isUnable && isPodReady(node);
+  const cannotBalance = isConditionTrue(conditions, LOAD_BALANCERS_UNAVAILABLE);
+  return (
+    deletionTimestamp === undefined && labels?.[EXCLUDED] === undefined && !cannotBalance && isPodReady(node)
+  );
 });

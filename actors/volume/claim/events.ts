@@ -51,10 +51,13 @@ export const ClaimProvision = t.type(
 );
 
 /** The claim can be neither bound nor provisioned now. */
-export const ClaimWaits = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimWaits');
+export const ClaimPending = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimWaits');
 
 /** Assigns the default StorageClass to a claim that names none. */
-export const ClaimClassed = t.type({ type: t.literal('claim.classed'), name: t.string }, 'ClaimClassed');
+export const ClaimClassAssigned = t.type(
+  { type: t.literal('claim.classed'), name: t.string },
+  'ClaimClassed',
+);
 
 /** The volume is bound to the claim. */
 export const ClaimBound = t.type(
@@ -80,7 +83,7 @@ export const ClaimProvisioned = t.type(
 );
 
 /** Provisioning failed and left nothing behind. */
-export const ClaimUnprovisioned = t.type(
+export const ClaimProvisionFailed = t.type(
   {
     type: t.literal('claim.unprovisioned'),
     message: t.string,
@@ -93,13 +96,13 @@ export const ClaimUnprovisioned = t.type(
  * The node no longer runs the provisioner but may have created the volume. Another node with the same driver takes
  * over.
  */
-export const ClaimPassedOn = t.type(
+export const ClaimHandedOver = t.type(
   { type: t.literal('claim.passedOn'), from: t.string, node: t.string },
   'ClaimPassedOn',
 );
 
 /** The provisioning node's Node was deleted, and no other node can access its volumes. */
-export const ClaimUnmade = t.type({ type: t.literal('claim.unmade'), node: t.string }, 'ClaimUnmade');
+export const ClaimNodeMissing = t.type({ type: t.literal('claim.unmade'), node: t.string }, 'ClaimUnmade');
 
 /** The volume was expanded to this size. */
 export const ClaimExpanded = t.type(
@@ -108,10 +111,10 @@ export const ClaimExpanded = t.type(
 );
 
 /** The volume was expanded, but its file system can be resized only after no pod uses it. */
-export const ClaimExpandsLater = t.type({ type: t.literal('claim.expandsLater') }, 'ClaimExpandsLater');
+export const ClaimResizePending = t.type({ type: t.literal('claim.expandsLater') }, 'ClaimExpandsLater');
 
 /** Expansion failed. */
-export const ClaimUnexpanded = t.type(
+export const ClaimExpandFailed = t.type(
   { type: t.literal('claim.unexpanded'), message: t.string },
   'ClaimUnexpanded',
 );
@@ -120,7 +123,7 @@ export const ClaimUnexpanded = t.type(
 export const ClaimLost = t.type({ type: t.literal('claim.lost'), message: t.string }, 'ClaimLost');
 
 /** The view shows no pod using the claim, so the claim checks whether it can be removed. */
-export const ClaimLook = t.type({ type: t.literal('claim.look') }, 'ClaimLook');
+export const ClaimCheckUsage = t.type({ type: t.literal('claim.look') }, 'ClaimLook');
 
 /** No pod uses the claim. */
 export const ClaimUnused = t.type({ type: t.literal('claim.unused') }, 'ClaimUnused');
@@ -128,19 +131,19 @@ export const ClaimUnused = t.type({ type: t.literal('claim.unused') }, 'ClaimUnu
 export const ClaimEvent = t.union([
   ClaimMatch,
   ClaimProvision,
-  ClaimWaits,
-  ClaimClassed,
+  ClaimPending,
+  ClaimClassAssigned,
   ClaimBound,
   ClaimRefused,
   ClaimProvisioned,
-  ClaimUnprovisioned,
-  ClaimPassedOn,
-  ClaimUnmade,
+  ClaimProvisionFailed,
+  ClaimHandedOver,
+  ClaimNodeMissing,
   ClaimExpanded,
-  ClaimExpandsLater,
-  ClaimUnexpanded,
+  ClaimResizePending,
+  ClaimExpandFailed,
   ClaimLost,
-  ClaimLook,
+  ClaimCheckUsage,
   ClaimUnused,
 ]);
 

@@ -65,9 +65,9 @@ export function matchVolumesOnNode(
   const chosen = new Map<string, PersistentVolume>();
   const [taken, unmatched] = [new Set<string>(), new Map<string, CachedClaim>()];
   for (const claim of claims) {
-    const { key, state, bindingVolume: asks = '' } = claim;
-    const requested = table.volume(asks)?.object;
-    taken.add(asks);
+    const { key, state, bindingVolume: bindingName = '' } = claim;
+    const requested = table.volume(bindingName)?.object;
+    taken.add(bindingName);
     if (requested && isAccessibleFrom(requested, node)) chosen.set(key, requested);
     else if (state === 'pending' && !offers.hasOffer(key)) unmatched.set(key, claim);
   }

@@ -28,10 +28,10 @@ export const VolumeClaimAnswer = t.union(
 export type VolumeClaimAnswer = t.TypeOf<typeof VolumeClaimAnswer>;
 
 /** The view shows the claim as deleted, so the volume verifies that in the store. */
-export const VolumeLook = t.type({ type: t.literal('volume.look') }, 'VolumeLook');
+export const VolumeVerifyClaim = t.type({ type: t.literal('volume.look') }, 'VolumeLook');
 
 /** The claim still exists. */
-export const VolumeKept = t.type({ type: t.literal('volume.kept') }, 'VolumeKept');
+export const VolumeClaimExists = t.type({ type: t.literal('volume.kept') }, 'VolumeKept');
 
 /** The volume was bound by a late request: its claim has another volume, or was deleted while still unbound. */
 export const VolumeUnwanted = t.type({ type: t.literal('volume.unwanted') }, 'VolumeUnwanted');
@@ -43,10 +43,13 @@ export const VolumeReleased = t.type({ type: t.literal('volume.released') }, 'Vo
 export const VolumeRemoved = t.type({ type: t.literal('volume.removed') }, 'VolumeRemoved');
 
 /** The backing storage could not be deleted. */
-export const VolumeStuck = t.type({ type: t.literal('volume.stuck'), message: t.string }, 'VolumeStuck');
+export const VolumeDeleteFailed = t.type(
+  { type: t.literal('volume.stuck'), message: t.string },
+  'VolumeStuck',
+);
 
 /** The volume was expanded. */
-export const VolumeGrown = t.intersection(
+export const VolumeExpanded = t.intersection(
   [
     t.type({ type: t.literal('volume.grown'), sizeBytes: t.number }),
     t.partial({ isNodeExpansionDeferred: t.boolean }),
@@ -71,13 +74,13 @@ export const VolumeNodeReplaced = t.type(
 );
 
 /** The Node of these pods was recreated, and the pods still run on it. */
-export const VolumeNodesBack = t.type(
+export const VolumeNodesRecreated = t.type(
   { type: t.literal('volume.nodesBack'), pods: meta(t.array(t.string), 'Their uids.') },
   'VolumeNodesBack',
 );
 
 /** These nodes are marked out of service, so they no longer write to the volume. */
-export const VolumeNodesGone = t.type(
+export const VolumeNodesOutOfService = t.type(
   { type: t.literal('volume.nodesGone'), nodes: t.array(t.string) },
   'VolumeNodesGone',
 );
@@ -86,17 +89,17 @@ export const VolumeEvent = t.union([
   VolumeClaimed,
   VolumeAttach,
   VolumeDetach,
-  VolumeLook,
-  VolumeKept,
+  VolumeVerifyClaim,
+  VolumeClaimExists,
   VolumeUnwanted,
   VolumeReleased,
   VolumeRemoved,
-  VolumeStuck,
-  VolumeGrown,
+  VolumeDeleteFailed,
+  VolumeExpanded,
   VolumeNodesDeleted,
   VolumeNodeReplaced,
-  VolumeNodesBack,
-  VolumeNodesGone,
+  VolumeNodesRecreated,
+  VolumeNodesOutOfService,
 ]);
 
 /** The kernel adds `at`, in epoch milliseconds, to every event. */

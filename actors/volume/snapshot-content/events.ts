@@ -33,13 +33,16 @@ export const ContentRefused = t.type(
 );
 
 /** The outcome of the request is unknown, or the snapshot could not be deleted. */
-export const ContentStuck = t.type({ type: t.literal('content.stuck'), message: t.string }, 'ContentStuck');
+export const ContentRequestFailed = t.type(
+  { type: t.literal('content.stuck'), message: t.string },
+  'ContentStuck',
+);
 
 /** The view shows the VolumeSnapshot as deleted, so the content verifies that in the store. */
-export const ContentLook = t.type({ type: t.literal('content.look') }, 'ContentLook');
+export const ContentVerifySnapshot = t.type({ type: t.literal('content.look') }, 'ContentLook');
 
 /** The VolumeSnapshot still exists. */
-export const ContentKept = t.type({ type: t.literal('content.kept') }, 'ContentKept');
+export const ContentSnapshotExists = t.type({ type: t.literal('content.kept') }, 'ContentKept');
 
 /** No VolumeSnapshot is bound to the content any more. */
 export const ContentFree = t.type({ type: t.literal('content.free') }, 'ContentFree');
@@ -51,9 +54,9 @@ export const ContentEvent = t.union([
   ContentClaimed,
   ContentTaken,
   ContentRefused,
-  ContentStuck,
-  ContentLook,
-  ContentKept,
+  ContentRequestFailed,
+  ContentVerifySnapshot,
+  ContentSnapshotExists,
   ContentFree,
   ContentRemoved,
 ]);

@@ -5,7 +5,7 @@ import { meta } from '../../../schemas/meta.ts';
 import { PendingReason } from '../claim/events.ts';
 
 /** A snapshot to create, with the settings from its VolumeSnapshotClass. */
-export const SnapshotOrder = t.intersection(
+export const SnapshotPlan = t.intersection(
   [
     t.type({
       driver: t.string,
@@ -19,7 +19,7 @@ export const SnapshotOrder = t.intersection(
   ],
   'SnapshotOrder',
 );
-export type SnapshotOrder = t.TypeOf<typeof SnapshotOrder>;
+export type SnapshotPlan = t.TypeOf<typeof SnapshotPlan>;
 
 /** The status of the snapshot's content. */
 export const ObservedContent = t.partial(
@@ -34,22 +34,19 @@ export const ObservedContent = t.partial(
 export type ObservedContent = t.TypeOf<typeof ObservedContent>;
 
 /** The snapshot can be neither created nor bound now. */
-export const SnapshotWaits = t.type(
+export const SnapshotPending = t.type(
   { type: t.literal('snapshot.waits'), waits: PendingReason },
   'SnapshotWaits',
 );
 
 /** Assigns the driver's default class to a snapshot that names none. */
-export const SnapshotClassed = t.type(
+export const SnapshotClassAssigned = t.type(
   { type: t.literal('snapshot.classed'), name: t.string },
   'SnapshotClassed',
 );
 
 /** The source volume is available, so the snapshot can be created. */
-export const SnapshotTake = t.type(
-  { type: t.literal('snapshot.take'), order: SnapshotOrder },
-  'SnapshotTake',
-);
+export const SnapshotTake = t.type({ type: t.literal('snapshot.take'), order: SnapshotPlan }, 'SnapshotTake');
 
 /** The named content is reserved for this snapshot, so the snapshot requests to bind it. */
 export const SnapshotMatch = t.type(
@@ -70,26 +67,26 @@ export const SnapshotRefused = t.type(
 );
 
 /** The content's status changed. */
-export const SnapshotSeen = t.type(
+export const SnapshotContentChanged = t.type(
   { type: t.literal('snapshot.seen'), seen: ObservedContent },
   'SnapshotSeen',
 );
 
 /** The view shows nothing that needs the snapshot, so it checks whether it can be removed. */
-export const SnapshotLook = t.type({ type: t.literal('snapshot.look') }, 'SnapshotLook');
+export const SnapshotCheckUsage = t.type({ type: t.literal('snapshot.look') }, 'SnapshotLook');
 
 /** No content remains that must be deleted with the snapshot. */
 export const SnapshotFree = t.type({ type: t.literal('snapshot.free') }, 'SnapshotFree');
 
 export const SnapshotEvent = t.union([
-  SnapshotWaits,
-  SnapshotClassed,
+  SnapshotPending,
+  SnapshotClassAssigned,
   SnapshotTake,
   SnapshotMatch,
   SnapshotBound,
   SnapshotRefused,
-  SnapshotSeen,
-  SnapshotLook,
+  SnapshotContentChanged,
+  SnapshotCheckUsage,
   SnapshotFree,
 ]);
 

@@ -14,7 +14,7 @@ import {
   SNAPSHOT_PROTECTION,
   withProtection,
 } from '../finalizers.ts';
-import type { ObservedContent, SnapshotEvent, SnapshotOrder } from './events.ts';
+import type { ObservedContent, SnapshotEvent, SnapshotPlan } from './events.ts';
 import { contentNameFor } from './object.ts';
 import { creatingSnapshotEvents, statusChangeEvents } from './progress-events.ts';
 
@@ -25,7 +25,7 @@ export interface SnapshotContext {
   /** Time at which `waits` was last set, in RFC 3339. */
   readonly since?: string;
   /** The content that the snapshot is binding or creating. */
-  readonly asks?: { readonly content: string; readonly order?: SnapshotOrder };
+  readonly asks?: { readonly content: string; readonly order?: SnapshotPlan };
   /** Name of the bound content. */
   readonly content?: string;
   readonly seen?: ObservedContent;

@@ -10,7 +10,7 @@ import { claimKey } from '../pod-claims.ts';
 import type { ContentEvent } from '../snapshot-content/events.ts';
 import { contentBindRefusal } from '../snapshot-content/machine.ts';
 import type { StorageTable } from '../table.ts';
-import type { SnapshotEvent, SnapshotOrder } from './events.ts';
+import type { SnapshotEvent, SnapshotPlan } from './events.ts';
 import { buildSnapshotContent, contentNameFor, observedContentOf } from './object.ts';
 import { type CachedContent, type CachedSnapshot, snapshotKeyOf } from './table.ts';
 
@@ -75,7 +75,7 @@ function forPending(snapshot: CachedSnapshot, table: StorageTable): NextEvent | 
 /** Validates the class's Secret reference before the snapshot is started. */
 function takeEvent(
   { object }: CachedSnapshot,
-  order: SnapshotOrder,
+  order: SnapshotPlan,
   cannot: (why: string) => PendingReason,
 ): NextEvent | PendingReason {
   try {

@@ -4,7 +4,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { snapshotSecretAnnotations, snapshotterSecret } from '../driver-secrets.ts';
-import type { ObservedContent, SnapshotOrder } from './events.ts';
+import type { ObservedContent, SnapshotPlan } from './events.ts';
 
 const PREFIX = 'snapcontent-';
 /** The content label that names the only node with access to the snapshot. */
@@ -24,7 +24,7 @@ export function driverNameFor({ metadata }: KubeObject): string {
 }
 
 /** Errors: INVALID if the class has an invalid Secret reference. */
-export function buildSnapshotContent(snapshot: KubeObject, order: SnapshotOrder): SnapshotContent {
+export function buildSnapshotContent(snapshot: KubeObject, order: SnapshotPlan): SnapshotContent {
   const { name, namespace, uid } = snapshot.metadata;
   const { driver, className, deletionPolicy, volumeHandle, volumeMode, parameters, node } = order;
   const contentName = contentNameFor(snapshot);

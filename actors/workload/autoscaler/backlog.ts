@@ -3,7 +3,7 @@ import { decode } from '../../../messaging/envelope.ts';
 import type { Bus } from '../../../messaging/ports.ts';
 import { BACKLOG_METRIC, type MetricSpec } from '../../../schemas/autoscaler/spec.ts';
 
-const REQUEST_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 
 interface ConsumerInfo {
   readonly num_pending: number;
@@ -22,7 +22,9 @@ export async function readBacklog(
   if (metric.name !== BACKLOG_METRIC) throw new Error(`the only external metric is ${BACKLOG_METRIC}`);
   const { stream, consumer } = metric.selector!.matchLabels!;
   const reply = await bus
-    .request(`$JS.API.CONSUMER.INFO.${stream}.${consumer}`, new Uint8Array(), { timeoutMs: REQUEST_MS })
+    .request(`$JS.API.CONSUMER.INFO.${stream}.${consumer}`, new Uint8Array(), {
+      timeoutMs: REQUEST_TIMEOUT_MS,
+    })
     .catch((cause: Error) => {
       throw new Error(`JetStream is unavailable: ${cause.message}`, { cause });
     });

@@ -11,7 +11,7 @@ import { readBacklog } from './backlog.ts';
 import type { Failure, Proposal } from './events.ts';
 import { estimateExternal, estimateResource, type Sample, type Workload } from './replicas.ts';
 
-const NODE_MS = 5_000;
+const NODE_TIMEOUT_MS = 5_000;
 
 type Scope = Pick<EffectScope, 'view' | 'self' | 'world' | 'askNode'>;
 
@@ -51,7 +51,7 @@ async function samplesOf(pods: readonly Pod[], scope: Scope): Promise<Map<string
   const nodes = new Set(pods.flatMap(({ spec }) => spec?.nodeName ?? []));
   await Promise.allSettled(
     [...nodes].map(async (node) => {
-      const use = await scope.askNode(node, 'usage', {}, { withinMs: NODE_MS, isPatient: true });
+      const use = await scope.askNode(node, 'usage', {}, { withinMs: NODE_TIMEOUT_MS, isPatient: true });
       if (!NodeUse.is(use)) return;
       for (const { uid, containers } of use.pods)
         samples.set(uid, { containers, since: use.at - use.windowMs });

@@ -6,7 +6,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isSidecar } from '../../../schemas/pod/resource-amounts.ts';
 import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
-import { isPodReady } from '../../pod/disruption/budgets.ts';
+import { isPodReady } from '../../pod/disruption/observe.ts';
 
 /** During this period after a pod starts, its CPU usage counts only if it was ready for the whole sample. */
 const CPU_STARTUP_MS = 300_000;

@@ -71,7 +71,7 @@ export const deploymentMachine = setup({
     }),
     checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
       const failure = findCondition(conditions, 'ReplicaFailure')?.message;
-      const course = {
+      const inputs = {
         set: newest,
         isMade: false,
         was: sums,
@@ -80,7 +80,7 @@ export const deploymentMachine = setup({
         refusal: refusal?.message,
         at: event.at,
       };
-      return { conditions: deploymentConditions(conditions, { spec: object.spec!, ...course }) };
+      return { conditions: deploymentConditions(conditions, { spec: object.spec!, ...inputs }) };
     }),
   },
   guards: states.guards,

@@ -1,7 +1,12 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
 
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import { ALLOWED, DESIRED, REVISION, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
+import {
+  DESIRED_REPLICAS_ANNOTATION,
+  MAX_REPLICAS_ANNOTATION,
+  REVISION,
+  userAnnotationsOf,
+} from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
@@ -68,7 +73,7 @@ function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSumma
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { tally, making, order, failure } = stateOf(record).context as SetContext;
   const numberIn = (annotation: string) => Number.parseInt(annotations[annotation] ?? '', 10);
-  const [desired, allowed] = [numberIn(DESIRED), numberIn(ALLOWED)];
+  const [desired, allowed] = [numberIn(DESIRED_REPLICAS_ANNOTATION), numberIn(MAX_REPLICAS_ANNOTATION)];
   const { replicas: wanted = 1, template, minReadySeconds = 0 } = spec!;
   const { replicas, ready, available, terminating } = tally;
   return {

@@ -6,9 +6,9 @@ import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { type PodTemplate, podTemplate } from '../../../schemas/workload/pod-template.ts';
 import {
-  ALLOWED,
-  DESIRED,
+  DESIRED_REPLICAS_ANNOTATION,
   HASH_LABEL,
+  MAX_REPLICAS_ANNOTATION,
   REVISION,
   userAnnotationsOf,
 } from '../../../schemas/workload/well-known-keys.ts';
@@ -47,7 +47,7 @@ export function podTemplateHash(template: PodTemplate, salt = ''): string {
 
 /** Returns the ReplicaSet annotations for the Deployment's desired and maximum replicas. */
 export function replicaAnnotations(desired: number, allowed: number): Record<string, string> {
-  return { [DESIRED]: String(desired), [ALLOWED]: String(allowed) };
+  return { [DESIRED_REPLICAS_ANNOTATION]: String(desired), [MAX_REPLICAS_ANNOTATION]: String(allowed) };
 }
 
 /** Builds the ReplicaSet for the current template, with zero replicas. Scale requests set its size later. */

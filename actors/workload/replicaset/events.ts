@@ -4,7 +4,7 @@
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
-const Member = t.type(
+const ObservedReplica = t.type(
   {
     name: t.string,
     uid: t.string,
@@ -14,7 +14,7 @@ const Member = t.type(
   },
   'Member',
 );
-export type Member = t.TypeOf<typeof Member>;
+export type ObservedReplica = t.TypeOf<typeof ObservedReplica>;
 
 /** The pods of a set, as the view shows them at `revision`. */
 export const SetCounted = t.intersection(
@@ -24,7 +24,7 @@ export const SetCounted = t.intersection(
       uid: t.string,
       generation: meta(t.number, "The set's generation when the pods were counted."),
       revision: t.number,
-      members: meta(t.array(Member), 'Active pods; when there are too many, in deletion order.'),
+      members: meta(t.array(ObservedReplica), 'Active pods; when there are too many, in deletion order.'),
       leaving: meta(t.array(t.string), 'Names of terminating or terminated pods.'),
       terminating: meta(t.number, 'Number of terminating pods.'),
     }),

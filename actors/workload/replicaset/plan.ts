@@ -9,7 +9,7 @@ import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { generatedName } from '../../kernel/api/naming.ts';
 import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
-import type { Member, SetCounted } from './events.ts';
+import type { ObservedReplica, SetCounted } from './events.ts';
 
 export interface ReplicaCounts {
   readonly revision: number;
@@ -102,7 +102,7 @@ export function planReplicaSet(
 }
 
 /** A pod whose deletion was requested still counts as a replica, but not as ready or available. */
-function countReplicas(members: readonly Member[], kept: readonly Member[]) {
+function countReplicas(members: readonly ObservedReplica[], kept: readonly ObservedReplica[]) {
   return {
     replicas: members.length,
     labelled: members.filter(({ labelled }) => labelled).length,

@@ -53,8 +53,8 @@ export class SwarmCluster extends SimCluster {
     this.invariants = new Invariants({
       bucket: bucketsOf(CLUSTER).objects,
       history: this.history,
-      isOrderly: hasOnlyGracefulRestarts(swarm),
-      isCalm: hasOnlyGracefulRestarts(swarm) && !swarm.blows.rollHost,
+      isGracefulOnly: hasOnlyGracefulRestarts(swarm),
+      isFaultFree: hasOnlyGracefulRestarts(swarm) && !swarm.blows.rollHost,
       clocksDifferMs:
         swarm.skewMs + (swarm.blows.jumpClock ? JUMPS_MS : 0) + (swarm.blows.wrongClock ? WRONG_CLOCK_MS : 0),
       onBroken,

@@ -61,9 +61,9 @@ export class Invariants implements NodeObserverHooks {
    * handovers.
    */
   private readonly performed = new Set<string>();
-  private readonly isOrderly: boolean;
+  private readonly isGracefulOnly: boolean;
   /** The run has no faults at all, so no wait reaches its timeout. */
-  private readonly isCalm: boolean;
+  private readonly isFaultFree: boolean;
   private latest = 0;
   private arrivals = 0;
 
@@ -72,12 +72,12 @@ export class Invariants implements NodeObserverHooks {
     history: History;
     clocksDifferMs: number;
     /** True if the only faults are graceful host restarts. */
-    isOrderly: boolean;
-    isCalm: boolean;
+    isGracefulOnly: boolean;
+    isFaultFree: boolean;
     onBroken: (broken: BrokenInvariant) => void;
   }) {
-    this.isOrderly = options.isOrderly;
-    this.isCalm = options.isCalm;
+    this.isGracefulOnly = options.isGracefulOnly;
+    this.isFaultFree = options.isFaultFree;
     this.bucket = options.bucket;
     this.history = options.history;
     this.clocksDifferMs = options.clocksDifferMs;
@@ -280,7 +280,7 @@ export class Invariants implements NodeObserverHooks {
     fence: number,
     isRequested: (context: Record<string, unknown>) => boolean,
   ): void {
-    const once = !this.isOrderly || !this.performed.has(`${key}@${fence}`);
+    const once = !this.isGracefulOnly || !this.performed.has(`${key}@${fence}`);
     this.check(once, 'a graceful shard handover repeats no effect', 'once', `again: ${key}@${fence}`);
     this.performed.add(`${key}@${fence}`);
     const committed = this.log.get(fence);
@@ -357,7 +357,7 @@ export class Invariants implements NodeObserverHooks {
     graceSeconds: number,
   ): void {
     this.nodeChecks.stopping(node, uid, container, runs);
-    const fault = this.isCalm
+    const fault = this.isFaultFree
       ? findRouteToStoppingPod({ uid, graceSeconds }, this.newest, this.nodes)
       : undefined;
     this.check(!fault, 'traffic is drained from a pod before it is stopped', uid, fault);

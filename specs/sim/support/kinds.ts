@@ -45,7 +45,7 @@ export type EffectObserver = (
 ) => void;
 
 /** The definitions of both kinds. Their effects call the given observer. */
-export function labKinds(witness: EffectObserver): ActorDefinition[] {
+export function labKinds(observeEffect: EffectObserver): ActorDefinition[] {
   const decodeEvent = (types: readonly string[]) => (value: unknown) => {
     const event = value as { type: string };
     if (!types.includes(event.type)) throw new TroupeError('BAD_REQUEST', `unknown event ${event.type}`);
@@ -57,7 +57,7 @@ export function labKinds(witness: EffectObserver): ActorDefinition[] {
     decodeEvent: decodeEvent(['counter.add', 'counter.round']),
     effects: {
       witness: async ({ counted }: { counted: number }, scope) => {
-        witness(scope, (context) => (context.counted as string[]).length === counted);
+        observeEffect(scope, (context) => (context.counted as string[]).length === counted);
         return undefined;
       },
     },
@@ -68,7 +68,7 @@ export function labKinds(witness: EffectObserver): ActorDefinition[] {
     decodeEvent: decodeEvent(['alarm.heard']),
     effects: {
       tell: async ({ rings }: { rings: number }, scope) => {
-        witness(scope, (context) => context.rings === rings);
+        observeEffect(scope, (context) => context.rings === rings);
         const { counter, times } = specOf(scope.object);
         const event = { type: 'counter.round', alarm: scope.self.name, round: rings };
         await scope.ask(counterId(counter), event);

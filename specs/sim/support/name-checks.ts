@@ -1,7 +1,7 @@
 // Invariants of node names: the Node's record grants its name to one machine at a time, a machine that never held the
 // name starts no pod, and no two nodes have the same pod CIDR.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
-import type { Held } from '../../../schemas/protocols/node-holder.ts';
+import type { NodeNameGrant } from '../../../schemas/protocols/node-holder.ts';
 import type { Committed } from './invariants.ts';
 import type { CheckedNode } from './nodes.ts';
 
@@ -20,7 +20,7 @@ export class NameChecks {
 
   /** Called when a Node is stored. */
   onStored(key: string, record: ActorRecord): void {
-    const { holder, epoch = 0 } = record.actor.context as unknown as Held;
+    const { holder, epoch = 0 } = record.actor.context as unknown as NodeNameGrant;
     if (holder) this.granted.add(`${key} ${holder.machine}`);
     const cidr = cidrOf(record);
     for (const [other, { record: otherRecord }] of this.newest) {
@@ -44,8 +44,8 @@ export class NameChecks {
     return holder === undefined || holder.machine === machine;
   }
 
-  private contextOf(key: string): Held {
-    return (this.newest.get(key)?.record?.actor.context ?? {}) as unknown as Held;
+  private contextOf(key: string): NodeNameGrant {
+    return (this.newest.get(key)?.record?.actor.context ?? {}) as unknown as NodeNameGrant;
   }
 }
 

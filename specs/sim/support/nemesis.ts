@@ -81,11 +81,11 @@ export class Nemesis {
   }
 
   private async schedule(): Promise<void> {
-    const { cluster, random, faultTypes: blows } = this;
+    const { cluster, random, faultTypes } = this;
     for (;;) {
       await this.driver.sleep(random.next() * 2 * cluster.swarm.faultEveryMs);
       if (this.phase.signal.aborted) return;
-      this.inject(blows[random.below(blows.length)]!);
+      this.inject(faultTypes[random.below(faultTypes.length)]!);
     }
   }
 

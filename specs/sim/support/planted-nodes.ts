@@ -80,9 +80,9 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
       replaceMethod(
         Peers,
         'refreshNodes',
-        (learn) =>
+        (refreshNodes) =>
           async function once(this: any) {
-            if (this.nodesByName.size === 0) await learn.call(this);
+            if (this.nodesByName.size === 0) await refreshNodes.call(this);
             this.listAt = Number.POSITIVE_INFINITY;
           },
       ),

@@ -26,7 +26,7 @@ interface Tools {
 }
 
 /** Lets `intercept` see or replace the matching API requests that a host receives. */
-function atHosts(subject: RegExp, intercept: (message: Message, tools: Tools) => Message) {
+function interceptAtHosts(subject: RegExp, intercept: (message: Message, tools: Tools) => Message) {
   const buses = new WeakMap<SimCluster, Bus>();
   let copies = 0;
   return replaceMethod(
@@ -58,14 +58,14 @@ const withoutReply = (message: Message): Message => ({
 });
 
 const lateCopies = (subject: RegExp) => () =>
-  atHosts(subject, (message, { cluster, resend }) => {
+  interceptAtHosts(subject, (message, { cluster, resend }) => {
     cluster.clock.after(LATE_MS, () => void resend(message).catch(() => {}));
     return message;
   });
 
 /** The host applies the request, but the client gets an error. */
 const failing = (subject: RegExp, code: ErrorCode) => () =>
-  atHosts(subject, (message) => {
+  interceptAtHosts(subject, (message) => {
     respondError(message, new TroupeError(code, 'planted'));
     return withoutReply(message);
   });
@@ -100,7 +100,7 @@ export const PLANTED_OUTCOMES: readonly PlantedOutcome[] = [
     name: "a repeated request gets the current object, with another client's write",
     noticed: 'foreign-reply',
     plant: () =>
-      atHosts(/\.api\.patch\..*\.hot$/, (message, { cluster, resend }) => {
+      interceptAtHosts(/\.api\.patch\..*\.hot$/, (message, { cluster, resend }) => {
         const get = {
           ...message,
           subject: message.subject.replace('.patch.', '.get.'),
@@ -123,7 +123,7 @@ export const PLANTED_OUTCOMES: readonly PlantedOutcome[] = [
     noticed: 'stale-read',
     plant: () => {
       let old: Promise<Message> | undefined;
-      return atHosts(/\.api\.list\.secrets\./, (message, { resend }) => {
+      return interceptAtHosts(/\.api\.list\.secrets\./, (message, { resend }) => {
         old ??= resend(message);
         void old.then(({ data }) => message.respond(data));
         return withoutReply(message);
@@ -137,11 +137,11 @@ export const PLANTED_OUTCOMES: readonly PlantedOutcome[] = [
       replaceMethod(
         ReorderBuffer,
         'add',
-        (take: ReorderBuffer<Message>['add']) =>
+        (add: ReorderBuffer<Message>['add']) =>
           function skipping(this: ReorderBuffer<Message>, message: Message, number?: number) {
             const isSkipped = ({ data }: Message) =>
               /"MODIFIED".*"Secret".*"writer":"\d*[05]"/.test(Buffer.from(data).toString());
-            return [...take.call(this, message, number)].filter((one) => !isSkipped(one));
+            return [...add.call(this, message, number)].filter((one) => !isSkipped(one));
           },
       ),
   },

@@ -195,12 +195,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         replaceMethod(
           Shards,
           'startRelease',
-          (give) =>
+          (startRelease) =>
             async function once(this: any, shard: number) {
               this.given ??= new Set();
               if (!this.held.has(shard) && this.given.has(shard)) return;
               this.given.add(shard);
-              await give.call(this, shard);
+              await startRelease.call(this, shard);
             },
         ),
       ),

@@ -33,8 +33,8 @@ class CheckedWorld extends SimWorld {
     bucket: bucketsOf(CLUSTER).objects,
     history: this.history,
     clocksDifferMs: 0,
-    isOrderly: false,
-    isCalm: false,
+    isGracefulOnly: false,
+    isFaultFree: false,
     onBroken: ({ invariant, expected, actual }) => {
       this.broken ??= `${invariant}: expected ${expected}, actual ${actual}`;
     },

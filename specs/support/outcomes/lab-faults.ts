@@ -1,7 +1,7 @@
 // The faults of the long run in lab-main.ts. Each is injected, held for a while, and then healed.
 import type { CounterService } from './counter-service.ts';
 
-export interface Stage {
+export interface FaultContext {
   /** The NATS server that leads the bucket of objects. */
   readonly leader: string;
   readonly followers: readonly string[];
@@ -15,9 +15,9 @@ export interface Stage {
   hold(factor: number): Promise<void>;
 }
 
-type Fault = (stage: Stage) => Promise<unknown>;
+type Fault = (stage: FaultContext) => Promise<unknown>;
 
-const serversOf = ({ leader, followers }: Stage): string[] => [...followers, leader];
+const serversOf = ({ leader, followers }: FaultContext): string[] => [...followers, leader];
 
 const cutHost =
   (...flags: string[]): Fault =>

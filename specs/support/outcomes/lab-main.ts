@@ -16,7 +16,7 @@ import { type SpecLab, startLab } from '../lab.ts';
 import { troupe, until } from '../real-cluster.ts';
 import { CounterService } from './counter-service.ts';
 import { httpsClient } from './https-client.ts';
-import { FAULTS, type Stage } from './lab-faults.ts';
+import { FAULTS, type FaultContext } from './lab-faults.ts';
 
 const HOLD_MS = 12_000;
 const LEADER_MS = 120_000;
@@ -36,14 +36,14 @@ async function httpsClientsOf({ plan }: SpecLab): Promise<ApiClient[]> {
 
 function leaderOf({ nats, plan }: SpecLab): Promise<string> {
   const subject = `$JS.API.STREAM.INFO.KV_${bucketsOf(plan.cluster).objects}`;
-  const look = async () => {
+  const findLeader = async () => {
     const reply = await nats.bus
       .request(subject, new Uint8Array(0), { timeoutMs: 1_000 })
       .catch(() => undefined);
     const info = reply && (decode(reply.data) as { cluster?: { leader?: string } });
     return SERVERS.find((server) => info?.cluster?.leader?.endsWith(server));
   };
-  return until('the bucket of objects has a leader', look, LEADER_MS);
+  return until('the bucket of objects has a leader', findLeader, LEADER_MS);
 }
 
 /** Resolves to whether the history passed. A history that failed is saved. */
@@ -65,7 +65,7 @@ async function runFault(
     intervalMs: 1_500,
   });
   const leader = await leaderOf(lab);
-  const stage: Stage = {
+  const stage: FaultContext = {
     leader,
     followers: SERVERS.filter((server) => server !== leader),
     host: HOSTS[round % 2]!,

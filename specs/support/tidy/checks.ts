@@ -17,7 +17,7 @@ export interface Restriction {
 }
 
 const isAllowed = (path: string, { allowed }: Restriction) =>
-  allowed.some((place) => (typeof place === 'string' ? path.startsWith(place) : place.test(path)));
+  allowed.some((entry) => (typeof entry === 'string' ? path.startsWith(entry) : entry.test(path)));
 
 const isTypeScript = (path: string) => /\.tsx?$/.test(path);
 

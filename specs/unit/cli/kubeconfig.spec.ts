@@ -47,23 +47,23 @@ test('the kubeconfig names the cluster and embeds certificates that its CA verif
 });
 
 test('the CA is derived from the cluster keys, or else from a private secret on the first machine', () => {
-  const place = statePaths(directory);
+  const paths = statePaths(directory);
   const plan = { cluster: 'dev' } as ClusterPlan;
   const joined = { ...plan, joined: { role: 'host', name: 'h' } } as ClusterPlan;
-  expect([apiAuthoritySecret(place, undefined), apiAuthoritySecret(place, joined)]).toEqual([
+  expect([apiAuthoritySecret(paths, undefined), apiAuthoritySecret(paths, joined)]).toEqual([
     undefined,
     undefined,
   ]);
-  const own = apiAuthoritySecret(place, plan);
-  expect([own!.length, apiAuthoritySecret(place, plan), statSync(place.apiKey).mode & 0o777]).toEqual([
+  const own = apiAuthoritySecret(paths, plan);
+  expect([own!.length, apiAuthoritySecret(paths, plan), statSync(paths.apiKey).mode & 0o777]).toEqual([
     32,
     own,
     0o600,
   ]);
-  mkdirSync(place.nats);
+  mkdirSync(paths.nats);
   const seeds = { operator: 'SO', system: 'S', account: 'A', signer: 'K' };
-  writeFileSync(join(place.nats, 'trust.json'), JSON.stringify(seeds));
-  expect([apiAuthoritySecret(place, plan), apiAuthoritySecret(place, joined)]).toEqual(['SO', 'SO']);
+  writeFileSync(join(paths.nats, 'trust.json'), JSON.stringify(seeds));
+  expect([apiAuthoritySecret(paths, plan), apiAuthoritySecret(paths, joined)]).toEqual(['SO', 'SO']);
 });
 
 test('troupe kubeconfig prints the file or its path, and explains a missing file', async () => {

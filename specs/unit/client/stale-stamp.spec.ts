@@ -4,11 +4,11 @@ import { staleStamp } from '../../../messaging/outcome.ts';
 import { ScriptedApi } from './scripted-api.ts';
 
 test('a write fails with UNAVAILABLE if both the request and its resend are rejected for a stale stamp', async () => {
-  const door = new ScriptedApi();
-  door.script = () => {
-    if (door.requests.length < 2) return;
-    for (const { fail } of [...door.requests].reverse()) fail(staleStamp('configmaps.default.m', 7));
+  const rig = new ScriptedApi();
+  rig.script = () => {
+    if (rig.requests.length < 2) return;
+    for (const { fail } of [...rig.requests].reverse()) fail(staleStamp('configmaps.default.m', 7));
   };
-  const patch = door.client.patch('configmaps', 'm', { data: { a: 'b' } });
-  await expect(door.clock.until(patch)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  const patch = rig.client.patch('configmaps', 'm', { data: { a: 'b' } });
+  await expect(rig.clock.until(patch)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });

@@ -3,15 +3,20 @@ import fc from 'fast-check';
 import { createMachine } from 'xstate';
 import { DEFINITIONS } from '../../../actors/host.ts';
 import { statechartOf } from '../../../actors/kernel/inspect/statechart.ts';
-import { layoutOf } from '../../../dashboard/app/chart-layout.ts';
-import { isRoutine, linesOf, partiesOf, sinceLastRequest } from '../../../dashboard/model/conversation.ts';
-import { barsOf, stateAt } from '../../../dashboard/model/lanes.ts';
+import { layoutStatechart } from '../../../dashboard/app/chart-layout.ts';
+import {
+  conversationLines,
+  isRoutine,
+  partiesOf,
+  sinceLastRequest,
+} from '../../../dashboard/model/conversation.ts';
+import { stateAt, stateBars } from '../../../dashboard/model/lanes.ts';
 import { buildClusterMap, familyOf } from '../../../dashboard/model/map.ts';
 import { partyOf } from '../../../dashboard/model/names.ts';
 import type { Item } from '../../../dashboard/model/protocol.ts';
 import { formatRoute, parseRoute, VIEWS } from '../../../dashboard/model/route.ts';
 import { isActive, stateLabel } from '../../../dashboard/model/states.ts';
-import { itemOf } from '../../../dashboard/model/summary.ts';
+import { mapItemOf } from '../../../dashboard/model/summary.ts';
 import { BUILT_IN } from '../../../schemas/kinds.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { parseSelector } from '../../../schemas/selector.ts';
@@ -25,7 +30,11 @@ function item(key: string, more: Partial<Item> = {}): Item {
 
 describe('a summary', () => {
   const summary = (plural: string, more: object) =>
-    itemOf({ metadata: { name: 'a', namespace: 'n' }, ...more } as never, BUILT_IN.find(plural)!, BUILT_IN);
+    mapItemOf(
+      { metadata: { name: 'a', namespace: 'n' }, ...more } as never,
+      BUILT_IN.find(plural)!,
+      BUILT_IN,
+    );
   const condition = (type: string, status: string, more = {}) => ({
     conditions: [{ type, status, ...more }],
   });
@@ -90,10 +99,10 @@ describe('the map', () => {
 
   test('relates objects, and puts problems first', () => {
     const { rows, problems } = buildClusterMap(items);
-    const [broken, lonely, web] = rows;
+    const [broken, withoutEndpoints, web] = rows;
     expect(rows.map(({ health }) => health)).toEqual(['bad', 'warn', 'good']);
     expect(keys(problems)).toEqual(keys(broken!.tree.leaves));
-    expect(lonely!.tree.leaves).toMatchObject([{ key: 'services.b.web', status: 'No endpoints' }]);
+    expect(withoutEndpoints!.tree.leaves).toMatchObject([{ key: 'services.b.web', status: 'No endpoints' }]);
     expect(keys(web!.entries)).toEqual(['ingresses.a.in', 'services.a.web']);
     expect(web!.tree.branches).toMatchObject([{ item: { name: 'new' }, leaves: [{ name: 'one' }] }]);
     expect(web!.volumes.map(keys)).toEqual([['persistentvolumeclaims.a.c', 'persistentvolumes._.v']]);
@@ -156,7 +165,7 @@ describe('an actor over time', () => {
       name: 'node.reported',
       revision: 3,
     } as const;
-    const lines = linesOf([{ key, messages: [reported], recordedSinceMs: 30 }], [history]);
+    const lines = conversationLines([{ key, messages: [reported], recordedSinceMs: 30 }], [history]);
     expect(
       lines
         .filter((line) => !isRoutine(line))
@@ -171,7 +180,7 @@ describe('an actor over time', () => {
   });
 
   test('derives timeline bars and the state at a given time from commits', () => {
-    expect(barsOf(history, { startMs: 15, endMs: 100 })).toEqual([
+    expect(stateBars(history, { startMs: 15, endMs: 100 })).toEqual([
       { startMs: 0, endMs: 26, label: 'placing', tone: 'warn' },
       { startMs: 26, endMs: 45, label: 'running', tone: 'good' },
     ]);
@@ -198,7 +207,7 @@ test('every machine is laid out without overlapping states', () => {
   const both = { type: 'parallel' as const, states: { x: region, y: region }, on: { stop: 'end' } };
   const nested = createMachine({ initial: 'both', states: { both, end: { on: { back: 'both.x.b' } } } });
   for (const machine of [nested, createMachine({}), ...DEFINITIONS.map((one) => one.machine)]) {
-    const { states, edges } = layoutOf(statechartOf(machine), false);
+    const { states, edges } = layoutStatechart(statechartOf(machine), false);
     const overlaps = states.flatMap((a) =>
       states.filter(
         (b) =>

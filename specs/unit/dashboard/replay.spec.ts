@@ -1,7 +1,7 @@
 // The recording of a simulated run as the dashboard's source.
 import { parseScenario, runSeed } from 'troupe/lab';
-import { linesOf } from '../../../dashboard/model/conversation.ts';
-import { detailsOf } from '../../../dashboard/server/details.ts';
+import { conversationLines } from '../../../dashboard/model/conversation.ts';
+import { objectDetailsOf } from '../../../dashboard/server/details.ts';
 import { RecordedSource } from '../../../lab/dashboard/recorded-source.ts';
 import { deployment } from '../../support/shop.ts';
 
@@ -24,7 +24,7 @@ test.each([1, 2, 3])(
       await runSeed({ objects: [deployment('web', 1), secret], scenario, seed, record: true }),
     );
     const linesFor = async (key: string) =>
-      linesOf([{ key, ...(await source.inspect(key)).owner! }], [await source.history(key)]);
+      conversationLines([{ key, ...(await source.inspect(key)).owner! }], [await source.history(key)]);
     const root = 'deployments.default.web';
     const requests = (await linesFor(root)).filter(({ from }) => from === 'api');
     expect(requests).toMatchObject([{ name: expect.stringContaining('apply'), entered: 'progressing' }]);
@@ -36,7 +36,7 @@ test.each([1, 2, 3])(
     expect(lines[0]).toMatchObject({ from: pod.owner, name: 'object.create', entered: 'placing' });
     expect(lines).toContainEqual(expect.objectContaining({ to: `node/${pod.node}`, name: 'run' }));
     expect(lines).toContainEqual(expect.objectContaining({ from: `node/${pod.node}`, entered: 'running' }));
-    expect(detailsOf(await source.object('secrets.default.s')).yaml).toContain('a: (hidden)');
+    expect(objectDetailsOf(await source.object('secrets.default.s')).yaml).toContain('a: (hidden)');
     await expect(source.object(pod.key, -1e9)).rejects.toMatchObject({ code: 'NOT_FOUND' });
   },
 );

@@ -1,8 +1,8 @@
-import { openapiIndex, openapiOf } from '../../../gateway/openapi/documents.ts';
+import { openapiDocument, openapiIndex } from '../../../gateway/openapi/documents.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 
 const versions = [...new Set(KINDS.map(({ apiVersion }) => apiVersion))];
-const documentOf = (version: string) => openapiOf(version, KINDS) as any;
+const documentOf = (version: string) => openapiDocument(version, KINDS) as any;
 const pods = documentOf('v1').components.schemas;
 
 test('the index links to a document for each API version, with a content hash in the URL', () => {
@@ -10,7 +10,7 @@ test('the index links to a document for each API version, with a content hash in
   expect(Object.keys(paths)).toContain('apis/apps/v1');
   expect(Object.keys(paths)).toHaveLength(versions.length);
   expect(paths['api/v1'].serverRelativeURL).toMatch(/^\/openapi\/v3\/api\/v1\?hash=[0-9A-F]+$/);
-  expect(openapiOf('batch/v9', KINDS)).toBeUndefined();
+  expect(openapiDocument('batch/v9', KINDS)).toBeUndefined();
 });
 
 test.each(versions)('%s: every reference resolves, and every schema is referenced', (version) => {

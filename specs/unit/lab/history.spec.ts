@@ -121,19 +121,19 @@ function cleanHistory(): Script {
   return script;
 }
 
-type Doctor = (history: Script) => unknown;
+type Mutation = (history: Script) => unknown;
 
 const fail =
-  (label: string, status: number): Doctor =>
+  (label: string, status: number): Mutation =>
   (h) =>
     Object.assign(h.at(label), { status, objects: [], deletedUid: undefined });
 const drop = <T>(all: T[], one: T) => all.splice(all.indexOf(one), 1);
 const unwatched =
-  (doctor: Doctor): Doctor =>
-  (h) => [h.expireWatches(), doctor(h)];
+  (mutate: Mutation): Mutation =>
+  (h) => [h.expireWatches(), mutate(h)];
 const bookmarkAt = (event: WatchEvent): WatchEvent => ({ ...event, type: 'BOOKMARK', object: undefined });
 
-const DOCTORED: readonly [CheckName, string, Doctor][] = [
+const CORRUPTED: readonly [CheckName, string, Mutation][] = [
   [
     'lost-write',
     'a delayed duplicate delete removes the next object',
@@ -253,7 +253,7 @@ const DOCTORED: readonly [CheckName, string, Doctor][] = [
   ['no-progress', 'the history is empty', (h) => [h.operations.splice(0), h.watches.splice(0)]],
 ];
 
-const ALLOWED: readonly [string, Doctor][] = [
+const ALLOWED: readonly [string, Mutation][] = [
   ['the clean history', () => {}],
   [
     'writes with an unknown outcome that were applied',
@@ -283,22 +283,22 @@ const ALLOWED: readonly [string, Doctor][] = [
   ['reads that fail during a fault', (h) => [fail('get', 503)(h), fail('list', 429)(h)]],
 ];
 
-function findingsAfter(doctor: Doctor) {
+function findingsAfter(mutate: Mutation) {
   const history = cleanHistory();
-  doctor(history);
+  mutate(history);
   return checkHistory(history);
 }
 
-test.each(ALLOWED)('accepts %s', (_title, doctor) => {
-  expect(findingsAfter(doctor)).toEqual([]);
+test.each(ALLOWED)('accepts %s', (_title, mutate) => {
+  expect(findingsAfter(mutate)).toEqual([]);
 });
 
-test.each(DOCTORED)('%s: %s', (check, _title, doctor) => {
-  expect(findingsAfter(doctor).map((found) => found.check)).toContain(check);
+test.each(CORRUPTED)('%s: %s', (check, _title, mutate) => {
+  expect(findingsAfter(mutate).map((found) => found.check)).toContain(check);
 });
 
 test('every check has a corrupted history that triggers it, and is documented', () => {
-  expect(new Set(DOCTORED.map(([check]) => check))).toEqual(new Set(CHECKS));
+  expect(new Set(CORRUPTED.map(([check]) => check))).toEqual(new Set(CHECKS));
   const reference = readFileSync(join(import.meta.dirname, '../../../docs/reference/scenarios.md'), 'utf8');
   expect(CHECKS.filter((check) => !reference.includes(`\`${check}\``))).toEqual([]);
 });

@@ -6,10 +6,10 @@ import type { WatchEvent } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** A consumer on a scripted server, and a stream leader whose newest entry is `newest`. */
-function setup(newest: { seq: number | undefined; fails?: number }, waiting = 0, isClustered = true) {
+function setup(newest: { seq: number | undefined; fails?: number }, pendingCount = 0, isClustered = true) {
   const clock = new ManualClock();
   let deliver: (error: null, message: unknown) => void = () => {};
-  let asked = 0;
+  let leaderQueries = 0;
   let delivered = 0;
   const link = {
     clock,
@@ -29,11 +29,11 @@ function setup(newest: { seq: number | undefined; fails?: number }, waiting = 0,
     },
   };
   const api = {
-    call: async () => ({ num_pending: waiting }),
+    call: async () => ({ num_pending: pendingCount }),
     message: async (_: string, which: object) => {
       expect(which).toEqual({ last_by_subj: '$KV.b.>' });
-      asked += 1;
-      if (asked <= (newest.fails ?? 0)) throw new TroupeError('UNAVAILABLE', 'nobody leads');
+      leaderQueries += 1;
+      if (leaderQueries <= (newest.fails ?? 0)) throw new TroupeError('UNAVAILABLE', 'nobody leads');
       return newest.seq === undefined ? undefined : { seq: newest.seq };
     },
   };
@@ -48,10 +48,11 @@ function setup(newest: { seq: number | undefined; fails?: number }, waiting = 0,
     const reply = `$JS.ACK.KV_b.c.1.${revision}.${delivered}.0.${pending}`;
     deliver(null, { subject: '$KV.b.k', data: new Uint8Array(0), reply });
   };
-  const heard: string[] = [];
+  const received: string[] = [];
   const read = async () => {
-    for (let event = await consumer.next(); event; event = await consumer.next()) heard.push(nameOf(event));
-    heard.push('end');
+    for (let event = await consumer.next(); event; event = await consumer.next())
+      received.push(nameOf(event));
+    received.push('end');
   };
   const open = async (lastRevision: number) => {
     await consumer.open(undefined, { lastRevision, isCurrent: false, withinMs: 1_000 });
@@ -65,7 +66,15 @@ function setup(newest: { seq: number | undefined; fails?: number }, waiting = 0,
       await clock.advance(750);
     }
   };
-  return { open, heartbeat, send, heard, idle, settle: () => clock.advance(0), asked: () => asked };
+  return {
+    open,
+    heartbeat,
+    send,
+    heard: received,
+    idle,
+    settle: () => clock.advance(0),
+    asked: () => leaderQueries,
+  };
 }
 
 function nameOf(event: WatchEvent): string {
@@ -73,43 +82,49 @@ function nameOf(event: WatchEvent): string {
 }
 
 test('waits for a lagging server before reporting current', async () => {
-  const { open, heartbeat, send, heard, settle } = setup({ seq: 9 });
+  const { open, heartbeat, send, heard: received, settle } = setup({ seq: 9 });
   await open(9);
   heartbeat();
   await settle();
-  expect(heard).toEqual([]);
+  expect(received).toEqual([]);
   for (const revision of [7, 9]) send(revision);
   await settle();
-  expect(heard).toEqual(['put@7', 'put@9', 'current@9']);
+  expect(received).toEqual(['put@7', 'put@9', 'current@9']);
 });
 
 test('does not wait for entries that were removed', async () => {
-  const { open, send, heard, settle } = setup({ seq: 7 }, 1);
+  const { open, send, heard: received, settle } = setup({ seq: 7 }, 1);
   await open(9);
   send(7);
   await settle();
-  expect(heard).toEqual(['put@7', 'current@9']);
+  expect(received).toEqual(['put@7', 'current@9']);
   const empty = setup({ seq: undefined });
   await empty.open(9);
   expect(empty.heard).toEqual(['current@9']);
 });
 
 test('queries the leader again on each heartbeat while there is no leader', async () => {
-  const { open, heartbeat, heard, settle, asked } = setup({ seq: undefined, fails: 2 });
+  const {
+    open,
+    heartbeat,
+    heard: received,
+    settle,
+    asked: leaderQueries,
+  } = setup({ seq: undefined, fails: 2 });
   await open(9);
-  expect([asked(), heard]).toEqual([1, []]);
+  expect([leaderQueries(), received]).toEqual([1, []]);
   heartbeat();
   await settle();
-  expect([asked(), heard]).toEqual([2, []]);
+  expect([leaderQueries(), received]).toEqual([2, []]);
   heartbeat();
   await settle();
-  expect([asked(), heard]).toEqual([3, ['current@9']]);
+  expect([leaderQueries(), received]).toEqual([3, ['current@9']]);
 });
 
 test('reports an empty bucket as current immediately, without querying the leader', async () => {
-  const { open, heard, asked } = setup({ seq: undefined });
+  const { open, heard: received, asked: leaderQueries } = setup({ seq: undefined });
   await open(0);
-  expect([asked(), heard]).toEqual([0, ['current@0']]);
+  expect([leaderQueries(), received]).toEqual([0, ['current@0']]);
 });
 
 test('ends the consumer if its server does not catch up, both before and after the watch is current', async () => {
@@ -131,9 +146,9 @@ test('ends the consumer if its server does not catch up, both before and after t
 });
 
 test('does not query a standalone server for entries that it has already sent', async () => {
-  const { open, send, idle, asked, heard } = setup({ seq: 9 }, 1, false);
+  const { open, send, idle, asked: leaderQueries, heard: received } = setup({ seq: 9 }, 1, false);
   await open(9);
   send(9);
   await idle(60_000);
-  expect([asked(), heard]).toEqual([0, ['put@9', 'current@9']]);
+  expect([leaderQueries(), received]).toEqual([0, ['put@9', 'current@9']]);
 });

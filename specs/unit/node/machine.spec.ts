@@ -19,7 +19,7 @@ const described = (ready: string, at = 1_000) => ({
 });
 const cidr = { type: 'node.cidrClaimed', cidr: '10.244.1.0/24', at: 2_000 };
 const silent = { type: 'node.silent', at: 60_000 };
-const heard = { type: 'node.heard', at: 90_000 };
+const resumed = { type: 'node.heard', at: 90_000 };
 const evict = { type: 'node.evict', at: 70_000 };
 const spare = { type: 'node.spare', at: 80_000 };
 
@@ -100,7 +100,7 @@ test('node.evict adds NoExecute, node.spare removes it, and a recovered node is 
   const spared = stepper.step(lost, spare as never);
   expect(taints(spared)).toEqual(['unreachable:NoSchedule']);
   expect(stepper.step(spared, spare as never).changed).toBe(false);
-  for (const back of [heard, described('True', 95_000)]) {
+  for (const back of [resumed, described('True', 95_000)]) {
     const ready = stepper.step(lost, back as never);
     expect([ready.value, taints(ready)]).toEqual(['ready', []]);
     expect((ready.context as NodeContext).evictedAt).toBe(70_000);

@@ -23,8 +23,8 @@ async function started() {
   expect(await first.running()).toEqual(['web']);
   const disconnected = new Set<string>();
   world.network.faults = { connected: (name) => !disconnected.has(name) };
-  const cut = (name: string, isCut = true) => {
-    if (isCut) disconnected.add(name);
+  const setPartitioned = (name: string, isPartitioned = true) => {
+    if (isPartitioned) disconnected.add(name);
     else disconnected.delete(name);
     world.network.refresh();
   };
@@ -33,7 +33,7 @@ async function started() {
     const { items } = await world.clock.until(client.list('events', { fieldSelector }));
     return items.map(({ reason }) => reason);
   };
-  return { world, client, first, second, cut, reasons };
+  return { world, client, first, second, cut: setPartitioned, reasons };
 }
 
 test('refuses a second machine while the first sends heartbeats, and records NodeNameConflict', async () => {
@@ -52,8 +52,8 @@ test('refuses a second machine while the first sends heartbeats, and records Nod
 });
 
 test('the second machine takes over during a partition, and the first stops its pods after reconnecting', async () => {
-  const { world, client, first, second, cut, reasons } = await started();
-  cut(first.client);
+  const { world, client, first, second, cut: setPartitioned, reasons } = await started();
+  setPartitioned(first.client);
   await second.start('n1');
   await world.clock.until(second.agent!.ready);
   await world.clock.advance(10_000);
@@ -61,7 +61,7 @@ test('the second machine takes over during a partition, and the first stops its 
   expect(await first.running()).toEqual(['web']);
   expect(await second.running()).toEqual(['web']);
   expect(await reasons()).toContain('NodeReplaced');
-  cut(first.client, false);
+  setPartitioned(first.client, false);
   await world.clock.advance(45_000);
   expect(await first.running()).toEqual([]);
   expect(first.agent!.pods()).toEqual([]);

@@ -39,17 +39,17 @@ async function world(hosts = 1) {
 }
 
 /** Long enough for a pod's own next retry to be minutes away. */
-const LONG_MS = 300_000;
+const LONG_WAIT_MS = 300_000;
 /** A requeued pod is bound within this time, which covers batching and a few messages. */
-const SOON_MS = 500;
+const REQUEUE_MS = 500;
 
 test('schedules a pod as soon as a node joins, however long it has been pending', async () => {
   const { kernel, clock, create, nodeOf, stop } = await world();
   await create(podNamed('web', requesting('1')));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   expect(await nodeOf('web')).toBeUndefined();
   await kernel.agent('n1');
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   expect(await nodeOf('web')).toBe('n1');
   await stop();
 });
@@ -85,9 +85,9 @@ test.each<[string, object, (client: any) => Promise<unknown>]>([
   await named('n1');
   const first = podNamed('first', requesting('2'));
   await create({ ...first, metadata: { ...first.metadata, labels: { app: 'first' } } });
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   await create(podNamed('web', spec));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   expect(await nodeOf('web')).toBeUndefined();
   await until(change(client));
   await clock.advance(2_000);
@@ -103,16 +103,16 @@ test('requeues pods when a node is uncordoned or untainted', async () => {
   const taint = (taints: object[] | null) => until(client.patch('nodes', 'n1', { spec: { taints } }));
   await cordon(true);
   await create(podNamed('a', requesting('1')));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   await cordon(null);
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   expect(await nodeOf('a')).toBe('n1');
   await taint([{ key: 'own', effect: 'NoSchedule' }]);
   await create(podNamed('b', requesting('1')));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   expect(await nodeOf('b')).toBeUndefined();
   await taint(null);
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   expect(await nodeOf('b')).toBe('n1');
   await stop();
 });
@@ -127,7 +127,7 @@ test('schedules by priority and then by age, across hosts', async () => {
     await create({ ...object, preemptionPolicy: 'Never' } as unknown as KubeObject);
   }
   await create(podNamed('first', requesting('4')));
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   const waiting = [
     ['x1', 'low'],
     ['x2', undefined],
@@ -139,7 +139,7 @@ test('schedules by priority and then by age, across hosts', async () => {
     await create(podNamed(name, requesting('4', { priorityClassName })));
     await clock.advance(1_000);
   }
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   const order: string[] = [];
   let last = 'first';
   for (let turn = 0; turn < waiting.length; turn += 1) {
@@ -160,15 +160,15 @@ test('an irrelevant change causes no writes', async () => {
   const { kernel, clock, client, until, create, nodeOf, stop } = await world();
   await kernel.agent('n1');
   await create(podNamed('first', requesting('4')));
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   for (let n = 0; n < 50; n += 1) await create(podNamed(`w${n}`, requesting('2')));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   const versions = async () =>
     (await until(client.list('pods'))).items.map(({ metadata }) => metadata.resourceVersion);
   const before = await versions();
   await until(client.patch('nodes', 'n1', { metadata: { labels: { some: 'label' } } }));
   await until(client.patch('namespaces', 'default', { metadata: { labels: { team: 'a' } } }));
-  await clock.advance(SOON_MS);
+  await clock.advance(REQUEUE_MS);
   expect(await versions()).toEqual(before);
   // Two of the fifty pods fit now, and only those two are written.
   await until(client.delete('pods', 'first'));
@@ -182,7 +182,7 @@ test('an irrelevant change causes no writes', async () => {
 test('limits the number of concurrent scheduling attempts', async () => {
   const { kernel, clock, create, running, stop } = await world();
   for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   let peak = 0;
   running[0]!.kernel.view.onChange(() => {
     let placing = 0;
@@ -204,7 +204,7 @@ test('limits the number of concurrent scheduling attempts', async () => {
 test('a host that takes over shards requeues their pending pods without a further change', async () => {
   const { kernel, clock, running, create, nodeOf, client, until } = await world(2);
   for (let n = 0; n < 10; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
-  await clock.advance(LONG_MS);
+  await clock.advance(LONG_WAIT_MS);
   await kernel.agent('n1');
   // The first host crashes before it requeues any pod.
   running[0]!.crash();

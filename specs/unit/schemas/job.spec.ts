@@ -10,12 +10,12 @@ const messageOf = (object: KubeObject) => {
   return isLeft(outcome) ? outcome.left.message : 'fine';
 };
 const specOf = (more: object) => orThrow(validate(job(more), { strict: true })).object.spec as any;
-const restarting = (restartPolicy?: string, labels?: object) => ({
+const withRestartPolicy = (restartPolicy?: string, labels?: object) => ({
   template: { metadata: { labels }, spec: { ...template().spec, restartPolicy } },
 });
-const failing = (...rules: object[]) => ({ podFailurePolicy: { rules } });
+const withFailurePolicy = (...rules: object[]) => ({ podFailurePolicy: { rules } });
 const codes = (more: object) =>
-  failing({ action: 'Ignore', onExitCodes: { operator: 'In', values: [1], ...more } });
+  withFailurePolicy({ action: 'Ignore', onExitCodes: { operator: 'In', values: [1], ...more } });
 
 test('sets the defaults of a Job', () => {
   expect(specOf({})).toMatchObject({
@@ -28,7 +28,7 @@ test('sets the defaults of a Job', () => {
   });
   expect(specOf({ parallelism: 2 }).completions).toBeUndefined();
   const { podReplacementPolicy, podFailurePolicy } = specOf(
-    failing({ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget' }] }),
+    withFailurePolicy({ action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget' }] }),
   );
   expect([podReplacementPolicy, podFailurePolicy.rules[0].onPodConditions[0].status]).toEqual([
     'Failed',
@@ -39,7 +39,7 @@ test('sets the defaults of a Job', () => {
 test.each<[string, object, RegExp]>([
   [
     'no restartPolicy',
-    restarting(),
+    withRestartPolicy(),
     /^Job\.batch "sum" is invalid: spec\.template\.spec\.restartPolicy: Required value: valid values: "OnFailure", "Never"$/,
   ],
   [
@@ -59,7 +59,7 @@ test.each<[string, object, RegExp]>([
   ],
   [
     'labels of another Job',
-    restarting('Never', { 'job-name': 'other' }),
+    withRestartPolicy('Never', { 'job-name': 'other' }),
     /spec\.template\.metadata\.labels\[job-name\]: .*: must be 'sum'/,
   ],
   ['manualSelector but no selector', { manualSelector: true }, /spec\.selector: Required value/],
@@ -70,7 +70,7 @@ test.each<[string, object, RegExp]>([
   ],
   [
     'a podFailurePolicy and restartPolicy OnFailure',
-    { ...codes({}), ...restarting('OnFailure') },
+    { ...codes({}), ...withRestartPolicy('OnFailure') },
     /restartPolicy: Invalid value: "OnFailure": only "Never" is supported when podFailurePolicy is specified/,
   ],
   [
@@ -90,7 +90,7 @@ test.each<[string, object, RegExp]>([
   ],
   [
     'a rule without exit codes or conditions',
-    failing({ action: 'Count' }),
+    withFailurePolicy({ action: 'Count' }),
     /rules\[0\]: .*specifying one of OnExitCodes and OnPodConditions is required/,
   ],
   [
@@ -130,7 +130,7 @@ test.each<[object, object, string]>([
     'spec.completions: Invalid value: 3: can only be modified in tandem with spec.parallelism',
   ],
   [{}, { completionMode: 'Indexed' }, 'spec.completionMode: Invalid value: "Indexed": field is immutable'],
-  [{}, restarting('OnFailure'), 'field is immutable'],
+  [{}, withRestartPolicy('OnFailure'), 'field is immutable'],
 ])('validates an update from %j to %j: %s', (before, after, expected) => {
   const outcome = validateUpdate(job(before), job(after));
   expect(isLeft(outcome) ? outcome.left.message : 'fine').toContain(expected);

@@ -85,7 +85,7 @@ function bootstrap(...args: string[]): { status: number | null; stdout: string; 
  * A Jest stub that prints TROUPE_SPEC_SIDE, its folders and its last argument, reports `counts` for each run and exits
  * with `code`.
  */
-const jestThat = (counts: object, code: number) => `
+const jestStub = (counts: object, code: number) => `
   const folders = process.argv.slice(3, process.argv.indexOf('--ci')).map((path) => require('path').basename(path));
   console.log(process.env.TROUPE_SPEC_SIDE, folders.join(), process.argv.at(-1));
   require('node:fs').writeFileSync(process.env.TROUPE_SPEC_COUNTS, ${JSON.stringify(JSON.stringify(counts))});
@@ -125,26 +125,26 @@ test('prints compile errors and starts nothing', async () => {
 const PASSING = { passed: 20, failed: 0, skipped: 0, brokenFiles: 0 };
 
 test('`npm test` runs the specs on in-memory adapters and installs no Debian package', async () => {
-  await write({ [JEST]: jestThat(PASSING, 0), 'setup/debian.json': 'not read' });
+  await write({ [JEST]: jestStub(PASSING, 0), 'setup/debian.json': 'not read' });
   const { status, stdout } = bootstrap('test', 'a.spec');
   expect([status, stdout]).toEqual([0, 'memory conformance,unit a.spec\n22 passed, 0 failed\n']);
 });
 
 test('`npm run test:system` runs the conformance specs on real adapters, and the system specs', async () => {
-  await write({ [JEST]: jestThat(PASSING, 0) });
+  await write({ [JEST]: jestStub(PASSING, 0) });
   const { status, stdout } = bootstrap('test:system', 'b.spec');
   expect([status, stdout]).toEqual([0, 'real conformance b.spec\nreal system b.spec\n40 passed, 0 failed\n']);
 });
 
 test('long specs run in test:system, and not in test', async () => {
   const showPatterns = `console.log(process.argv.filter((word) => word.startsWith('--testMatch')).join(' '));`;
-  await write({ [JEST]: showPatterns + jestThat(PASSING, 0), 'specs/sim/d.long.spec.ts': '' });
+  await write({ [JEST]: showPatterns + jestStub(PASSING, 0), 'specs/sim/d.long.spec.ts': '' });
   expect(bootstrap('test').stdout).toContain('--testMatch=**/*.spec.ts --testMatch=!**/*.long.spec.ts\n');
   expect(bootstrap('test:system').stdout).toContain('--testMatch=**/*.long.spec.ts\nreal sim ');
 });
 
 test('a filter that matches no spec fails', async () => {
-  await write({ [JEST]: jestThat({ ...PASSING, passed: 0 }, 0) });
+  await write({ [JEST]: jestStub({ ...PASSING, passed: 0 }, 0) });
   const { status, stderr } = bootstrap('test', 'typo');
   expect([status, stderr]).toEqual([1, expect.stringContaining('no spec in this suite matches "typo"')]);
 });
@@ -152,7 +152,7 @@ test('a filter that matches no spec fails', async () => {
 test('`npm test` runs every part despite failures, and reports the counts per part', async () => {
   await write({
     [BIOME]: 'console.log("cli/main.ts lint/style"); process.exit(1);',
-    [JEST]: jestThat({ passed: 3, failed: 2, skipped: 0, brokenFiles: 1 }, 1),
+    [JEST]: jestStub({ passed: 3, failed: 2, skipped: 0, brokenFiles: 1 }, 1),
   });
   const { status, stdout, stderr } = bootstrap('test');
   expect({ status, last: stdout.trim().split('\n').at(-1) }).toEqual({
@@ -167,7 +167,7 @@ test('an unavailable newer nats-server counts as a failure, and the specs still 
   await write({
     [NEWER_SERVER]: '#!/bin/sh\necho nats-server: v2.10.27\n',
     'bin/apt-get': '#!/bin/sh\necho "E: Unable to locate package nats-server"\nexit 100\n',
-    [JEST]: jestThat({ passed: 20, failed: 0, skipped: 0, brokenFiles: 0 }, 0),
+    [JEST]: jestStub({ passed: 20, failed: 0, skipped: 0, brokenFiles: 0 }, 0),
   });
   await chmod(join(root, 'bin/apt-get'), 0o755);
   const { status, stdout, stderr } = bootstrap('test:system');

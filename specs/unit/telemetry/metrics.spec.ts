@@ -5,7 +5,7 @@ import * as t from 'io-ts';
 import { defineKind, startCluster } from 'troupe';
 import { assign, createMachine } from 'xstate';
 import { render } from '../../../messaging/telemetry/exposition.ts';
-import { family, Histogram, MAX_SERIES, Tally } from '../../../messaging/telemetry/metrics.ts';
+import { family, Histogram, LabeledCounter, MAX_SERIES } from '../../../messaging/telemetry/metrics.ts';
 import { startSpecGateway } from '../../support/gateway.ts';
 import { bindingOf } from '../../support/rbac.ts';
 import { metric, webDeployment } from '../../support/telemetry.ts';
@@ -185,7 +185,7 @@ describe('through a gateway', () => {
 });
 
 test('limits the number of series in a metric family, and escapes label values', () => {
-  const tally = new Tally('state');
+  const tally = new LabeledCounter('state');
   tally.add(['a"} 1\nforged 2']);
   for (let index = 0; index < MAX_SERIES + 10; index += 1) tally.add([`s${index}`]);
   const text = render([family('gauge', 'actors', 'Actors.', tally.samples)]);

@@ -4,7 +4,7 @@ import { StorageTable } from '../../../actors/volume/table.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { claim, StorageWorld, volume } from '../../support/storage-world.ts';
 
-const MANY = 150;
+const CLAIM_COUNT = 150;
 
 let world: StorageWorld;
 /** Counts the volumes scanned, the match calls, and the longest run of match calls without yielding. */
@@ -13,12 +13,12 @@ beforeEach(async () => {
   world = new StorageWorld();
   await world.host('h1');
   work = { volumes: 0, looks: 0, inARow: 0 };
-  const { availableVolumes: freeOf } = StorageTable.prototype;
+  const { availableVolumes: original } = StorageTable.prototype;
   jest.spyOn(StorageTable.prototype, 'availableVolumes').mockImplementation(function* (
     this: StorageTable,
     ...args
   ) {
-    for (const one of freeOf.apply(this, args)) {
+    for (const one of original.apply(this, args)) {
       work.volumes += 1;
       yield one;
     }
@@ -36,7 +36,9 @@ afterEach(() => jest.restoreAllMocks());
 
 const createAll = (one: (name: string, size: string) => KubeObject) =>
   world.clock.until(
-    Promise.all(Array.from({ length: MANY }, (_, index) => world.api.create(one(`x-${index}`, '1Gi')))),
+    Promise.all(
+      Array.from({ length: CLAIM_COUNT }, (_, index) => world.api.create(one(`x-${index}`, '1Gi'))),
+    ),
   );
 
 test.each([
@@ -49,8 +51,8 @@ test.each([
   await world.clock.advance(10_000);
   const { items } = await world.clock.until(world.api.list('persistentvolumeclaims'));
   const names = items.flatMap(({ spec }) => (spec as { volumeName?: string }).volumeName ?? []);
-  expect(new Set(names).size).toBe(MANY);
-  expect(work.volumes).toBeLessThan(50 * MANY);
-  expect(work.looks).toBeLessThan(15 * MANY);
+  expect(new Set(names).size).toBe(CLAIM_COUNT);
+  expect(work.volumes).toBeLessThan(50 * CLAIM_COUNT);
+  expect(work.looks).toBeLessThan(15 * CLAIM_COUNT);
   expect(work.inARow).toBeLessThanOrEqual(100);
 });

@@ -161,13 +161,13 @@ test('retries failed provisioning with back-off, and records an Event', async ()
 
 test('retries an in-progress request only on the same node, so a claim gets one volume', async () => {
   const second = await world.storageNode('n2');
-  const asked = () => [...agent.storage.requests, ...second.storage.requests];
+  const requested = () => [...agent.storage.requests, ...second.storage.requests];
   await world.create(storageClass('fast'));
   for (const { storage } of [agent, second]) storage.inProgressReplies = 3;
   await world.create(claim('web', '1Gi', FAST));
   await world.advanceSeconds(60);
   expect(await world.stateOf('web')).toMatch('Bound pvc-');
-  expect(asked()).toHaveLength(4);
+  expect(requested()).toHaveLength(4);
   expect(agent.storage.volumes.size + second.storage.volumes.size).toBe(1);
 });
 
@@ -260,15 +260,15 @@ test('waits for a node that stops responding during provisioning, until its Node
   await world.create(storageClass('fast'));
   for (const { storage } of [agent, second]) storage.inProgressReplies = Number.POSITIVE_INFINITY;
   await world.create(claim('web', '1Gi', FAST));
-  const [asked, other] = agent.storage.requests.length > 0 ? ['n1', second] : ['n2', agent];
-  world.partition(asked as string);
+  const [requested, other] = agent.storage.requests.length > 0 ? ['n1', second] : ['n2', agent];
+  world.partition(requested as string);
   await world.advanceSeconds(120);
   expect((await world.eventsOf('web')).join()).toContain(
-    `ProvisioningFailed: failed to provision volume with StorageClass "fast": node "${asked}" did not answer`,
+    `ProvisioningFailed: failed to provision volume with StorageClass "fast": node "${requested}" did not answer`,
   );
   expect((other as FakeAgent).storage.requests).toEqual([]);
   (other as FakeAgent).storage.inProgressReplies = 0;
-  await world.remove('nodes', asked as string);
+  await world.remove('nodes', requested as string);
   await world.advanceSeconds(60);
   expect(await world.stateOf('web')).toMatch('Bound pvc-');
   expect((other as FakeAgent).storage.volumes.size).toBe(1);

@@ -13,7 +13,7 @@ import {
 
 const DRIVER = 'csi.example.com';
 const FAST = { storageClassName: 'fast' };
-const USUAL = { driver: DRIVER };
+const CLASS_FIELDS = { driver: DRIVER };
 
 let world: StorageWorld;
 let agent: FakeAgent;
@@ -36,7 +36,7 @@ const from = (name: string, kind = 'VolumeSnapshot') => ({
 
 test("takes a snapshot with its driver's default class, and deletes it with the VolumeSnapshot", async () => {
   await world.create(snapshotClass('other', { driver: 'other.example.com' }, true));
-  await world.create(snapshotClass('usual', { ...USUAL, parameters: { tier: 'cold' } }, true));
+  await world.create(snapshotClass('usual', { ...CLASS_FIELDS, parameters: { tier: 'cold' } }, true));
   const { metadata } = await world.create(snapshot('snap', 'data'));
   const content = `snapcontent-${metadata.uid}`;
   expect(await readSnapshot()).toMatchObject({
@@ -75,7 +75,7 @@ test("takes a snapshot with its driver's default class, and deletes it with the 
 });
 
 test("Retain keeps the content and the driver's snapshot, and deleting the content keeps the snapshot", async () => {
-  await world.create(snapshotClass('keep', { ...USUAL, deletionPolicy: 'Retain' }));
+  await world.create(snapshotClass('keep', { ...CLASS_FIELDS, deletionPolicy: 'Retain' }));
   await world.create(snapshot('snap', 'data', { volumeSnapshotClassName: 'keep' }));
   await world.remove('volumesnapshots', 'snap');
   const [content] = await contents();
@@ -85,7 +85,7 @@ test("Retain keeps the content and the driver's snapshot, and deleting the conte
 });
 
 test('a deleted content stays until its VolumeSnapshot is deleted', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   await world.create(snapshot('snap', 'data'));
   const [{ metadata }] = await contents();
   await world.remove('volumesnapshotcontents', metadata.name);
@@ -149,7 +149,7 @@ test.each<[string, object, object, string]>([
       'namespace',
   ],
 ])('reports an error and can be deleted immediately with %s', async (_what, spec, more, expected) => {
-  await world.create(snapshotClass('usual', { ...USUAL, ...more }));
+  await world.create(snapshotClass('usual', { ...CLASS_FIELDS, ...more }));
   await world.create(snapshot('snap', 'data', spec));
   expect(await world.eventsOf('snap')).toEqual([expected]);
   const { status } = await readSnapshot();
@@ -159,7 +159,7 @@ test.each<[string, object, object, string]>([
 });
 
 test('retries with back-off while the driver refuses, and then succeeds', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   agent.storage.refuse = `CSI driver ${DRIVER} does not support snapshots`;
   await world.create(snapshot('snap', 'data'));
   await world.advanceSeconds(600);
@@ -175,7 +175,7 @@ test('retries with back-off while the driver refuses, and then succeeds', async 
 });
 
 test('lost replies create only one snapshot, and none remains if it is deleted in the meantime', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   agent.storage.lostReplies = 4;
   await world.create(snapshot('snap', 'data'));
   await world.advanceSeconds(1);
@@ -187,7 +187,7 @@ test('lost replies create only one snapshot, and none remains if it is deleted i
 
 test('host crashes during creation and deletion neither duplicate nor leak snapshots', async () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   const crashDuring = async (host: string, work: (name: string) => Promise<unknown>) => {
     const { crash } = await world.host(host);
     await world.advanceSeconds(20);
@@ -214,7 +214,7 @@ test("passes the class's Secret to the driver on create and delete", async () =>
   const parameters = { [`${prefix}-name`]: `of-$\{volumesnapshot.name}`, [`${prefix}-namespace`]: 'default' };
   const stringData = { password: 'correct-horse' };
   await world.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'of-snap' }, stringData });
-  await world.create(snapshotClass('usual', { ...USUAL, parameters }, true));
+  await world.create(snapshotClass('usual', { ...CLASS_FIELDS, parameters }, true));
   await world.create(snapshot('snap', 'data'));
   expect(JSON.stringify(await contents())).not.toMatch(/correct-horse|password/);
   await world.remove('volumesnapshots', 'snap');
@@ -222,7 +222,7 @@ test("passes the class's Secret to the driver on create and delete", async () =>
 });
 
 test('reports an invalid reply from a node, and retries', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   agent.storage.malformedReplies = 4;
   await world.create(snapshot('snap', 'data'));
   await world.advanceSeconds(5);
@@ -233,7 +233,7 @@ test('reports an invalid reply from a node, and retries', async () => {
 });
 
 test('polls a snapshot that is not ready, and a restore waits for it', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   agent.storage.areReady = false;
   await world.create(snapshot('snap', 'data'));
   await world.create(claim('copy', '2Gi', from('snap')));
@@ -252,7 +252,7 @@ test('polls a snapshot that is not ready, and a restore waits for it', async () 
 });
 
 test('a deleted snapshot stays while a volume is being restored from it', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   await world.create(snapshot('snap', 'data'));
   agent.storage.inProgressReplies = 3;
   await world.clock.until(world.api.create(claim('copy', '2Gi', from('snap'))));
@@ -267,7 +267,7 @@ test('a deleted snapshot stays while a volume is being restored from it', async 
 });
 
 test('a deleted claim stays while a snapshot of it is being taken', async () => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   agent.storage.inProgressReplies = 3;
   await world.create(snapshot('snap', 'data'));
   await world.remove('persistentvolumeclaims', 'data');
@@ -309,7 +309,7 @@ test.each<[string, string, object, string]>([
     'claim dataSource Backup is not supported',
   ],
 ])('does not provision from an invalid data source: %s', async (_what, size, spec, why) => {
-  await world.create(snapshotClass('usual', USUAL, true));
+  await world.create(snapshotClass('usual', CLASS_FIELDS, true));
   await world.create(snapshot('snap', 'data'));
   await world.create(claim('copy', size, { ...from('snap'), ...spec }));
   expect(await world.eventsOf('copy')).toEqual([failed(why)]);

@@ -4,7 +4,7 @@ import { cronJob } from '../../support/workloads.ts';
 
 const MINUTE = 60;
 /** The test clock starts at 2026-01-01T00:00Z. This is that time in minutes since the epoch. */
-const FIRST = Date.parse('2026-01-01T00:00:00Z') / 60_000;
+const START_MINUTE = Date.parse('2026-01-01T00:00:00Z') / 60_000;
 
 async function setup(more: object = {}, hosts = 1, schedule = '* * * * *') {
   const world = await HeartbeatWorld.start(1, { hosts });
@@ -16,7 +16,7 @@ async function setup(more: object = {}, hosts = 1, schedule = '* * * * *') {
   const minutes = async () =>
     (await jobs()).map(({ metadata, status }) => {
       const [, minute] = /^tick-(\d+)$/.exec(metadata.name)!;
-      return `${Number(minute) - FIRST}${status.completionTime ? ' done' : ''}`;
+      return `${Number(minute) - START_MINUTE}${status.completionTime ? ' done' : ''}`;
     });
   const patch = (spec: object) => until(world.api.patch('cronjobs', 'tick', { spec }));
   /** Makes all running pods succeed. */
@@ -61,7 +61,7 @@ test('creates one Job per scheduled time, named by the minute, and applies the h
   }
   expect(await minutes()).toEqual(['2 done', '3 done', '4']);
   expect((await get()).status.lastSuccessfulTime).toMatch(/^2026-01-01T00:03:0/);
-  expect(await world.events('SuccessfulCreate')).toContain(`Created job tick-${FIRST + 4}`);
+  expect(await world.events('SuccessfulCreate')).toContain(`Created job tick-${START_MINUTE + 4}`);
 });
 
 test.each([

@@ -10,10 +10,10 @@ const MILLION = 1_000_000;
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 afterEach(() => cluster?.close());
 
-function untilPods(holds: (count: number) => boolean) {
+function untilPods(predicate: (count: number) => boolean) {
   const { view } = cluster.hosts[0]!.kernel;
   return new Promise<void>((resolve) => {
-    const check = () => holds(view.count('pods')) && resolve();
+    const check = () => predicate(view.count('pods')) && resolve();
     view.onChange(check);
     check();
   });

@@ -1,5 +1,5 @@
 // The plan that a ReplicaSet derives from its counted pods, and the order in which it deletes them.
-import type { Member } from '../../../actors/workload/replicaset/events.ts';
+import type { ObservedReplica } from '../../../actors/workload/replicaset/events.ts';
 import {
   NOT_COUNTED,
   needsReplicaSetUpdate,
@@ -21,7 +21,7 @@ const context = (replicas: number, more: Partial<SetContext> = {}): SetContext =
     ...more,
   };
 };
-const member = (name: string, more: Partial<Member> = {}): Member => ({
+const member = (name: string, more: Partial<ObservedReplica> = {}): ObservedReplica => ({
   name,
   uid: `uid-${name}`,
   ready: true,
@@ -75,11 +75,11 @@ test.each([
   'ReplicaSet plan: %s',
   (_what, replicas, existing, before, created, deleted) => {
     const {
-      toCreate: make,
-      toDelete: end,
+      toCreate: creations,
+      toDelete: deletions,
       context: after,
     } = planReplicaSet(context(replicas, before), count(existing));
-    expect([make.length, Object.keys(end).join('')]).toEqual([created, deleted]);
+    expect([creations.length, Object.keys(deletions).join('')]).toEqual([created, deleted]);
     expect(existing.length + after.making.length).toBeLessThanOrEqual(
       Math.max(replicas, existing.length + (before.making?.length ?? 0)),
     );

@@ -1,6 +1,6 @@
 // Guards of the container machine. Each is a pure function of the context and one event.
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
-import { type ContainerContext, type ContainerEvent, seenIn, wantsRestart } from './run.ts';
+import { asObservationEvent, type ContainerContext, type ContainerEvent, wantsRestart } from './run.ts';
 
 interface GuardArgs {
   readonly context: ContainerContext;
@@ -23,14 +23,14 @@ export const containerGuards = {
     context.settings.hasPreStop && stop(event).by > stop(event).at && context.current?.state === 'running',
   hasPreStop: ({ context }: GuardArgs) => context.settings.hasPreStop,
   mustPostStart: ({ context }: GuardArgs) => context.settings.hasPostStart && !context.isHooked,
-  hasExited: ({ event }: GuardArgs) => seenIn(event).observation.state === 'exited',
-  isCreated: ({ event }: GuardArgs) => seenIn(event).observation.state === 'created',
+  hasExited: ({ event }: GuardArgs) => asObservationEvent(event).observation.state === 'exited',
+  isCreated: ({ event }: GuardArgs) => asObservationEvent(event).observation.state === 'created',
   /** The start call failed or timed out, but the container did start. */
   hasStarted: ({ context, event }: GuardArgs) =>
     !isTerminating(context) &&
     context.current?.state === 'created' &&
-    seenIn(event).observation.state === 'running',
-  isRunning: ({ event }: GuardArgs) => seenIn(event).observation.state === 'running',
+    asObservationEvent(event).observation.state === 'running',
+  isRunning: ({ event }: GuardArgs) => asObservationEvent(event).observation.state === 'running',
   isSpuriousExit: ({ context }: GuardArgs) =>
     context.inspections >= MAX_INSPECTIONS && !isTerminating(context),
   isStillRunning: ({ context }: GuardArgs) =>

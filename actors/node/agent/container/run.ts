@@ -130,16 +130,17 @@ export type ContainerEvent =
   | { type: 'effect.failed'; message: string };
 
 type ContainerEventOf<Type extends ContainerEvent['type']> = Extract<ContainerEvent, { type: Type }>;
-const SEEN = [
+const OBSERVATION_EVENT_TYPES = [
   'container.observed',
   'container.started',
   'container.startFailed',
   'container.adopted',
 ] as const;
-export type ObservationEvent = ContainerEventOf<(typeof SEEN)[number]>;
+export type ObservationEvent = ContainerEventOf<(typeof OBSERVATION_EVENT_TYPES)[number]>;
 
 /** Narrows to the events that carry an observation. */
-export const seenIn = (event: ContainerEvent): ObservationEvent => eventOf(event, ...SEEN);
+export const asObservationEvent = (event: ContainerEvent): ObservationEvent =>
+  eventOf(event, ...OBSERVATION_EVENT_TYPES);
 
 /** Formats a duration as Kubernetes does: `10s`, `1m20s`, `5m0s`. */
 export function durationText(ms: number): string {

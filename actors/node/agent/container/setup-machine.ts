@@ -6,6 +6,7 @@ import { backOff } from '../../../../schemas/back-off.ts';
 import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';
 import { containerGuards } from './guards.ts';
 import {
+  asObservationEvent,
   CONFIG_RETRY_MS,
   type ContainerContext,
   type ContainerEvent,
@@ -15,7 +16,6 @@ import {
   type ProbeResults,
   PULL_BACK_OFF_MS,
   secondsLeft,
-  seenIn,
   withObservation,
 } from './run.ts';
 
@@ -70,7 +70,7 @@ export const containerSetup = setup({
       const isLast = settings.restartPolicy === 'Never';
       enqueue(killing(isLast ? failed : `${failed}, will be restarted`));
     }),
-    applyObservation: assign(({ context, event }) => withObservation(context, seenIn(event))),
+    applyObservation: assign(({ context, event }) => withObservation(context, asObservationEvent(event))),
     adopt: assign(({ event }) => {
       const { observation, last, strikes, health } = eventOf(event, 'container.adopted');
       const known = health?.id === observation.id ? health : undefined;

@@ -28,7 +28,7 @@ const NO_PARTS: LogParts = { numbers: [], newest: 1, hasNewest: false };
 
 export class LogReader {
   private readonly options: LogReaderOptions;
-  private readonly view: LogFormatter;
+  private readonly formatter: LogFormatter;
   private parts = NO_PARTS;
   private generation = -1;
   private part = 0;
@@ -36,7 +36,7 @@ export class LogReader {
 
   constructor(options: LogReaderOptions) {
     this.options = options;
-    this.view = new LogFormatter(options.format);
+    this.formatter = new LogFormatter(options.format);
   }
 
   /** Seeks to the last `tailLines` lines. */
@@ -56,11 +56,11 @@ export class LogReader {
   /** Sends the log up to its current end. */
   async read(signal: AbortSignal): Promise<void> {
     const { names, source, sender } = this.options;
-    while (!signal.aborted && !this.view.isFull) {
+    while (!signal.aborted && !this.formatter.isFull) {
       const chunk = await this.readChunk();
       if (chunk.length > 0) {
         this.offset += chunk.length;
-        await sender.send(this.view.render(chunk));
+        await sender.send(this.formatter.render(chunk));
         continue;
       }
       if (this.nextPart() === undefined) await this.refreshParts();
@@ -70,7 +70,7 @@ export class LogReader {
       const rest = await this.readChunk();
       if (rest.length > 0) {
         this.offset += rest.length;
-        await sender.send(this.view.render(rest));
+        await sender.send(this.formatter.render(rest));
         continue;
       }
       this.part = this.nextPart() ?? this.part;
@@ -91,7 +91,7 @@ export class LogReader {
     try {
       for await (const _ of files.changes(source.path, watching.signal)) {
         await this.read(signal);
-        if (this.view.isFull) return;
+        if (this.formatter.isFull) return;
       }
       await this.read(signal);
     } finally {

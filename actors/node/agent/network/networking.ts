@@ -1,9 +1,9 @@
 // Assembles a node's networking: routes to other nodes' pods, the Service proxy, NetworkPolicies, load balancer IPs,
 // cluster DNS and Services as NATS subjects. Each component only runs if the machine has a driver for it.
-import { NO_BALANCING } from '../../../../schemas/node.ts';
+import { LOAD_BALANCERS_UNAVAILABLE } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';
-import type { Arrivals } from '../../ports/arrivals.ts';
+import type { PendingConnections } from '../../ports/pending-connections.ts';
 import type { AgentOptions } from '../agent-options.ts';
 import type { Wire } from '../api/wire.ts';
 import type { SandboxInfo } from '../pod/events.ts';
@@ -45,7 +45,7 @@ export interface NodeNetworkingOptions {
 
 export class NodeNetworking {
   private readonly scope: NodeScope;
-  private readonly arrivals: Arrivals | undefined;
+  private readonly arrivals: PendingConnections | undefined;
   private readonly apiRelay: AgentOptions['apiRelay'];
   private readonly peers: Peers | undefined;
   private readonly proxy: ServiceProxy | undefined;
@@ -91,7 +91,7 @@ export class NodeNetworking {
         scope,
         bus,
         addresses: addressesHeld,
-        onFailure: (failure) => onFailure(NO_BALANCING, failure),
+        onFailure: (failure) => onFailure(LOAD_BALANCERS_UNAVAILABLE, failure),
       });
     this.names = names && new NameServer(scope, random, names);
     const { firewall } = drivers;

@@ -20,9 +20,9 @@ import { cniConfDir } from '../../drivers/network/cni.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
-import { realArrivals } from '../../drivers/network/real-arrivals.ts';
-import { RealHeldAddresses } from '../../drivers/network/real-held-addresses.ts';
+import { RealAnnouncedAddresses } from '../../drivers/network/real-announced-addresses.ts';
 import { RealPodNetwork } from '../../drivers/network/real-network.ts';
+import { realPendingConnections } from '../../drivers/network/real-pending-connections.ts';
 import { routeMetric } from '../../drivers/network/real-routes.ts';
 import { REJECT_RULES_FAILED, rejectReleasedAddresses } from '../../drivers/network/released-addresses.ts';
 import { NO_ROUTES } from '../../drivers/network/routes.ts';
@@ -225,8 +225,8 @@ async function openNetworkDrivers(
     routes: network,
     packets: new NodeRules(rules, network.masquerade),
     firewall: new RealFirewall(bridge),
-    arrivals: realArrivals(),
-    addressesHeld: new RealHeldAddresses({ bridge, cluster, address }),
+    arrivals: realPendingConnections(),
+    addressesHeld: new RealAnnouncedAddresses({ bridge, cluster, address }),
     names: new RealDnsSockets(clock, DNS_LIMITS),
     apiRelay: new RealApiRelay(world, subjectsOf(cluster).fromNode(node).tunnel),
     health: realHealthServers,

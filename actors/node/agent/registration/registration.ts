@@ -6,7 +6,12 @@ import type { Clock, Trace } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
-import { NO_BALANCING, type Node, type NodeCondition, type NodeStatus } from '../../../../schemas/node.ts';
+import {
+  LOAD_BALANCERS_UNAVAILABLE,
+  type Node,
+  type NodeCondition,
+  type NodeStatus,
+} from '../../../../schemas/node.ts';
 import { volumeLimitKey } from '../../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../../schemas/quantity.ts';
 import { timestamp } from '../../../../schemas/time.ts';
@@ -61,7 +66,11 @@ const UNKNOWN_MACHINE: NodeInfo = {
 const NETWORK_CONDITIONS = {
   ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
   NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],
-  [NO_BALANCING]: ['AddressesRefused', 'AddressesKept', 'the node can announce load balancer IPs'],
+  [LOAD_BALANCERS_UNAVAILABLE]: [
+    'AddressesRefused',
+    'AddressesKept',
+    'the node can announce load balancer IPs',
+  ],
 } as const;
 export type NetworkConditionType = keyof typeof NETWORK_CONDITIONS;
 

@@ -19,27 +19,27 @@ export class MemoryDnsSockets implements DnsSockets {
     this.clock = clock;
   }
 
-  async listen({ address, port }: DnsEndpoint, answer: DnsResponder): Promise<DnsListener> {
+  async listen({ address, port }: DnsEndpoint, responder: DnsResponder): Promise<DnsListener> {
     const place = { address, port: port || this.nextPort++ };
     const key = keyOf(place);
     if (this.listening.has(key)) {
       throw new TroupeError('SETUP', `cannot listen on ${key}: address already in use`);
     }
-    this.listening.set(key, answer);
+    this.listening.set(key, responder);
     const close = async () => {
-      if (this.listening.get(key) === answer) this.listening.delete(key);
+      if (this.listening.get(key) === responder) this.listening.delete(key);
     };
     return { place, close };
   }
 
   async exchange({ server, bytes, way, timeoutMs, isAnswer }: DnsExchange): Promise<Uint8Array> {
     const key = keyOf(server);
-    const answer = this.listening.get(key);
-    if (!answer) throw new TroupeError('UNAVAILABLE', `the name server ${key} is unreachable: refused`);
+    const responder = this.listening.get(key);
+    if (!responder) throw new TroupeError('UNAVAILABLE', `the name server ${key} is unreachable: refused`);
     const finished = new AbortController();
     const timeout = this.clock.sleep(timeoutMs, finished.signal).then(() => undefined);
     try {
-      const message = await Promise.race([answer(bytes.slice(), way), timeout]);
+      const message = await Promise.race([responder(bytes.slice(), way), timeout]);
       if (message && isAnswer(message)) return message.slice();
       await timeout;
       throw new TroupeError('TIMEOUT', `the name server ${key} is not responding`);

@@ -2,8 +2,8 @@
 // the only file that uses dns-packet.
 
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
-import type { Way } from '../../ports/dns-sockets.ts';
-import { type Answer, type Question, RCODE, type Record, TTL_SECONDS } from './records.ts';
+import type { DnsTransport } from '../../ports/dns-sockets.ts';
+import { type Answer, type DnsRecord, type Question, RCODE, TTL_SECONDS } from './records.ts';
 import {
   dataViewOf,
   FLAG,
@@ -43,14 +43,14 @@ export function readQuery(bytes: Uint8Array): ParsedQuery {
   const id = view.getUint16(0);
   const flags = view.getUint16(2);
   if ((flags & FLAG.response) !== 0) return undefined;
-  if ((flags & OPCODE) !== 0) return { refusal: refusal(id, flags, RCODE.NOTIMP) };
+  if ((flags & OPCODE) !== 0) return { refusal: errorResponse(id, flags, RCODE.NOTIMP) };
   let query: Query;
   let version: number | undefined;
   try {
     const rawQuestion = bytes.slice(HEADER_BYTES, questionEnd(bytes));
     const { questions = [], additionals = [] } = decode(Buffer.from(bytes));
     const options = additionals.filter(({ type }) => type === 'OPT');
-    if (options.length > 1) return { refusal: refusal(id, flags, RCODE.FORMERR) };
+    if (options.length > 1) return { refusal: errorResponse(id, flags, RCODE.FORMERR) };
     const option = options[0] as { udpPayloadSize: number; flags: number; ednsVersion: number } | undefined;
     version = option?.ednsVersion;
     const edns = option && {
@@ -60,7 +60,7 @@ export function readQuery(bytes: Uint8Array): ParsedQuery {
     const { name, type } = questions[0]!;
     query = { id, flags, rawQuestion, question: { name: name === '.' ? '' : name, type }, edns };
   } catch {
-    return { refusal: refusal(id, flags, RCODE.FORMERR) };
+    return { refusal: errorResponse(id, flags, RCODE.FORMERR) };
   }
   if (version) return { refusal: writeAnswer(query, { rcode: RCODE.BADVERS }, 'udp') };
   const { rawQuestion } = query;
@@ -69,7 +69,7 @@ export function readQuery(bytes: Uint8Array): ParsedQuery {
 }
 
 /** Encodes a locally produced answer within the client's size limit. */
-export function writeAnswer(query: Query, answer: Answer, transport: Way): Uint8Array {
+export function writeAnswer(query: Query, answer: Answer, transport: DnsTransport): Uint8Array {
   const { answers = [], authorities = [], additionals = [] } = answer;
   const records = (list: typeof answers) => list.map((one) => ({ ...one, ttl: TTL_SECONDS }) as PacketRecord);
   const packet: Packet = {
@@ -91,7 +91,7 @@ export function writeAnswer(query: Query, answer: Answer, transport: Way): Uint8
 export function finalizeResponse(
   query: Query,
   message: Uint8Array,
-  transport: Way,
+  transport: DnsTransport,
   upperCode = 0,
 ): Uint8Array {
   const { id, flags, rawQuestion, edns } = query;
@@ -135,16 +135,16 @@ export function withQueryName(query: Query, name: string): Query {
 }
 
 /** Extracts the records of an upstream response that can follow a CNAME. */
-export function cnameTargetRecords(message: Uint8Array): Record[] {
+export function cnameTargetRecords(message: Uint8Array): DnsRecord[] {
   const { answers = [] } = decode(Buffer.from(message));
   return answers.flatMap((one) =>
     CNAME_TARGET_TYPES.has(one.type)
-      ? [{ name: one.name, type: one.type, data: (one as Record).data } as Record]
+      ? [{ name: one.name, type: one.type, data: (one as DnsRecord).data } as DnsRecord]
       : [],
   );
 }
 
-function refusal(id: number, flags: number, rcode: number): Uint8Array {
+function errorResponse(id: number, flags: number, rcode: number): Uint8Array {
   const out = new Uint8Array(HEADER_BYTES);
   const view = dataViewOf(out);
   view.setUint16(0, id);

@@ -10,7 +10,7 @@ export interface Question {
   readonly type: string;
 }
 
-export type Record =
+export type DnsRecord =
   | { readonly name: string; readonly type: 'A' | 'AAAA' | 'CNAME' | 'NS' | 'PTR'; readonly data: string }
   | { readonly name: string; readonly type: 'TXT'; readonly data: readonly string[] }
   | {
@@ -55,8 +55,8 @@ export interface Answer {
   readonly isOurs?: boolean;
   /** The full answer needs TCP. Sets the TC flag. */
   readonly isCut?: boolean;
-  readonly answers?: readonly Record[];
-  readonly authorities?: readonly Record[];
+  readonly answers?: readonly DnsRecord[];
+  readonly authorities?: readonly DnsRecord[];
   /** Optional records, which are dropped first when the response is too large. */
-  readonly additionals?: readonly Record[];
+  readonly additionals?: readonly DnsRecord[];
 }

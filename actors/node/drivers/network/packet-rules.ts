@@ -29,7 +29,7 @@ export interface PacketRulesOptions extends ProxyChoice {
   readonly run?: Run;
 }
 
-export interface ChosenRules {
+export interface SelectedPacketRules {
   readonly rules: PacketRules;
   /** The selected mode, with the reason if IPVS is unavailable: `nftables (the kernel has no ip_vs)`. */
   readonly leader: string;
@@ -38,7 +38,7 @@ export interface ChosenRules {
 }
 
 /** Errors: `SETUP` if the mode is `ipvs` and IPVS is unavailable. */
-export async function selectPacketRules(options: PacketRulesOptions): Promise<ChosenRules> {
+export async function selectPacketRules(options: PacketRulesOptions): Promise<SelectedPacketRules> {
   const { bridge, directory, podNetwork, mode = 'auto', scheduler = 'rr', run = runProgram } = options;
   const kernel = new IpvsKernel(bridge, run);
   const isIpvsRequested = mode === 'ipvs' || options.scheduler !== undefined;

@@ -9,7 +9,7 @@ import { IpvsKernel } from './ipvs/kernel.ts';
 import { Masquerade } from './masquerade.ts';
 import { removePacketRules } from './nftables/real-rules.ts';
 import { removeTable } from './nftables/remove-table.ts';
-import { RealHeldAddresses } from './real-held-addresses.ts';
+import { RealAnnouncedAddresses } from './real-announced-addresses.ts';
 import { RealPodRoutes } from './real-routes.ts';
 import { releasedAddressTable } from './released-addresses.ts';
 import type { PodRoute, PodRoutes } from './routes.ts';
@@ -93,5 +93,5 @@ export async function removePodNetwork({ directory, bridge }: NodeNetworkLocatio
   // Remove IPVS first, because the Service table records which virtual services belong to this node.
   await new IpvsKernel(bridge).remove();
   await removePacketRules(bridge);
-  await new RealHeldAddresses({ bridge, cluster: '', address: '' }).keep([]);
+  await new RealAnnouncedAddresses({ bridge, cluster: '', address: '' }).keep([]);
 }

@@ -11,7 +11,7 @@ export const PERIOD_MICROS = 100_000;
 const CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
 type Controller = (typeof CONTROLLERS)[number];
 /** cgroup v1 reports "no limit" as a huge page-aligned number, above this value. */
-const UNBOUNDED_BYTES = 2 ** 62;
+const UNLIMITED_BYTES = 2 ** 62;
 
 /** `root` is the cgroup mount point. Only specs override it. */
 export function podCgroups(root = CGROUP_ROOT): Cgroups {
@@ -89,7 +89,7 @@ async function readV1Limits(root: string, groupName: string): Promise<CgroupLimi
   return {
     cpuShares: Number(shares),
     cpuQuotaMicros: quota > 0 ? quota : undefined,
-    memoryBytes: bytes < UNBOUNDED_BYTES ? bytes : undefined,
+    memoryBytes: bytes < UNLIMITED_BYTES ? bytes : undefined,
     processes: numberOf(await read('pids', 'pids.max')),
   };
 }

@@ -31,10 +31,10 @@ export class RequeuePass {
   }
 
   /** Evaluates the next pod. `requeued` holds the pods that are already being retried. */
-  next(woken: ReadonlyMap<string, unknown>): RequeueResult {
+  next(requeued: ReadonlyMap<string, unknown>): RequeueResult {
     const { value: pod, done } = this.queue.next();
     if (done) return 'all';
-    const isScheduling = pod.isPlacing || woken.has(pod.key);
+    const isScheduling = pod.isPlacing || requeued.has(pod.key);
     const node = isScheduling ? this.firstFeasibleNode(pod, this.table.nodes) : this.findCandidateNode(pod);
     if (node !== undefined) this.reserve(node, pod);
     else if (!isScheduling) pod.nodesToCheck = undefined;

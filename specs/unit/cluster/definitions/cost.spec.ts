@@ -20,7 +20,7 @@ const fields = (count: number, field: (at: number) => JsonSchema) => ({
   type: 'object',
   properties: Object.fromEntries(times(count, (at) => [`p${at}`, field(at)])),
 });
-const ruled = (rule: string) => ({
+const schemaWithRule = (rule: string) => ({
   type: 'object',
   'x-kubernetes-preserve-unknown-fields': true,
   'x-kubernetes-validations': [{ rule }],
@@ -146,8 +146,8 @@ test.each<[string, JsonSchema, unknown]>([
 
 test.each<[string, JsonSchema, unknown]>([
   ['a pattern', { type: 'string', pattern: '^[A-Za-z0-9+/]*={0,2}$' }, 'a'.repeat(1_000_000)],
-  ['map', ruled('self.a.map(x, x) == self.a'), { a: times(20_000, (at) => at) }],
-  ['sets', ruled('sets.contains(self.a, self.a)'), { a: times(100_000, (at) => `h${at}`) }],
+  ['map', schemaWithRule('self.a.map(x, x) == self.a'), { a: times(20_000, (at) => at) }],
+  ['sets', schemaWithRule('sets.contains(self.a, self.a)'), { a: times(100_000, (at) => `h${at}`) }],
 ])('a large object with %s is valid', (_name, schema, spec) => {
   expect(verdict(schema, spec)).toBe('valid');
 });
@@ -155,8 +155,8 @@ test.each<[string, JsonSchema, unknown]>([
 test.each<[string, JsonSchema]>([
   ['a repeated pattern', { type: 'string', pattern: `(?:${'ab'.repeat(1_500)}){1000}` }],
   ['folded ranges', { type: 'string', pattern: `(?i)${'[B-\\x{1E942}]'.repeat(100)}` }],
-  ['whitespace', ruled(`(true${' '.repeat(60_000)})`)],
-  ['brackets', ruled('('.repeat(5_000))],
+  ['whitespace', schemaWithRule(`(true${' '.repeat(60_000)})`)],
+  ['brackets', schemaWithRule('('.repeat(5_000))],
   ['branches', { type: 'integer', anyOf: times(5_000, (minimum) => ({ minimum })) }],
 ])('a definition is rejected for the cost of %s', (_name, schema) => {
   expect(() => define(schema)).toThrow(/spec\.versions.*: Forbidden: validation exceeded its cost budget/);

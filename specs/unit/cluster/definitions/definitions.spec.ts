@@ -26,7 +26,7 @@ const things = (spec: object) => {
     spec: { ...CRD.spec, group: 'other.dev', versions },
   };
 };
-const ruled = (rule: string, schema: object, more = {}) => ({
+const withRule = (rule: string, schema: object, more = {}) => ({
   ...schema,
   'x-kubernetes-validations': [{ rule, ...more }],
 });
@@ -130,13 +130,13 @@ test.each<[object, string]>([
   [{ type: 'string', pattern: '(?=a)' }, '.pattern: Invalid value'],
   [{ type: 'string', default: 5 }, '.default: Invalid value: 5'],
   [{ type: 'string', maxLength: 'long' }, '.maxLength: Invalid value'],
-  [ruled('self +', NUMBERS), '.x-kubernetes-validations[0].rule: Invalid value'],
+  [withRule('self +', NUMBERS), '.x-kubernetes-validations[0].rule: Invalid value'],
   [
-    ruled('f(self)', NUMBERS),
+    withRule('f(self)', NUMBERS),
     `.x-kubernetes-validations[0].rule: Invalid value: "f(self)": compilation failed: undeclared reference to 'f'`,
   ],
   [
-    ruled('self.b', { type: 'object', properties: { a: NUMBERS } }),
+    withRule('self.b', { type: 'object', properties: { a: NUMBERS } }),
     '.x-kubernetes-validations[0].rule: Invalid value: "self.b"',
   ],
 ])('the schema %j is rejected with its field path', async (schema, text) => {
@@ -164,18 +164,22 @@ test.each<[string, object, unknown, unknown]>([
     { 'a-b': 0 },
   ],
 ])('evaluates the CEL rule %s', async (rule, schema, good, bad) => {
-  await cluster.create(things(ruled(rule, schema, { messageExpression: "'computed ' + 'message'" })));
+  await cluster.create(things(withRule(rule, schema, { messageExpression: "'computed ' + 'message'" })));
   await expect(cluster.create(thing(bad))).rejects.toThrow('computed message');
   expect((await cluster.create(thing(good))).spec).toEqual(good);
 });
 
 test.each<[object, unknown, RegExp]>([
   [
-    ruled('self.all(a, self.all(b, self.all(c, a + b + c >= 0)))', NUMBERS),
+    withRule('self.all(a, self.all(b, self.all(c, a + b + c >= 0)))', NUMBERS),
     Array(5_000).fill(1),
     /cost budget at the rule/,
   ],
-  [ruled('self.all(a, self == self.map(b, b))', NUMBERS), Array(50_000).fill(1), /cost budget at the rule/],
+  [
+    withRule('self.all(a, self == self.map(b, b))', NUMBERS),
+    Array(50_000).fill(1),
+    /cost budget at the rule/,
+  ],
   [{ type: 'string', pattern: '^(a+)+$' }, `${'a'.repeat(5_000)}!`, /must match pattern/],
 ])('a costly schema does not stall the host: %j', async (schema, value, text) => {
   await cluster.create(things(schema));

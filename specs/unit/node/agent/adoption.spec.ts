@@ -131,7 +131,7 @@ test('starts a pod that the previous agent accepted but did not start', async ()
 
 test('removes a pod without a checkpoint only after the API confirms that it is not on this node', async () => {
   const fixture = agentFixture();
-  const { clock, host, runtime, files, disconnect: cut, reconnect: mend } = fixture;
+  const { clock, host, runtime, files, disconnect: disconnectClient, reconnect: reconnectClient } = fixture;
   const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('mine')));
@@ -141,11 +141,11 @@ test('removes a pod without a checkpoint only after the API confirms that it is 
   await first.stop({ leavePods: true });
   await files.remove('pods');
   host.podList = [aPod('mine')];
-  cut('host');
+  disconnectClient('host');
   const second = await fixture.start();
   await clock.advance(120_000);
   expect(await pids(runtime)).toEqual(before);
-  mend('host');
+  reconnectClient('host');
   await clock.until(second.ready);
   await clock.advance(60_000);
   expect(second.pods().map(({ name }) => name)).toEqual(['mine']);
@@ -160,16 +160,16 @@ test('keeps restarting containers while NATS is unreachable, and reports after r
   const fixture = agentFixture({
     runtime: { images: { flaky: { run: { exitAfterMs: 60_000, exitCode: 1 } } } },
   });
-  const { clock, host, disconnect: cut, reconnect: mend } = fixture;
+  const { clock, host, disconnect: disconnectClient, reconnect: reconnectClient } = fixture;
   const agent = await fixture.start();
   await clock.until(agent.ready);
   await clock.until(host.run(aPod('flaky', { image: 'flaky' })));
   await clock.advance(1_000);
-  cut('agent-1');
+  disconnectClient('agent-1');
   const reports = host.reports.length;
   await clock.advance(200_000);
   expect(host.reports.length).toBe(reports);
-  mend('agent-1');
+  reconnectClient('agent-1');
   await clock.advance(100);
   expect(host.reports.length).toBe(reports + 1);
   expect(host.lastReportOf('flaky').status.containerStatuses![0]!.restartCount).toBe(2);
@@ -178,20 +178,20 @@ test('keeps restarting containers while NATS is unreachable, and reports after r
 
 test('an agent that starts without NATS restarts exited containers using its saved pod CIDR', async () => {
   const fixture = agentFixture();
-  const { clock, host, disconnect: cut, reconnect: mend, runtime } = fixture;
+  const { clock, host, disconnect: disconnectClient, reconnect: reconnectClient, runtime } = fixture;
   const first = await fixture.start();
   await clock.until(first.ready);
   await clock.until(host.run(aPod('web')));
   await clock.advance(1_000);
   await first.stop({ leavePods: true });
   for (const { id } of await runtime.listContainers()) runtime.exitContainer(id, 1);
-  cut('host');
+  disconnectClient('host');
   const cidrs: string[] = [];
   const second = await fixture.start({ onPodCIDR: (cidr) => void cidrs.push(cidr) });
   await clock.advance(30_000);
   expect(cidrs).toEqual(['10.244.1.0/24']);
   expect(await runtime.listContainers({ state: 'running' })).toHaveLength(1);
-  mend('host');
+  reconnectClient('host');
   await clock.until(second.ready);
   await clock.advance(20_000);
   expect(host.lastReportOf('web').status.phase).toBe('Running');

@@ -21,7 +21,7 @@ const READY = [...MOUNTED, { type: 'sandbox.ready', sandbox }];
 const RUNNING = [...READY, ended('first'), { type: 'container.started', name: 'proxy' }];
 const STOP = { type: 'pod.stop', graceSeconds: 30, by: 30_001, at: 1 };
 
-const LEFT = { type: 'services.left', at: 1 };
+const REMOVED_FROM_SERVICES = { type: 'services.left', at: 1 };
 
 const PATHS: Record<string, object[]> = {
   idle: [],
@@ -32,7 +32,7 @@ const PATHS: Record<string, object[]> = {
   initialising: READY,
   running: RUNNING,
   leaving: [...RUNNING, STOP],
-  stopping: [...RUNNING, STOP, LEFT],
+  stopping: [...RUNNING, STOP, REMOVED_FROM_SERVICES],
   ended: [...RUNNING, ended('main'), ended('proxy')],
   removing: [...RUNNING, STOP, ended('main'), ended('proxy')],
   removeBackOff: [...RUNNING, STOP, ended('main'), ended('proxy'), { type: 'effect.failed', message: 'no' }],

@@ -5,7 +5,7 @@ import { resolveService } from '../../../support/dns.ts';
 import { type AgentFixture, agentFixture, aPod } from '../../../support/fake-host.ts';
 import { sliceOf } from '../../../support/fake-service-view.ts';
 
-const AT = { address: '10.244.1.1', port: 53 };
+const SERVER_ADDRESS = { address: '10.244.1.1', port: 53 };
 const service = (name: string, spec: object) =>
   ({ apiVersion: 'v1', kind: 'Service', metadata: { name, namespace: 'default' }, spec }) as KubeObject;
 
@@ -24,7 +24,8 @@ async function started(more: object = {}) {
   return agent;
 }
 
-const addresses = (name: string) => fixture.clock.until(resolveService(sockets, AT.address, name));
+const addresses = (name: string) =>
+  fixture.clock.until(resolveService(sockets, SERVER_ADDRESS.address, name));
 
 test("pods get the node's bridge address as their nameserver, and it follows endpoint changes", async () => {
   const { clock, host, runtime } = fixture;
@@ -68,7 +69,7 @@ test('keeps resolving names while the cluster is unreachable, even after an agen
 test('records one Event if the port is in use, and serves DNS once it is free', async () => {
   const { clock, host, notes } = fixture;
   host.setServiceObject(service('web', { clusterIP: '10.96.0.7' }));
-  const other = await sockets.listen(AT, async () => undefined);
+  const other = await sockets.listen(SERVER_ADDRESS, async () => undefined);
   const agent = await started();
   await clock.advance(60_000);
   const message = 'Cannot serve cluster DNS: cannot listen on 10.244.1.1:53: address already in use';

@@ -34,8 +34,8 @@ test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
   await clock.advance(1_000);
 
   const world = cluster.of('n2');
-  const ending = sharedAbortController();
-  const { signal } = ending;
+  const controller = sharedAbortController();
+  const { signal } = controller;
   const own = { node: 'n2', clock, trace: world.trace, signal };
   const storage = { files: new MemoryFiles(), limits: AGENT_LIMITS };
   const services = new ServiceInformer({ ...own, ...storage, world, subjects: subjectsOf(cluster.cluster) });
@@ -70,6 +70,6 @@ test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
   reportReady(pods, true);
   await clock.advance(WITHIN_MS);
   expect(await resolve()).toEqual([...ready].sort());
-  ending.abort();
+  controller.abort();
   await server.stop();
 });

@@ -7,7 +7,7 @@ import { DnsQueryHandler } from '../../../../actors/node/agent/network/dns/query
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryDnsSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
-import type { Way } from '../../../../actors/node/ports/dns-sockets.ts';
+import type { DnsTransport } from '../../../../actors/node/ports/dns-sockets.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
@@ -26,14 +26,14 @@ function handler(servers: readonly string[] = ['192.0.2.1', '192.0.2.2']) {
   const shared = { clock, sockets, servers: () => servers, own, limits: DNS_LIMITS };
   const forwarder = new Forwarder({ ...shared, random: seededRandom('dns') });
   const handler = new DnsQueryHandler({ zone, forwarder, trace: silentTrace });
-  const ask = async (packet: Packet, transport: Way = 'udp') => {
+  const ask = async (packet: Packet, transport: DnsTransport = 'udp') => {
     const bytes = await clock.until(handler.answer(encode({ type: 'query', id: 7, ...packet }), transport));
     return { bytes: bytes!, ...decode(Buffer.from(bytes!)), code: RCODE[bytes![3]! & 0xf] };
   };
   /** Starts an upstream server and returns the list of queries that it receives. */
   const serve = async (
     address: string,
-    answer: (question: DecodedPacket, transport: Way) => Packet | undefined,
+    answer: (question: DecodedPacket, transport: DnsTransport) => Packet | undefined,
   ) => {
     const queries: string[] = [];
     await sockets.listen({ address, port: 53 }, async (bytes, transport) => {

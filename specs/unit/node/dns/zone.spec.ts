@@ -2,7 +2,7 @@
 // updates when a Service changes.
 
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
-import type { Record } from '../../../../actors/node/drivers/dns/records.ts';
+import type { DnsRecord } from '../../../../actors/node/drivers/dns/records.ts';
 import { FakeServiceView, sliceOf } from '../../../support/fake-service-view.ts';
 
 const http = { name: 'http', port: 80, protocol: 'TCP' };
@@ -32,7 +32,7 @@ function lookup(name: string, type = 'A'): string[] {
   return [...code, ...(answer.answers ?? []).map(textOf).sort()];
 }
 
-function textOf({ name, type, data }: Record): string {
+function textOf({ name, type, data }: DnsRecord): string {
   if (type === 'SRV') return `${name} SRV ${data.priority} ${data.weight} ${data.port} ${data.target}`;
   return `${name} ${type} ${typeof data === 'string' ? data : JSON.stringify(data)}`;
 }

@@ -8,7 +8,7 @@ const BRIDGE = { bridge: 'troupe0', podCIDR: '10.244.1.0/24' };
  * A fake machine on which `link add` fails with `refusal`. With `cniWinsRace`, the CNI plugin created the bridge after
  * the check.
  */
-function fakeMachine(others: boolean, refusal: string) {
+function fakeMachine(cniWinsRace: boolean, refusal: string) {
   const done: string[] = [];
   let exists = false;
   const run: Run = async (_program, args) => {
@@ -18,7 +18,7 @@ function fakeMachine(others: boolean, refusal: string) {
     if (command.startsWith('-j')) return { ...result(0), stdout: '[]' };
     if (!command.startsWith('link add')) done.push(command);
     else if (refusal !== '') {
-      exists = others;
+      exists = cniWinsRace;
       return result(2, refusal);
     }
     return result(0);

@@ -2,8 +2,8 @@
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import {
   ADDRESS_LIFETIME_SECONDS,
-  MemoryHeldAddresses,
-} from '../../../../actors/node/drivers/network/held-addresses.ts';
+  MemoryAnnouncedAddresses,
+} from '../../../../actors/node/drivers/network/announced-addresses.ts';
 import { LIVENESS } from '../../../../actors/node/liveness.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
 
@@ -20,7 +20,7 @@ const balancer = (name: string, announcedBy: string | undefined, ...ips: string[
 
 async function setup() {
   const fixture = agentFixture();
-  const addressesHeld = new MemoryHeldAddresses();
+  const addressesHeld = new MemoryAnnouncedAddresses();
   const start = async () => {
     const agent = await fixture.start({ addressesHeld });
     await fixture.clock.until(agent.ready);
@@ -64,21 +64,21 @@ test("a crashed agent's addresses expire before failover, but outlast a restart"
 });
 
 test('releases its addresses during a long partition, and restores those still assigned to it afterwards', async () => {
-  const { clock, host, addressesHeld, start, disconnect: cut, reconnect: mend } = await setup();
+  const { clock, host, addressesHeld, start, disconnect: partition, reconnect: heal } = await setup();
   host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
   const agent = await start();
   await clock.advance(backMs);
-  cut('agent-1');
+  partition('agent-1');
   await clock.advance(awayMs - 1_000);
-  mend('agent-1');
+  heal('agent-1');
   await clock.advance(awayMs);
   expect(addressesHeld.held).toHaveLength(2);
-  cut('agent-1');
+  partition('agent-1');
   await clock.advance(awayMs);
   expect(addressesHeld.held).toEqual([]);
   host.setServiceObject(balancer('one', 'n2', '192.0.2.7'));
   const keep = jest.spyOn(addressesHeld, 'keep');
-  mend('agent-1');
+  heal('agent-1');
   await clock.advance(20_000);
   expect(addressesHeld.held).toEqual(['192.0.2.8']);
   expect(keep.mock.calls.flat(2)).not.toContain('192.0.2.7');

@@ -45,7 +45,7 @@ function setup() {
       signal: controller.signal,
     },
     rules,
-    onFailure: (trouble) => errors.push(trouble),
+    onFailure: (failure) => errors.push(failure),
   });
   const stop = () => {
     proxy.stop();

@@ -7,7 +7,7 @@ import type { DnsLimits } from '../../../drivers/dns/limits.ts';
 import { encodeUpstreamQuery, type Query } from '../../../drivers/dns/message.ts';
 import { RCODE } from '../../../drivers/dns/records.ts';
 import { dataViewOf, FLAG, isTruncated, questionEnd } from '../../../drivers/dns/wire-format.ts';
-import type { DnsEndpoint, DnsSockets, Way } from '../../../ports/dns-sockets.ts';
+import type { DnsEndpoint, DnsSockets, DnsTransport } from '../../../ports/dns-sockets.ts';
 import { AnswerCache } from './cache.ts';
 
 export interface ForwarderOptions {
@@ -37,7 +37,7 @@ export class Forwarder {
    * Returns an upstream or cached response, or undefined if no server responded in time. The caller must rewrite its ID
    * and flags.
    */
-  async ask(query: Query, transport: Way): Promise<Uint8Array | undefined> {
+  async ask(query: Query, transport: DnsTransport): Promise<Uint8Array | undefined> {
     const key = cacheKeyOf(query);
     const cached = this.cache.get(key);
     if (cached) return cached;
@@ -54,7 +54,11 @@ export class Forwarder {
     }
   }
 
-  private async queryAndCache(key: string, query: Query, transport: Way): Promise<Uint8Array | undefined> {
+  private async queryAndCache(
+    key: string,
+    query: Query,
+    transport: DnsTransport,
+  ): Promise<Uint8Array | undefined> {
     // Yield, so that the request is registered as in flight before it is sent and can loop back.
     await Promise.resolve();
     const message = await this.queryUpstreams(query, transport);
@@ -71,7 +75,7 @@ export class Forwarder {
   }
 
   /** Returns the first NOERROR or NXDOMAIN response, or else the first error response. */
-  private async queryUpstreams(query: Query, transport: Way): Promise<Uint8Array | undefined> {
+  private async queryUpstreams(query: Query, transport: DnsTransport): Promise<Uint8Array | undefined> {
     const { clock, servers, own, limits } = this.options;
     const local = own();
     const deadline = clock.monotonic() + limits.forwardMs;
@@ -93,7 +97,7 @@ export class Forwarder {
   private queryUpstream(
     server: DnsEndpoint,
     query: Query,
-    transport: Way,
+    transport: DnsTransport,
     timeoutMs: number,
   ): Promise<Uint8Array> {
     const { sockets, random } = this.options;

@@ -11,7 +11,7 @@ import {
 } from '../../../drivers/dns/message.ts';
 import { type Answer, RCODE } from '../../../drivers/dns/records.ts';
 import { isTruncated } from '../../../drivers/dns/wire-format.ts';
-import type { Way } from '../../../ports/dns-sockets.ts';
+import type { DnsTransport } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forwarder.ts';
 import type { Zone } from './zone.ts';
 
@@ -32,7 +32,7 @@ export class DnsQueryHandler {
   }
 
   /** Returns the encoded response, or undefined if the message is to be dropped. */
-  async answer(bytes: Uint8Array, transport: Way): Promise<Uint8Array | undefined> {
+  async answer(bytes: Uint8Array, transport: DnsTransport): Promise<Uint8Array | undefined> {
     const read = readQuery(bytes);
     if (!read || 'refusal' in read) return read?.refusal;
     const { query } = read;
@@ -44,7 +44,7 @@ export class DnsQueryHandler {
     }
   }
 
-  private async resolveQuery(query: Query, transport: Way): Promise<Uint8Array> {
+  private async resolveQuery(query: Query, transport: DnsTransport): Promise<Uint8Array> {
     const { zone } = this.options;
     const { question } = query;
     if (REFUSED_TYPES.has(question.type)) return writeAnswer(query, { rcode: RCODE.REFUSED }, transport);
@@ -59,7 +59,7 @@ export class DnsQueryHandler {
     );
   }
 
-  private async forwardUpstream(query: Query, transport: Way): Promise<Uint8Array> {
+  private async forwardUpstream(query: Query, transport: DnsTransport): Promise<Uint8Array> {
     const message = await this.options.forwarder.ask(query, transport);
     if (!message) return writeAnswer(query, { rcode: RCODE.SERVFAIL }, transport);
     return finalizeResponse(query, message, transport);
@@ -72,7 +72,7 @@ export class DnsQueryHandler {
     query: Query,
     name: string,
     zoneAnswer: Answer,
-    transport: Way,
+    transport: DnsTransport,
   ): Promise<Answer> {
     const message = await this.options.forwarder.ask(withQueryName(query, name), transport);
     if (!message) return zoneAnswer;

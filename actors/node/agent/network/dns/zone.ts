@@ -4,9 +4,9 @@
 
 import {
   type Answer,
+  type DnsRecord,
   type Question,
   RCODE,
-  type Record,
   type SoaData,
   type SrvData,
   TTL_SECONDS,
@@ -107,8 +107,8 @@ export class Zone {
 
   private resolveName(question: Question): ZoneAnswer {
     const { domain } = this.options;
-    const answers: Record[] = [];
-    const additionals: Record[] = [];
+    const answers: DnsRecord[] = [];
+    const additionals: DnsRecord[] = [];
     let { name } = question;
     for (let aliases = 0; aliases <= MAX_CNAME_DEPTH; aliases += 1) {
       const content = this.lookup(name.toLowerCase().slice(0, -domain.length - 1));
@@ -132,16 +132,16 @@ export class Zone {
     return { rcode: RCODE.SERVFAIL };
   }
 
-  private recordsOf(name: string, type: string, content: RecordSet): Record[] {
+  private recordsOf(name: string, type: string, content: RecordSet): DnsRecord[] {
     const known = content[type as keyof RecordSet] ?? [];
-    const records = known.map((data) => ({ name, type, data }) as Record);
+    const records = known.map((data) => ({ name, type, data }) as DnsRecord);
     // Rotate the records round-robin, because many clients use only the first.
     this.rotation = (this.rotation + 1) >>> 0;
     const first = records.length > 1 ? this.rotation % records.length : 0;
     return [...records.slice(first), ...records.slice(0, first)];
   }
 
-  private addressesOf(name: string): Record[] {
+  private addressesOf(name: string): DnsRecord[] {
     const content = this.lookup(name.slice(0, -this.options.domain.length - 1));
     return (['A', 'AAAA'] as const).flatMap((type) =>
       (content?.[type] ?? []).map((data) => ({ name, type, data })),
@@ -195,7 +195,7 @@ export class Zone {
     return { SRV: targets.map((one) => ({ priority: 0, weight, ...one })) };
   }
 
-  private soaRecord(name: string): Extract<Record, { type: 'SOA' }> {
+  private soaRecord(name: string): Extract<DnsRecord, { type: 'SOA' }> {
     const { domain } = this.options;
     const { serial } = this;
     const times = { refresh: 7_200, retry: 1_800, expire: 86_400, minimum: TTL_SECONDS };

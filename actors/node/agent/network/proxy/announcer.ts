@@ -5,7 +5,7 @@
 // whether it can announce again.
 import type { Bus, Timer } from '../../../../../messaging/ports.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
-import type { HeldAddresses } from '../../../drivers/network/held-addresses.ts';
+import type { AnnouncedAddresses } from '../../../drivers/network/announced-addresses.ts';
 import { Delivery } from '../../api/delivery.ts';
 import type { NodeScope } from '../../scope.ts';
 import { isAddress } from './compile.ts';
@@ -13,7 +13,7 @@ import { isAddress } from './compile.ts';
 export interface AnnouncerOptions {
   readonly scope: Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;
   readonly bus: Bus;
-  readonly addresses: HeldAddresses;
+  readonly addresses: AnnouncedAddresses;
   /** Called with the reason why the machine cannot announce addresses, or with undefined when it can again. */
   readonly onFailure: (failure: string | undefined) => void;
 }

@@ -3,7 +3,7 @@
 // drop them.
 
 import type { Clock } from '../../../../../messaging/ports.ts';
-import type { Arrivals, PodNetworkRef } from '../../../ports/arrivals.ts';
+import type { PendingConnections, PodNetworkRef } from '../../../ports/pending-connections.ts';
 
 const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 1_000;
@@ -17,7 +17,7 @@ export interface AcceptWaitOptions {
 
 /** Resolves when the pod has accepted all pending connections, or after `maxMs`. */
 export async function waitUntilAccepted(
-  connections: Arrivals,
+  connections: PendingConnections,
   pod: PodNetworkRef,
   { clock, maxMs, signal }: AcceptWaitOptions,
 ): Promise<void> {

@@ -166,12 +166,12 @@ function caller(client: Client, clock: Clock, timeoutMs: number) {
     new Promise((resolve, reject) => {
       const deadline = clock.now() + timeoutMs;
       (client as Untyped)[name](request, { deadline }, (failure: GrpcFailure | null, response: Wire) =>
-        failure ? reject(problemOf(name, failure, request.secrets)) : resolve(response),
+        failure ? reject(toCsiError(name, failure, request.secrets)) : resolve(response),
       );
     });
 }
 
-function problemOf(
+function toCsiError(
   call: string,
   { code = GRPC.unknown, details, message }: GrpcFailure,
   secrets: Wire = {},

@@ -1,5 +1,5 @@
 // The port through which a machine announces load balancer IPs in addition to its own addresses, and its in-memory
-// adapter. The real adapter is real-held-addresses.ts.
+// adapter. The real adapter is real-announced-addresses.ts.
 import { TroupeError } from '../../../../schemas/errors.ts';
 
 /**
@@ -8,7 +8,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
  */
 export const ADDRESS_LIFETIME_SECONDS = 35;
 
-export interface HeldAddresses {
+export interface AnnouncedAddresses {
   /**
    * Announces exactly these addresses for {@link ADDRESS_LIFETIME_SECONDS}. New ones are advertised to the neighbours,
    * whose ARP caches may point to another machine. The addresses reach only Services, not the machine's own servers.
@@ -20,7 +20,7 @@ export interface HeldAddresses {
   check(): Promise<void>;
 }
 
-export class MemoryHeldAddresses implements HeldAddresses {
+export class MemoryAnnouncedAddresses implements AnnouncedAddresses {
   held: readonly string[] = [];
   /** If set, adding a new address fails with this message. */
   failure: string | undefined;

@@ -7,9 +7,9 @@
 // request.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { ADDRESS_LIFETIME_SECONDS, type HeldAddresses } from './held-addresses.ts';
+import { ADDRESS_LIFETIME_SECONDS, type AnnouncedAddresses } from './announced-addresses.ts';
 import { isServiceDevice } from './ipvs/device.ts';
-import { heldAddressScript } from './nftables/held.ts';
+import { announcedAddressScript } from './nftables/announced-filter.ts';
 import { nftErrorMessage } from './nftables/real-rules.ts';
 import { RealPodRoutes, type RealRoutesOptions, type Run, routeMetric, type Uplink } from './real-routes.ts';
 
@@ -24,7 +24,7 @@ interface Address {
   readonly isOurs: boolean;
 }
 
-export class RealHeldAddresses implements HeldAddresses {
+export class RealAnnouncedAddresses implements AnnouncedAddresses {
   private readonly bridge: string;
   private readonly address: string;
   private readonly routes: RealPodRoutes;
@@ -43,19 +43,19 @@ export class RealHeldAddresses implements HeldAddresses {
     // Ignore the IPVS dummy interface, whose addresses are not announced on the link.
     const existing = (await this.list()).filter(({ device }) => !isServiceDevice(device));
     const ours = existing.filter(({ isOurs }) => isOurs);
-    const held = addresses.filter((ip) => !existing.some((one) => one.ip === ip && !one.isOurs));
+    const announced = addresses.filter((ip) => !existing.some((one) => one.ip === ip && !one.isOurs));
     // Remove stale addresses first, whatever fails later, because another machine may announce them already.
     await this.remove(ours.filter(({ ip }) => !addresses.includes(ip)));
-    await this.writeRejectRules(held);
+    await this.writeRejectRules(announced);
     const kept = ours.filter(({ ip }) => addresses.includes(ip));
-    if (held.length + kept.length === 0) return;
+    if (announced.length + kept.length === 0) return;
     const uplink = await this.uplink();
     const isOnUplink = ({ device }: Address) => device === uplink.device;
     await this.remove(kept.filter((one) => !isOnUplink(one)));
-    const added = held.filter((ip) => !kept.some((one) => one.ip === ip && isOnUplink(one)));
+    const added = announced.filter((ip) => !kept.some((one) => one.ip === ip && isOnUplink(one)));
     const lifetimes = `valid_lft ${ADDRESS_LIFETIME_SECONDS} preferred_lft ${ADDRESS_LIFETIME_SECONDS}`;
     const flags = `metric ${this.metric} noprefixroute ${lifetimes}`;
-    await this.batch(held.map((ip) => `address replace ${ip}/32 dev ${uplink.device} ${flags}`));
+    await this.batch(announced.map((ip) => `address replace ${ip}/32 dev ${uplink.device} ${flags}`));
     for (const ip of added) await this.announce(ip, uplink);
   }
 
@@ -74,14 +74,14 @@ export class RealHeldAddresses implements HeldAddresses {
     await this.batch(addresses.map(({ device, ip }) => `address delete ${ip}/32 dev ${device}`));
   }
 
-  private async writeRejectRules(held: readonly string[], ...flags: string[]): Promise<void> {
+  private async writeRejectRules(announced: readonly string[], ...flags: string[]): Promise<void> {
     const { exitCode, stderr } = await this.run(
       'nft',
       [...flags, '-f', '-'],
-      heldAddressScript(this.bridge, held),
+      announcedAddressScript(this.bridge, announced),
     );
     // Without nft there is no table to delete.
-    if (exitCode === 0 || (exitCode === 127 && held.length === 0)) return;
+    if (exitCode === 0 || (exitCode === 127 && announced.length === 0)) return;
     const reason = nftErrorMessage(stderr, exitCode);
     throw new TroupeError('SETUP', `failed to install nftables filters for load balancer IPs: ${reason}`);
   }

@@ -4,7 +4,7 @@
 import { deleteTableScript } from './remove-table.ts';
 
 /** Returns the script that replaces the table, or deletes it if there are no addresses. */
-export function heldAddressScript(bridge: string, addresses: readonly string[]): string {
+export function announcedAddressScript(bridge: string, addresses: readonly string[]): string {
   const table = `${bridge}-held`;
   const none = deleteTableScript(table);
   if (addresses.length === 0) return none;

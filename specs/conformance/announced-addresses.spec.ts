@@ -2,10 +2,10 @@
 // network namespaces with real sockets, so it needs root and does not change the machine.
 import {
   ADDRESS_LIFETIME_SECONDS,
-  MemoryHeldAddresses,
-} from '../../actors/node/drivers/network/held-addresses.ts';
+  MemoryAnnouncedAddresses,
+} from '../../actors/node/drivers/network/announced-addresses.ts';
 import { ipvsDeviceName } from '../../actors/node/drivers/network/ipvs/device.ts';
-import { RealHeldAddresses } from '../../actors/node/drivers/network/real-held-addresses.ts';
+import { RealAnnouncedAddresses } from '../../actors/node/drivers/network/real-announced-addresses.ts';
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import {
   ADDRESS,
@@ -31,7 +31,7 @@ beforeAll(async () => {
 afterAll(() => world?.close());
 
 const real = (bridge = BRIDGE, address: string = ADDRESS.node, run = world.run) =>
-  new RealHeldAddresses({ bridge, cluster: 'dev', address, run });
+  new RealAnnouncedAddresses({ bridge, cluster: 'dev', address, run });
 
 /** Whether packets reach the machine, which rejects them even on a port where a local server listens. */
 async function isReachable(to: string): Promise<boolean> {
@@ -45,7 +45,7 @@ const untilReachable = (to: string) =>
 
 describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) => {
   test('announces exactly the requested addresses', async () => {
-    const memory = new MemoryHeldAddresses();
+    const memory = new MemoryAnnouncedAddresses();
     const held = name === 'memory' ? memory : real();
     const announced = async () => {
       const all = [ONE!, OTHER!];
@@ -66,7 +66,7 @@ describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) =>
 test.each(selectSides(['memory', 'kernel']))(
   'held addresses: %s: reports a failure to add an address and still removes stale ones',
   async (name) => {
-    const memory = new MemoryHeldAddresses();
+    const memory = new MemoryAnnouncedAddresses();
     const isMemory = name === 'memory';
     const refuseRules: typeof world.run = async (program, ...more) =>
       program === 'nft' ? { exitCode: 1, stdout: '', stderr: 'refused' } : world.run(program, ...more);

@@ -7,7 +7,7 @@ export interface PodNetworkRef {
   readonly pid: number;
 }
 
-export interface Arrivals {
+export interface PendingConnections {
   /** Whether the pod has connections that it has not accepted yet. */
   areAwaited(pod: PodNetworkRef): Promise<boolean>;
 }

@@ -2,7 +2,7 @@
 // the epoch only increases.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { nodeActor } from '../../../actors/node/actor.ts';
-import { CONTEST_MS, isContested } from '../../../actors/node/holder.ts';
+import { isContested, NAME_CONFLICT_MS } from '../../../actors/node/holder.ts';
 import { type NodeContext, nodeMachine } from '../../../actors/node/machine.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
@@ -88,9 +88,9 @@ test('refuses another machine while the holder sends heartbeats, and records one
     },
   ]);
   expect(walk([claim('2', 6_000)], contested).changed).toBe(false);
-  expect(walk([claim('2', 5_000 + CONTEST_MS)], contested).changed).toBe(true);
-  expect(isContested(contextOf(contested), 5_000 + CONTEST_MS)).toBe(true);
-  expect(isContested(contextOf(contested), 5_001 + CONTEST_MS)).toBe(false);
+  expect(walk([claim('2', 5_000 + NAME_CONFLICT_MS)], contested).changed).toBe(true);
+  expect(isContested(contextOf(contested), 5_000 + NAME_CONFLICT_MS)).toBe(true);
+  expect(isContested(contextOf(contested), 5_001 + NAME_CONFLICT_MS)).toBe(false);
 });
 
 test("grants the name to another machine with a higher epoch after the holder's heartbeats stop", () => {

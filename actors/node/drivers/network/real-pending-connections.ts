@@ -2,7 +2,7 @@
 // because the queue was full. The pod's network namespace only counts drops, so the clients that still retry are found
 // in the node's conntrack table.
 import { readFile } from 'node:fs/promises';
-import type { Arrivals } from '../../ports/arrivals.ts';
+import type { PendingConnections } from '../../ports/pending-connections.ts';
 import { runProgram } from '../runtime/programs.ts';
 import type { Run } from './real-routes.ts';
 
@@ -18,7 +18,7 @@ const RETRY_WINDOW_SECONDS = 10;
 /** Captures the remaining seconds, the state, and the client's address and port as the pod sees them. */
 const FLOW = /^tcp\s+\d+ (\d+) (\w+) .*?\bsrc=.*?\bsrc=\S+ dst=(\S+) sport=\d+ dport=(\d+)/;
 
-export function realArrivals(run: Run = runProgram): Arrivals {
+export function realPendingConnections(run: Run = runProgram): PendingConnections {
   return {
     async areAwaited({ ip, pid }) {
       const read = (name: string) => readFile(`/proc/${pid}/net/${name}`, 'utf8').catch(() => '');
