@@ -143,7 +143,7 @@ class WriteLoop {
   async nextAckAfter(since: number): Promise<number> {
     // A write that is acknowledged right after the fault may have been committed before it.
     while (this.acknowledgedAt - since < 50) {
-      if (performance.now() - since > LIMIT_MS) throw new Error('nobody answers any more');
+      if (performance.now() - since > LIMIT_MS) throw new Error('no host responds');
       await this.world.clock.sleep(1);
     }
     return this.acknowledgedAt - since;
@@ -176,7 +176,7 @@ async function holderOf({ store, clock }: World, shard: number): Promise<string>
     const { host = '' } = (entry ? decode(entry.value) : {}) as { host?: string };
     if (host !== '') return host;
   }
-  throw new Error(`nobody holds shard ${shard}`);
+  throw new Error(`no host holds shard ${shard}`);
 }
 
 interface StreamCluster {
@@ -201,7 +201,7 @@ async function leaderOf(world: World): Promise<number> {
     const leader = (await infoOf(world, bucketsOf(CLUSTER).objects))?.leader;
     if (leader) return Number(leader.split('-').at(-1)) - 1;
   }
-  throw new Error('no server leads');
+  throw new Error('no server is the leader');
 }
 
 /** Resolves when every replica of every bucket is current. Otherwise the next kill could lose the in-memory buckets. */

@@ -95,7 +95,7 @@ export function aptProblem({ names, update, install }) {
   const cause = aptCause({ update, install });
   const fix = OFFLINE.test(`${update}${install}`)
     ? 'the package server cannot be reached: connect this machine, or install by hand'
-    : 'mend that, then run';
+    : 'fix that, then run';
   return `Debian packages not installed (${cause}); ${fix}: apt-get install -y ${names.join(' ')}`;
 }
 

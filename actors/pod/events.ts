@@ -39,7 +39,7 @@ export const PodUnschedulable = t.intersection(
       ),
     }),
   ],
-  'PodUnplaced',
+  'PodUnschedulable',
 );
 
 /** The pod has scheduling gates, or names another scheduler. */
@@ -57,7 +57,7 @@ export const PodRefused = t.type(
 /** The pod's binding conflicts with a pod that was bound earlier. */
 export const PodBindingConflict = t.type(
   { type: t.literal('pod.gaveWay'), message: t.string, order: t.string },
-  'PodGaveWay',
+  'PodBindingConflict',
 );
 
 /** The node has removed the pod. */

@@ -48,7 +48,7 @@ export const STORAGE_NODE_MESSAGES: readonly MessageRow[] = [
   },
   {
     subject: toNode('measure'),
-    from: 'door',
+    from: 'NATS API',
     about: 'Report the usage of a volume.',
     body: protocol.Measure,
     answer: protocol.MeasureAnswer,
@@ -138,7 +138,7 @@ const toSnapshot = 'troupe.<cluster>.mail.<shard>.volumesnapshots.<namespace>.<n
 const toContent = 'troupe.<cluster>.mail.<shard>.volumesnapshotcontents._.<name>';
 
 export const SNAPSHOT_MAIL_MESSAGES: readonly MessageRow[] = [
-  row(toSnapshot, 'its reconcile step', 'The claim must wait.', snapshot.SnapshotPending),
+  row(toSnapshot, 'its reconcile step', 'The snapshot must wait.', snapshot.SnapshotPending),
   row(toSnapshot, 'its reconcile step', 'Its driver has a default class.', snapshot.SnapshotClassAssigned),
   row(toSnapshot, 'its reconcile step', 'The source volume is available.', snapshot.SnapshotTake),
   row(

@@ -25,7 +25,7 @@ const DEFAULT_WAIT = '1m';
 /** The flag of commands that accept a Service or workload in place of a pod. */
 export const WAIT_FLAG = [
   '--pod-running-timeout <duration>',
-  'wait so long until what is named has a pod',
+  'how long to wait until the resource has a pod',
   DEFAULT_WAIT,
 ] as const;
 

@@ -104,7 +104,7 @@ export class Timeline {
       this.#heap.pop();
       this.steps += 1;
       if (this.steps - this.#stepsBeforeInstant > MAX_PER_INSTANT)
-        throw new Error(`${MAX_PER_INSTANT} timers ran and time stands still`);
+        throw new Error(`${MAX_PER_INSTANT} timers ran without time advancing`);
       timer.run!();
     }
   }

@@ -15,7 +15,7 @@ export const TakeSnapshot = t.intersection(
         t.type({ volumeHandle: meta(t.string, 'The source volume.') }),
         t.type({ snapshotHandle: meta(t.string, 'An existing snapshot.') }),
       ]),
-      parameters: meta(t.record(t.string, t.string), "The VolumeSnapshotClass'."),
+      parameters: meta(t.record(t.string, t.string), 'The parameters of the VolumeSnapshotClass.'),
     }),
     t.partial({ secrets }),
   ],

@@ -33,7 +33,7 @@ export const Provision = t.intersection(
     t.type({
       name: meta(t.string, '`pvc-` and the uid of the claim.'),
       provisioner: t.string,
-      parameters: meta(t.record(t.string, t.string), "The StorageClass'."),
+      parameters: meta(t.record(t.string, t.string), 'The parameters of the StorageClass.'),
       sizeBytes: t.number,
       accessModes: t.array(t.string),
       volumeMode,

@@ -39,13 +39,13 @@ export async function ensureKernel(root) {
 }
 
 async function unpack(directory) {
-  const done = step("bringing Debian's kernel");
+  const done = step("downloading Debian's kernel");
   const runOrThrow = async (program, args) => {
     const { code, output } = await run(program, args, { ...quiet, cwd: directory });
     if (code === 0) return output;
     done('failed');
     const [first] = output.split('\n').filter((line) => line.startsWith('E: '));
-    throw new SetupProblem(`Debian's kernel cannot be had: ${first ?? `${program} ended with ${code}`}`);
+    throw new SetupProblem(`cannot download Debian's kernel: ${first ?? `${program} ended with ${code}`}`);
   };
   const image = await newestImage(runOrThrow);
   await runOrThrow('apt-get', ['download', '-o', 'APT::Sandbox::User=root', ...APT_OPTIONS, image]);

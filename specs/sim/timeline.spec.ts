@@ -65,5 +65,5 @@ test('an infinite loop of zero-delay timers fails the simulation instead of hang
   const timeline = new Timeline();
   const spin = () => void timeline.after(0, spin);
   spin();
-  await expect(timeline.advance(1)).rejects.toThrow('time stands still');
+  await expect(timeline.advance(1)).rejects.toThrow('without time advancing');
 });

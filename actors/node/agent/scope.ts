@@ -93,7 +93,7 @@ export const ANNOTATION = {
   image: 'troupe.dev/image',
   messagePolicy: 'io.kubernetes.container.terminationMessagePolicy',
   restartCount: 'io.kubernetes.container.restartCount',
-  strikes: 'troupe.dev/restart-strikes',
+  crashCount: 'troupe.dev/restart-strikes',
 } as const;
 
 /** The involved object for Events about a node. The UID is empty, because the agent can outlive the Node object. */

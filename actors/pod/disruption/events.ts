@@ -16,7 +16,7 @@ export const BudgetPodCount = t.type(
     /** Why the expected number of pods could not be computed. Empty on success. */
     fault: t.string,
   },
-  'Counted',
+  'BudgetPodCount',
 );
 export type BudgetPodCount = t.TypeOf<typeof BudgetPodCount>;
 
@@ -28,7 +28,7 @@ export const BudgetCounted = t.type(
 /** Requests permission to evict a pod. Repeated requests for one pod consume the budget only once. */
 export const DisruptionRequest = t.type(
   { type: t.literal('budget.claim'), pod: t.string, uid: t.string, ready: t.boolean },
-  'BudgetClaim',
+  'DisruptionRequest',
 );
 export type DisruptionRequest = t.TypeOf<typeof DisruptionRequest>;
 
@@ -38,7 +38,7 @@ export const DisruptionReply = t.intersection(
     t.type({ granted: t.boolean }),
     t.partial({ cause: t.string, retryAfterSeconds: t.number, forbidden: t.boolean }),
   ],
-  'ClaimAnswer',
+  'DisruptionReply',
 );
 export type DisruptionReply = t.TypeOf<typeof DisruptionReply>;
 

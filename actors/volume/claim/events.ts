@@ -51,12 +51,12 @@ export const ClaimProvision = t.type(
 );
 
 /** The claim can be neither bound nor provisioned now. */
-export const ClaimPending = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimWaits');
+export const ClaimPending = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimPending');
 
 /** Assigns the default StorageClass to a claim that names none. */
 export const ClaimClassAssigned = t.type(
   { type: t.literal('claim.classed'), name: t.string },
-  'ClaimClassed',
+  'ClaimClassAssigned',
 );
 
 /** The volume is bound to the claim. */
@@ -89,7 +89,7 @@ export const ClaimProvisionFailed = t.type(
     message: t.string,
     node: meta(t.string, 'The recipient of the request.'),
   },
-  'ClaimUnprovisioned',
+  'ClaimProvisionFailed',
 );
 
 /**
@@ -98,11 +98,11 @@ export const ClaimProvisionFailed = t.type(
  */
 export const ClaimHandedOver = t.type(
   { type: t.literal('claim.passedOn'), from: t.string, node: t.string },
-  'ClaimPassedOn',
+  'ClaimHandedOver',
 );
 
 /** The provisioning node's Node was deleted, and no other node can access its volumes. */
-export const ClaimNodeMissing = t.type({ type: t.literal('claim.unmade'), node: t.string }, 'ClaimUnmade');
+export const ClaimNodeMissing = t.type({ type: t.literal('claim.unmade'), node: t.string }, 'ClaimNodeMissing');
 
 /** The volume was expanded to this size. */
 export const ClaimExpanded = t.type(
@@ -111,19 +111,19 @@ export const ClaimExpanded = t.type(
 );
 
 /** The volume was expanded, but its file system can be resized only after no pod uses it. */
-export const ClaimResizePending = t.type({ type: t.literal('claim.expandsLater') }, 'ClaimExpandsLater');
+export const ClaimResizePending = t.type({ type: t.literal('claim.expandsLater') }, 'ClaimResizePending');
 
 /** Expansion failed. */
 export const ClaimExpandFailed = t.type(
   { type: t.literal('claim.unexpanded'), message: t.string },
-  'ClaimUnexpanded',
+  'ClaimExpandFailed',
 );
 
 /** The claim has lost its volume. */
 export const ClaimLost = t.type({ type: t.literal('claim.lost'), message: t.string }, 'ClaimLost');
 
 /** The view shows no pod using the claim, so the claim checks whether it can be removed. */
-export const ClaimCheckUsage = t.type({ type: t.literal('claim.look') }, 'ClaimLook');
+export const ClaimCheckUsage = t.type({ type: t.literal('claim.look') }, 'ClaimCheckUsage');
 
 /** No pod uses the claim. */
 export const ClaimUnused = t.type({ type: t.literal('claim.unused') }, 'ClaimUnused');

@@ -28,10 +28,10 @@ export const VolumeClaimAnswer = t.union(
 export type VolumeClaimAnswer = t.TypeOf<typeof VolumeClaimAnswer>;
 
 /** The view shows the claim as deleted, so the volume verifies that in the store. */
-export const VolumeVerifyClaim = t.type({ type: t.literal('volume.look') }, 'VolumeLook');
+export const VolumeVerifyClaim = t.type({ type: t.literal('volume.look') }, 'VolumeVerifyClaim');
 
 /** The claim still exists. */
-export const VolumeClaimExists = t.type({ type: t.literal('volume.kept') }, 'VolumeKept');
+export const VolumeClaimExists = t.type({ type: t.literal('volume.kept') }, 'VolumeClaimExists');
 
 /** The volume was bound by a late request: its claim has another volume, or was deleted while still unbound. */
 export const VolumeUnwanted = t.type({ type: t.literal('volume.unwanted') }, 'VolumeUnwanted');
@@ -45,7 +45,7 @@ export const VolumeRemoved = t.type({ type: t.literal('volume.removed') }, 'Volu
 /** The backing storage could not be deleted. */
 export const VolumeDeleteFailed = t.type(
   { type: t.literal('volume.stuck'), message: t.string },
-  'VolumeStuck',
+  'VolumeDeleteFailed',
 );
 
 /** The volume was expanded. */
@@ -54,7 +54,7 @@ export const VolumeExpanded = t.intersection(
     t.type({ type: t.literal('volume.grown'), sizeBytes: t.number }),
     t.partial({ isNodeExpansionDeferred: t.boolean }),
   ],
-  'VolumeGrown',
+  'VolumeExpanded',
 );
 
 /** These Nodes were deleted. Their machines may still be running and writing until they detach the volume. */
@@ -76,13 +76,13 @@ export const VolumeNodeReplaced = t.type(
 /** The Node of these pods was recreated, and the pods still run on it. */
 export const VolumeNodesRecreated = t.type(
   { type: t.literal('volume.nodesBack'), pods: meta(t.array(t.string), 'Their uids.') },
-  'VolumeNodesBack',
+  'VolumeNodesRecreated',
 );
 
 /** These nodes are marked out of service, so they no longer write to the volume. */
 export const VolumeNodesOutOfService = t.type(
   { type: t.literal('volume.nodesGone'), nodes: t.array(t.string) },
-  'VolumeNodesGone',
+  'VolumeNodesOutOfService',
 );
 
 export const VolumeEvent = t.union([

@@ -35,14 +35,14 @@ export const ContentRefused = t.type(
 /** The outcome of the request is unknown, or the snapshot could not be deleted. */
 export const ContentRequestFailed = t.type(
   { type: t.literal('content.stuck'), message: t.string },
-  'ContentStuck',
+  'ContentRequestFailed',
 );
 
 /** The view shows the VolumeSnapshot as deleted, so the content verifies that in the store. */
-export const ContentVerifySnapshot = t.type({ type: t.literal('content.look') }, 'ContentLook');
+export const ContentVerifySnapshot = t.type({ type: t.literal('content.look') }, 'ContentVerifySnapshot');
 
 /** The VolumeSnapshot still exists. */
-export const ContentSnapshotExists = t.type({ type: t.literal('content.kept') }, 'ContentKept');
+export const ContentSnapshotExists = t.type({ type: t.literal('content.kept') }, 'ContentSnapshotExists');
 
 /** No VolumeSnapshot is bound to the content any more. */
 export const ContentFree = t.type({ type: t.literal('content.free') }, 'ContentFree');

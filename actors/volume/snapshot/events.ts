@@ -17,7 +17,7 @@ export const SnapshotPlan = t.intersection(
     }),
     t.partial({ node: meta(t.string, 'The only node with access to the volume.') }),
   ],
-  'SnapshotOrder',
+  'SnapshotPlan',
 );
 export type SnapshotPlan = t.TypeOf<typeof SnapshotPlan>;
 
@@ -36,13 +36,13 @@ export type ObservedContent = t.TypeOf<typeof ObservedContent>;
 /** The snapshot can be neither created nor bound now. */
 export const SnapshotPending = t.type(
   { type: t.literal('snapshot.waits'), waits: PendingReason },
-  'SnapshotWaits',
+  'SnapshotPending',
 );
 
 /** Assigns the driver's default class to a snapshot that names none. */
 export const SnapshotClassAssigned = t.type(
   { type: t.literal('snapshot.classed'), name: t.string },
-  'SnapshotClassed',
+  'SnapshotClassAssigned',
 );
 
 /** The source volume is available, so the snapshot can be created. */
@@ -69,11 +69,11 @@ export const SnapshotRefused = t.type(
 /** The content's status changed. */
 export const SnapshotContentChanged = t.type(
   { type: t.literal('snapshot.seen'), seen: ObservedContent },
-  'SnapshotSeen',
+  'SnapshotContentChanged',
 );
 
 /** The view shows nothing that needs the snapshot, so it checks whether it can be removed. */
-export const SnapshotCheckUsage = t.type({ type: t.literal('snapshot.look') }, 'SnapshotLook');
+export const SnapshotCheckUsage = t.type({ type: t.literal('snapshot.look') }, 'SnapshotCheckUsage');
 
 /** No content remains that must be deleted with the snapshot. */
 export const SnapshotFree = t.type({ type: t.literal('snapshot.free') }, 'SnapshotFree');

@@ -12,7 +12,7 @@ const ObservedCronRun = t.intersection(
       manual: meta(t.boolean, 'The Job was created manually.'),
     }),
   ],
-  'RunSeen',
+  'ObservedCronRun',
 );
 export type ObservedCronRun = t.TypeOf<typeof ObservedCronRun>;
 
@@ -25,12 +25,12 @@ export const CronJobsObserved = t.type(
     revision: t.number,
     jobs: t.array(ObservedCronRun),
   },
-  'CronSeen',
+  'CronJobsObserved',
 );
 export type CronJobsObserved = t.TypeOf<typeof CronJobsObserved>;
 
 /** The Job was not created, because it has been created before or another object has its name. */
-export const CronJobNotCreated = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronUnmade');
+export const CronJobNotCreated = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronJobNotCreated');
 export type CronJobNotCreated = t.TypeOf<typeof CronJobNotCreated>;
 
 export const CronRefused = t.type({ type: t.literal('cronjob.refused'), name: t.string }, 'CronRefused');

@@ -26,7 +26,7 @@ const ObservedReplicaSet = t.intersection(
       failure: meta(t.string, 'Why pod creation fails.'),
     }),
   ],
-  'SetSeen',
+  'ObservedReplicaSet',
 );
 export type ObservedReplicaSet = t.TypeOf<typeof ObservedReplicaSet>;
 
@@ -39,7 +39,7 @@ export const DeploymentObserved = t.type(
     revision: t.number,
     sets: t.array(ObservedReplicaSet),
   },
-  'DeploymentSeen',
+  'DeploymentObserved',
 );
 export type DeploymentObserved = t.TypeOf<typeof DeploymentObserved>;
 

@@ -20,7 +20,7 @@ const ObservedJobPod = t.intersection(
       why: meta(t.string, 'The matching rule.'),
     }),
   ],
-  'PodSeen',
+  'ObservedJobPod',
 );
 export type ObservedJobPod = t.TypeOf<typeof ObservedJobPod>;
 
@@ -33,14 +33,14 @@ export const JobObserved = t.type(
     revision: t.number,
     pods: t.array(ObservedJobPod),
   },
-  'JobSeen',
+  'JobObserved',
 );
 export type JobObserved = t.TypeOf<typeof JobObserved>;
 
 /** These pods were not created. `message` gives the reason if that was an error. */
 export const JobPodsNotCreated = t.intersection(
   [t.type({ type: t.literal('job.unmade'), names: t.array(t.string) }), t.partial({ message: t.string })],
-  'JobUnmade',
+  'JobPodsNotCreated',
 );
 export type JobPodsNotCreated = t.TypeOf<typeof JobPodsNotCreated>;
 

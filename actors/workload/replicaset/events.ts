@@ -40,7 +40,7 @@ export const SetPodsNotCreated = t.intersection(
     t.type({ type: t.literal('replicaset.unmade'), names: t.array(t.string) }),
     t.partial({ message: t.string }),
   ],
-  'SetUnmade',
+  'SetPodsNotCreated',
 );
 export type SetPodsNotCreated = t.TypeOf<typeof SetPodsNotCreated>;
 
@@ -57,7 +57,7 @@ export const SetScaleRequest = t.intersection(
     }),
     t.partial({ minReadySeconds: t.number }),
   ],
-  'SetOrdered',
+  'SetScaleRequest',
 );
 export type SetScaleRequest = t.TypeOf<typeof SetScaleRequest>;
 

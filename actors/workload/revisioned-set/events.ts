@@ -16,7 +16,7 @@ const ObservedPod = t.type(
     createdAt: t.number,
     readySince: meta(t.number, 'Epoch milliseconds; 0: it is not ready.'),
   },
-  'PodSeen',
+  'ObservedPod',
 );
 export type ObservedPod = t.TypeOf<typeof ObservedPod>;
 
@@ -36,7 +36,7 @@ export const PodsObserved = t.intersection(
     }),
     t.partial({ nodes: meta(t.record(t.string, NodeFit), 'For a DaemonSet: all nodes.') }),
   ],
-  'PodsSeen',
+  'PodsObserved',
 );
 export type PodsObserved = t.TypeOf<typeof PodsObserved> & {
   /** Outstanding writes of ControllerRevisions. */
@@ -46,7 +46,7 @@ export type PodsObserved = t.TypeOf<typeof PodsObserved> & {
 /** These pods were not created. `message` gives the reason if that was an error. */
 export const PodsNotCreated = t.intersection(
   [t.type({ type: t.literal('pods.unmade'), names: t.array(t.string) }), t.partial({ message: t.string })],
-  'PodsUnmade',
+  'PodsNotCreated',
 );
 export type PodsNotCreated = t.TypeOf<typeof PodsNotCreated>;
 

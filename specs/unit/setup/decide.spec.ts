@@ -105,7 +105,7 @@ describe('Debian packages', () => {
     expect(
       decide('aptProblem', { names: ['a', 'b'], update: '', install: 'E: dpkg was interrupted\n' }),
     ).toBe(
-      'Debian packages not installed (dpkg was interrupted); mend that, then run: apt-get install -y a b',
+      'Debian packages not installed (dpkg was interrupted); fix that, then run: apt-get install -y a b',
     );
     expect(decide('aptProblem', { names: ['a'], update: '', install: '' })).toContain('(apt-get failed)');
   });

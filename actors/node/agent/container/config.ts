@@ -13,7 +13,7 @@ import { type ImageUser, securityOf } from './security.ts';
 
 export interface ContainerRunInput {
   readonly attempt: number;
-  readonly strikes: number;
+  readonly crashCount: number;
   readonly imageRef: string;
   readonly fence: number;
   /** The image's user. Only set if the security context depends on it. */
@@ -44,7 +44,7 @@ export function containerConfig(
       [ANNOTATION.fence]: String(run.fence),
       [ANNOTATION.image]: container.image ?? '',
       [ANNOTATION.restartCount]: String(run.attempt),
-      [ANNOTATION.strikes]: String(run.strikes),
+      [ANNOTATION.crashCount]: String(run.crashCount),
       [ANNOTATION.messagePolicy]: container.terminationMessagePolicy ?? 'File',
     },
     logPath: logPathOf(container.name, run.attempt),

@@ -110,7 +110,7 @@ function refuseUnsupported({ pod, container, note }: ContainerScope): ContainerE
 
 interface Creation {
   readonly attempt: number;
-  readonly strikes: number;
+  readonly crashCount: number;
   readonly imageRef: string;
 }
 

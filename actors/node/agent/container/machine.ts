@@ -22,7 +22,7 @@ export const containerMachine = containerSetup.createMachine({
   context: {
     settings: {} as ContainerSettings,
     restarts: 0,
-    strikes: 0,
+    crashCount: 0,
     pulls: 0,
     inspections: 0,
     imageRef: '',
@@ -95,7 +95,7 @@ export const containerMachine = containerSetup.createMachine({
         params: ({ context }) => ({
           attempt: context.restarts,
           imageRef: context.imageRef,
-          strikes: context.strikes,
+          crashCount: context.crashCount,
         }),
       },
       on: {

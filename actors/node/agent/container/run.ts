@@ -67,7 +67,7 @@ export interface ContainerContext {
   /** The number of earlier runs: `restartCount` in Kubernetes, and the attempt in the runtime. */
   readonly restarts: number;
   /** Restarts since the back-off was last reset. */
-  readonly strikes: number;
+  readonly crashCount: number;
   /** Consecutive failed pulls. */
   readonly pulls: number;
   readonly inspections: number;
@@ -107,7 +107,7 @@ export type ContainerEvent =
       type: 'container.adopted';
       observation: Observation;
       last?: Observation;
-      strikes: number;
+      crashCount: number;
       health?: ProbeResults;
       at: number;
     }
@@ -149,8 +149,8 @@ export function durationText(ms: number): string {
   return minutes === 0 ? `${seconds}s` : `${minutes}m${seconds % 60}s`;
 }
 
-export function crashDelayMs({ strikes, settings }: ContainerContext): number {
-  return strikes === 0 ? 0 : backOff(strikes - 1, settings.backOffBaseMs, settings.backOffMostMs);
+export function crashDelayMs({ crashCount, settings }: ContainerContext): number {
+  return crashCount === 0 ? 0 : backOff(crashCount - 1, settings.backOffBaseMs, settings.backOffMostMs);
 }
 
 /** Seconds from `at` until `by`, capped at `maxSeconds` in case the clock is set back. */
@@ -185,8 +185,8 @@ export function withObservation(
   if (observation.state !== 'exited') return { current: observation };
   const { startedAt, finishedAt } = observation;
   const ranMs = startedAt > 0 ? finishedAt - startedAt : 0;
-  const strikes = ranMs >= BACK_OFF_RESET_MS ? 0 : context.strikes;
-  const waitMs = crashDelayMs({ ...context, strikes });
+  const crashCount = ranMs >= BACK_OFF_RESET_MS ? 0 : context.crashCount;
+  const waitMs = crashDelayMs({ ...context, crashCount });
   const restartDelayMs = timeLeftMs(waitMs, finishedAt || at, at);
-  return { current: observation, strikes, restartDelayMs };
+  return { current: observation, crashCount, restartDelayMs };
 }

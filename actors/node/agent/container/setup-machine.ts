@@ -32,7 +32,7 @@ const stopOf = (event: ContainerEvent) => eventOf(event, 'container.stop');
 export interface CreateContainerParams {
   readonly attempt: number;
   readonly imageRef: string;
-  readonly strikes: number;
+  readonly crashCount: number;
 }
 
 export interface WatchParams extends ProbeResults {
@@ -72,11 +72,11 @@ export const containerSetup = setup({
     }),
     applyObservation: assign(({ context, event }) => withObservation(context, asObservationEvent(event))),
     adopt: assign(({ event }) => {
-      const { observation, last, strikes, health } = eventOf(event, 'container.adopted');
+      const { observation, last, crashCount, health } = eventOf(event, 'container.adopted');
       const known = health?.id === observation.id ? health : undefined;
       const flags = { isHooked: known !== undefined, isStarted: !!known?.started, isReady: !!known?.ready };
       const { attempt, imageRef } = observation;
-      return { restarts: attempt, strikes, last, imageRef, ...flags, isAdopted: true };
+      return { restarts: attempt, crashCount, last, imageRef, ...flags, isAdopted: true };
     }),
     setImageRef: assign(({ event }) => ({ imageRef: eventOf(event, 'image.ready').imageRef, pulls: 0 })),
     setCreated: assign(({ event }) => ({ current: eventOf(event, 'container.created').observation })),
@@ -108,7 +108,7 @@ export const containerSetup = setup({
       ...NEW_RUN_FLAGS,
       ...CLEARED_TERMINATION,
       restarts: context.restarts + 1,
-      strikes: context.strikes + 1,
+      crashCount: context.crashCount + 1,
       last: context.current,
       current: undefined,
       exitEventReceived: false,
@@ -141,7 +141,7 @@ export const containerSetup = setup({
     setImageName: assign(({ context, event }) => ({
       settings: { ...context.settings, image: eventOf(event, 'image.changed').image },
       pulls: 0,
-      strikes: 0,
+      crashCount: 0,
     })),
     markOutdated: enqueueActions(({ context, event, enqueue }) => {
       const { name, graceSeconds } = context.settings;

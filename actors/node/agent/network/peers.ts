@@ -106,7 +106,7 @@ export class Peers {
     } catch (error) {
       this.failures += 1;
       this.listAt = 0;
-      trace.log('debug', 'routes to the pods of other nodes: tried again', { error: String(error) });
+      trace.log('debug', 'retrying the routes to other nodes', { error: String(error) });
     }
     this.isReconciling = false;
     if (!this.subscription) return;

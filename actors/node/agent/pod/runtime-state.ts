@@ -5,7 +5,7 @@ import type { SandboxInfo } from './events.ts';
 /** A container's runs in the runtime, oldest first. */
 export interface RuntimeContainerState {
   readonly runs: readonly Observation[];
-  readonly strikes: number;
+  readonly crashCount: number;
   /** The image that the spec named for its last run. */
   readonly image?: string;
 }

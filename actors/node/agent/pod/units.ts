@@ -161,7 +161,7 @@ export class PodUnits {
     for (const unit of this.units.values()) unit.stop();
   }
 
-  private adopt(unit: ContainerUnit, { runs, strikes }: RuntimeContainerState): void {
+  private adopt(unit: ContainerUnit, { runs, crashCount }: RuntimeContainerState): void {
     const { checkpoint, node } = this.owner;
     for (const { id } of runs) {
       unit.recordRun(id);
@@ -170,7 +170,7 @@ export class PodUnits {
     const [observation, last] = [...runs].reverse();
     const health = checkpoint.health?.[unit.name];
     const at = node.clock.now();
-    unit.send({ type: 'container.adopted', observation: observation!, last, strikes, health, at });
+    unit.send({ type: 'container.adopted', observation: observation!, last, crashCount, health, at });
   }
 
   private createUnit(spec: Container): ContainerUnit {

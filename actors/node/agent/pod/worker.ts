@@ -130,7 +130,7 @@ export class PodWorker implements ContainerOwner {
   adopt(found: RuntimePodState): void {
     const containers = new Map(found.containers);
     for (const [name, runs] of Object.entries(this.checkpoint.removedRuns ?? {})) {
-      containers.set(name, { runs, strikes: 0 });
+      containers.set(name, { runs, crashCount: 0 });
     }
     this.units.setAdoptable(containers, found.earlier);
     for (const id of found.sandboxes) this.addSandbox(id);

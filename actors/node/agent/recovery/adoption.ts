@@ -71,9 +71,9 @@ export async function inspectPod(
       const seen = await Promise.all(runs.slice(-2).map((run) => inspectRun(node, run)));
       const statuses = seen.filter((run) => run !== undefined);
       if (statuses.length === 0) return;
-      const strikes = Number(runs.at(-1)!.annotations[ANNOTATION.strikes] ?? 0);
+      const crashCount = Number(runs.at(-1)!.annotations[ANNOTATION.crashCount] ?? 0);
       const image = runs.at(-1)!.annotations[ANNOTATION.image];
-      containers.set(name, { runs: statuses, image, strikes: Number.isInteger(strikes) ? strikes : 0 });
+      containers.set(name, { runs: statuses, image, crashCount: Number.isInteger(crashCount) ? crashCount : 0 });
     }),
   );
   return {

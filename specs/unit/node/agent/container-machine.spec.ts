@@ -55,7 +55,7 @@ const PATHS: Record<string, object[]> = {
   postStarting: UP,
   running: RUNNING,
   inspecting: [...RUNNING, { type: 'container.exited' }],
-  crashBackOff: [{ type: 'container.adopted', strikes: 1, ...run('exited', { finishedAt: 2 }) }],
+  crashBackOff: [{ type: 'container.adopted', crashCount: 1, ...run('exited', { finishedAt: 2 }) }],
   preStopping: [...RUNNING, STOP],
   stopping: [...RUNNING, STOP, { type: 'preStop.done', at: 5_000 }],
   terminated: [{ ...STOP }],
