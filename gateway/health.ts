@@ -23,8 +23,8 @@ export function readinessProbe(client: Client): () => Promise<Checks> {
   };
 }
 
-async function probe({ door }: Client): Promise<Checks> {
-  const { bus, subjects } = door.requester;
+async function probe({ raw }: Client): Promise<Checks> {
+  const { bus, subjects } = raw.requester;
   const subject = subjects.api(ACCESS_VERB, { plural: 'ready', namespace: '', name: '' });
   let readiness: Readiness | undefined;
   try {

@@ -29,11 +29,11 @@ export interface AuthorizedCaller {
 }
 
 export async function sendAccessRequest(
-  { door }: Client,
+  { raw }: Client,
   operation: 'check' | 'review',
   body: AccessCheck | ReviewRequest,
 ): Promise<unknown> {
-  return (await door.ask(ACCESS_VERB, { plural: operation, namespace: '', name: '' }, { body })).value;
+  return (await raw.ask(ACCESS_VERB, { plural: operation, namespace: '', name: '' }, { body })).value;
 }
 
 /** Authorizes a user or token for a resource or a non-resource URL. Errors: `UNAUTHORIZED`, `FORBIDDEN`. */
@@ -66,7 +66,7 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
       (error) => error && request.socket.destroy(),
     );
   } else if (identity.username === ADMINISTRATOR.username) return { user: identity, client };
-  const own = new Client({ ...client.door.requester, cluster: client.cluster, onBehalfOf: identity });
+  const own = new Client({ ...client.raw.requester, cluster: client.cluster, onBehalfOf: identity });
   const release = () => {
     ended.abort();
     void own.close();

@@ -58,7 +58,7 @@ export class GatewayTelemetry {
 
   /** GET routes by path. */
   routes(): Record<string, (apiRequest: GatewayRequest, params: PathParams) => Promise<GatewayResponse>> {
-    const { requester } = this.client.door;
+    const { requester } = this.client.raw;
     const metrics = (text: string) => ({ text, type: METRICS_TYPE });
     const inFlight = () =>
       single('gauge', 'gateway_requests_in_flight', 'Open HTTPS requests, with watches.', this.inFlight);
@@ -93,9 +93,9 @@ export class GatewayTelemetry {
       kind: 'server',
       attributes,
     });
-    const { door, cluster, kinds } = this.client;
+    const { raw, cluster, kinds } = this.client;
     const client = new Client({
-      ...door.requester,
+      ...raw.requester,
       cluster,
       traceparent: () => span?.traceparent ?? NOT_SAMPLED,
     });

@@ -87,7 +87,7 @@ export class Cluster extends DashboardClient {
   /** The Prometheus metrics of a host or node, such as `h1` or `n1`. Errors: `UNAVAILABLE` if it is not running. */
   metrics(name: string): Promise<string> {
     const isHost = this.hosts.some(({ kernel }) => kernel.name === name);
-    return scrape(this.door.requester, isHost ? 'host' : 'node', name);
+    return scrape(this.raw.requester, isHost ? 'host' : 'node', name);
   }
 
   /** The dashboard's client has its own connection, because this client's requests would move virtual time. */

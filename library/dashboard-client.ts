@@ -27,7 +27,7 @@ export class DashboardClient extends Client {
    */
   async dashboard(options: DashboardOptions = {}): Promise<Dashboard> {
     checkArgument(OPTIONS, options, 'options');
-    const { signal } = this.door.requester;
+    const { signal } = this.raw.requester;
     const { openDashboard } = await import('../dashboard/server/cluster-source.ts');
     const dashboard = signal.aborted ? undefined : await openDashboard(await this.dashboardReader(), options);
     if (dashboard && !signal.aborted) {

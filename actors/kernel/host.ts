@@ -70,7 +70,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly nodeRequests: NodeRequestHandler | undefined;
   private readonly stopping = sharedAbortController();
   readonly stopped: AbortSignal = this.stopping.signal;
-  readonly door: ApiService | undefined;
+  readonly api: ApiService | undefined;
   private readonly replacing = new AbortController();
   private messages = 0;
 
@@ -155,7 +155,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     const shape = { cluster, shards: limits.shards, networks: options.networks };
     this.nodeRequests = rules && new NodeRequestHandler({ bus, trace, subjects, rules, shape });
     const apiOptions = { host: this, events: buckets.events, nodeRules: rules, inspector: this.inspector };
-    this.door = options.door === false ? undefined : new ApiService(apiOptions);
+    this.api = options.door === false ? undefined : new ApiService(apiOptions);
   }
 
   private createOwnership(): ShardOwnership {
@@ -240,7 +240,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     await this.leases.start();
     await this.shards.balance();
     this.replaced.throwIfAborted();
-    await this.door?.open();
+    await this.api?.open();
     this.nodeRequests?.start();
     await this.world.bus.flush();
   }
@@ -252,8 +252,8 @@ export class Host implements ActivationHost, DeadlinesHost {
   async stop(): Promise<void> {
     if (this.replaced.aborted) return;
     this.hosts.leave();
-    await this.ownership.withReleaseTimeout(this.door?.drain());
-    this.door?.close();
+    await this.ownership.withReleaseTimeout(this.api?.drain());
+    this.api?.close();
     try {
       await this.shards.stop();
     } finally {
@@ -266,7 +266,7 @@ export class Host implements ActivationHost, DeadlinesHost {
 
   /** Stops immediately without a handover, like a crash. For the simulation and tests. */
   crash(): void {
-    this.door?.close();
+    this.api?.close();
     this.stopping.abort();
     this.leases.stop();
     this.hosts.abandon();

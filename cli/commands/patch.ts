@@ -82,7 +82,7 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
         type: MEDIA_TYPES[type]!,
         options: { subresource, fieldManager: 'troupe-patch', dryRun: dryRun === 'server' },
       };
-      const { value, headers } = await client.door.patch(parseObjectId(kind, path), request);
+      const { value, headers } = await client.raw.patch(parseObjectId(kind, path), request);
       const isSame = headers[HEADER.result] === 'unchanged';
       const what = isSame ? 'patched (no change)' : 'patched';
       const mark = dryRun === 'server' ? ' (server dry run)' : '';

@@ -16,5 +16,5 @@ export async function publishAuthentication(
     'requestheader-extra-headers-prefix': '["X-Remote-Extra-"]',
   };
   const options = { serverSide: true, force: true, fieldManager: 'troupe-gateway' };
-  await client.door.ask('apply', id, { body: { apiVersion: 'v1', kind: 'ConfigMap', data }, options });
+  await client.raw.ask('apply', id, { body: { apiVersion: 'v1', kind: 'ConfigMap', data }, options });
 }

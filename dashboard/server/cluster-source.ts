@@ -82,7 +82,7 @@ class ClusterSource implements Source {
   /** Without a recording, as for a user who may not get pods, conversations come from the history. */
   async #record(): Promise<void> {
     const id = { plural: 'pods', namespace: this.#lastNamespace, name: '' };
-    await this.#client.door.ask('inspect', id).catch(() => {});
+    await this.#client.raw.ask('inspect', id).catch(() => {});
   }
 
   async session(): Promise<SessionInfo> {
@@ -171,7 +171,7 @@ class ClusterSource implements Source {
   }
 
   async inspect(key: string): Promise<ActorInspection> {
-    return (await this.#client.door.ask('inspect', idOfKey(key))).value as ActorInspection;
+    return (await this.#client.raw.ask('inspect', idOfKey(key))).value as ActorInspection;
   }
 
   async history(key: string): Promise<ActorHistory> {

@@ -41,7 +41,7 @@ export async function deleteCollection(
   { deletionsAtOnce }: GatewayLimits,
 ): Promise<JsonResponse> {
   const deletion = await parseDeleteRequest(request);
-  const { metadata, items } = (await client.door.list(id, listOptionsOf(request.query), request.signal)).list;
+  const { metadata, items } = (await client.raw.list(id, listOptionsOf(request.query), request.signal)).list;
   const remaining = [...items];
   const worker = async () => {
     for (let object = remaining.shift(); object && !request.signal.aborted; object = remaining.shift()) {
@@ -62,11 +62,11 @@ export async function deleteCollection(
 
 /** Returns the deleted object, or a Status if the reply that contained the object was lost. */
 async function sendDelete(
-  { door }: Client,
+  { raw }: Client,
   id: ActorId,
   { body, options }: DeleteRequest,
 ): Promise<KubeObject> {
-  return (await door.ask('delete', id, { body, options })).value as KubeObject;
+  return (await raw.ask('delete', id, { body, options })).value as KubeObject;
 }
 
 /** An object with no grace period and no finalizers is removed immediately. */

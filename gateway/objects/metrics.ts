@@ -8,14 +8,14 @@ import { type PathParams, resourceNotFound } from './target.ts';
 
 /** Errors: `NOT_FOUND`, also for a pod or node that is not running. */
 export async function handleMetrics(
-  { door }: Client,
+  { raw }: Client,
   request: GatewayRequest,
   params: PathParams,
 ): Promise<JsonResponse> {
   const { plural = '', namespace = '', name = '' } = params;
   if (plural !== 'pods' && (plural !== 'nodes' || namespace !== '')) throw resourceNotFound();
   const id = { plural, namespace, name };
-  const { value, warnings } = await door.ask('usage', id, { options: selectorsOf(request.query) });
+  const { value, warnings } = await raw.ask('usage', id, { options: selectorsOf(request.query) });
   if (name === '') return { value, warnings };
   const [one] = (value as MetricsList).items;
   if (!one) throw resourceNotFound();

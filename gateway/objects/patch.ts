@@ -12,7 +12,7 @@ const APPLY = 'application/apply-patch+yaml';
 
 /** Errors: `CONFLICT` if the patch specifies another revision or UID; `UNSUPPORTED_MEDIA`. */
 export async function patchObject(
-  { door }: Client,
+  { raw }: Client,
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
@@ -25,11 +25,11 @@ export async function patchObject(
     return writeResultResponse(
       request,
       target,
-      await door.ask('apply', target.id, { body: patch, options: owned }),
+      await raw.ask('apply', target.id, { body: patch, options: owned }),
     );
   }
   const pinned = { ...options, resourceVersion: versionIn(patch) };
-  return writeResultResponse(request, target, await door.patch(target.id, { patch, type, options: pinned }));
+  return writeResultResponse(request, target, await raw.patch(target.id, { patch, type, options: pinned }));
 }
 
 /** Returns the patch's `resourceVersion`, which acts as a precondition. */

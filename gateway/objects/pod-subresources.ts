@@ -24,7 +24,7 @@ export async function handleBinding(request: GatewayRequest, namespace: string):
   if (typeof name !== 'string' || name === '')
     throw new TroupeError('BAD_REQUEST', 'metadata.name: Required value: the name of the pod to bind');
   const options = { ...writeOptions(request), subresource: 'binding' };
-  await request.client.door.ask('patch', { plural: 'pods', namespace, name }, { body, options });
+  await request.client.raw.ask('patch', { plural: 'pods', namespace, name }, { body, options });
   return BOUND;
 }
 
@@ -35,7 +35,7 @@ export async function handlePodSubresource(
 ): Promise<JsonResponse> {
   const { id, part } = target;
   const write = (body: unknown) =>
-    client.door.ask('patch', id, { body, options: { ...writeOptions(request), subresource: part } });
+    client.raw.ask('patch', id, { body, options: { ...writeOptions(request), subresource: part } });
   switch (`${request.method} ${part}`) {
     case 'POST binding':
       await write(await request.body());

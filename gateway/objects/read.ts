@@ -14,15 +14,15 @@ import type { Target } from './target.ts';
 const COMMA = Buffer.from(',');
 
 export async function getObject(
-  { door }: Client,
+  { raw }: Client,
   request: GatewayRequest,
   { kind, id }: Target,
 ): Promise<JsonResponse> {
   const resourceVersion = wholeNumberParam(request.query, 'resourceVersion');
   // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list request
   // therefore waits for that revision first.
-  if (resourceVersion) await door.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
-  const { value, warnings } = await door.ask('get', id, {
+  if (resourceVersion) await raw.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
+  const { value, warnings } = await raw.ask('get', id, {
     options: resourceVersion === 0 ? { resourceVersion } : undefined,
   });
   return { value: representationFor(request, kind).one(value as KubeObject), warnings };
@@ -36,10 +36,10 @@ export async function listObjects(
   const representation = representationFor(request, kind);
   const options = listOptionsOf(request.query);
   if (!representation.isPlain) {
-    const { list, warnings } = await client.door.list(id, options, request.signal);
+    const { list, warnings } = await client.raw.list(id, options, request.signal);
     return { value: representation.list(list), warnings };
   }
-  const { metadata, pages, warnings } = await client.door.listBatches(id, options, request.signal);
+  const { metadata, pages, warnings } = await client.raw.listBatches(id, options, request.signal);
   const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(representation.one)) : page));
   return {
     value: undefined,

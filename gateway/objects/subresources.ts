@@ -39,7 +39,7 @@ export function handleSubresource(
 }
 
 async function replaceStatus(
-  { door }: Client,
+  { raw }: Client,
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
@@ -53,17 +53,17 @@ async function replaceStatus(
   return writeResultResponse(
     request,
     target,
-    await door.patch(target.id, { patch, type: PATCH_MEDIA_TYPES.json, options }),
+    await raw.patch(target.id, { patch, type: PATCH_MEDIA_TYPES.json, options }),
   );
 }
 
 /** The scale subresource. kubectl patches it, and controllers replace it. */
-async function scale({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
-  const read = async () => (await door.ask('scale', id, { body: {} })).value as KubeObject;
+async function scale({ raw }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+  const read = async () => (await raw.ask('scale', id, { body: {} })).value as KubeObject;
   if (request.method === 'GET') return { value: await read() };
   const given = await request.body();
   const write = async (body: unknown) => {
-    return { value: (await door.ask('scale', id, { body, options: writeOptions(request) })).value };
+    return { value: (await raw.ask('scale', id, { body, options: writeOptions(request) })).value };
   };
   if (request.method === 'PUT') return write(given);
   const type = mediaTypeOf(request);
@@ -78,21 +78,21 @@ async function scale({ door }: Client, request: GatewayRequest, { id }: Target):
   return type === PATCH_MEDIA_TYPES.json ? retryOnConflict(patch) : patch();
 }
 
-async function token({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
-  const { value } = await door.ask('token', id, {
+async function token({ raw }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+  const { value } = await raw.ask('token', id, {
     body: await request.body(),
     options: writeOptions(request),
   });
   return { status: 201, value };
 }
 
-async function evict({ door }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
+async function evict({ raw }: Client, request: GatewayRequest, { id }: Target): Promise<JsonResponse> {
   const given = ((await request.body()) ?? {}) as { deleteOptions?: { dryRun?: string[] } };
   const dryRunValues = [...request.query.getAll('dryRun'), given.deleteOptions?.dryRun ?? []].flat();
   const deleteOptions = {
     ...given.deleteOptions,
     ...(parseDryRunValues(dryRunValues) && { dryRun: ['All'] }),
   };
-  const { value, warnings } = await door.ask('evict', id, { body: { ...given, deleteOptions } });
+  const { value, warnings } = await raw.ask('evict', id, { body: { ...given, deleteOptions } });
   return { status: 201, value, warnings };
 }

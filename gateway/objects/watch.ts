@@ -56,8 +56,8 @@ export async function watchObjects(
           stream.push(lineOf(representation.event(bookmark(kind, resourceVersion, INITIAL_END))));
         const criteria = { ...selectorsOf(query), resourceVersion, signal: stopped.signal };
         const events = representation.isPlain
-          ? client.door.changeBatches(id, criteria)
-          : client.door.changes(id, criteria);
+          ? client.raw.changeBatches(id, criteria)
+          : client.raw.changes(id, criteria);
         for await (const event of events) {
           if (event.type === 'BATCH') stream.push(event.lines);
           else if (event.type !== 'BOOKMARK' || allowsBookmarks)
@@ -84,7 +84,7 @@ interface WatchStart {
   readonly isMarked?: boolean;
 }
 
-async function resolveWatchStart({ door }: Client, id: ActorId, query: URLSearchParams): Promise<WatchStart> {
+async function resolveWatchStart({ raw }: Client, id: ActorId, query: URLSearchParams): Promise<WatchStart> {
   const revision = wholeNumberParam(query, 'resourceVersion');
   const sendInitialEvents = booleanParam(query, 'sendInitialEvents');
   const match = query.get('resourceVersionMatch');
@@ -94,11 +94,11 @@ async function resolveWatchStart({ door }: Client, id: ActorId, query: URLSearch
   if (match && match !== 'NotOlderThan') throw invalidMatch('a watch supports only NotOlderThan');
   if (sendInitialEvents ?? !revision) {
     const options = { ...selectorsOf(query), resourceVersion: revision };
-    const page = (await door.ask('list', id, { options })).value as ObjectList;
+    const page = (await raw.ask('list', id, { options })).value as ObjectList;
     return { resourceVersion: page.metadata.resourceVersion, page, isMarked: sendInitialEvents };
   }
   if (revision) return { resourceVersion: String(revision) };
-  return { resourceVersion: (await door.list(id, { limit: 1 })).list.metadata.resourceVersion };
+  return { resourceVersion: (await raw.list(id, { limit: 1 })).list.metadata.resourceVersion };
 }
 
 function invalidMatch(why: string): TroupeError {
@@ -110,7 +110,7 @@ function invalidMatch(why: string): TroupeError {
 
 /** Holds one page at a time, and fetches the next when the client has read it. */
 async function* existingObjects(
-  { door }: Client,
+  { raw }: Client,
   id: ActorId,
   query: URLSearchParams,
   start: WatchStart,
@@ -119,7 +119,7 @@ async function* existingObjects(
     yield* start.page.items;
     const options = { ...selectorsOf(query), continue: start.page.metadata.continue };
     start.page = options.continue
-      ? ((await door.ask('list', id, { options })).value as ObjectList)
+      ? ((await raw.ask('list', id, { options })).value as ObjectList)
       : undefined;
   }
 }

@@ -63,7 +63,7 @@ function unsupported(field: string, value: unknown, supported: readonly string[]
 }
 
 export async function createObject(
-  { door }: Client,
+  { raw }: Client,
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
@@ -73,20 +73,20 @@ export async function createObject(
   return writeResultResponse(
     request,
     target,
-    await door.ask('create', id, { body, options: writeOptions(request) }),
+    await raw.ask('create', id, { body, options: writeOptions(request) }),
     201,
   );
 }
 
 export async function replaceObject(
-  { door }: Client,
+  { raw }: Client,
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
   const body = await readBodyObject(request, target);
   const args = { body, options: writeOptions(request) };
   try {
-    return writeResultResponse(request, target, await door.ask('replace', target.id, args));
+    return writeResultResponse(request, target, await raw.ask('replace', target.id, args));
   } catch (error) {
     // A body with a UID refers to an object that no longer exists, so the client does not intend to create one.
     const mayCreate = CREATED_BY_UPDATE.includes(target.kind.plural) && !body.metadata?.uid;
@@ -95,7 +95,7 @@ export async function replaceObject(
     return writeResultResponse(
       request,
       target,
-      await door.ask('create', target.id, { ...args, body: fresh }),
+      await raw.ask('create', target.id, { ...args, body: fresh }),
       201,
     );
   }

@@ -50,7 +50,7 @@ export class ApiSteps {
       else if (step.type === 'scale') await client.scale(kind, path, step.replicas);
       else if (step.type === 'rollout') await this.#rollOut(step, path);
       // An event that may have been delivered is not sent again.
-      else if (!(await client.door.ask('send', id, { body: step.event }).catch(ignoring('TIMEOUT')))) return;
+      else if (!(await client.raw.ask('send', id, { body: step.event }).catch(ignoring('TIMEOUT')))) return;
       hit(labelOf({ kind: schema.kind, metadata: id }));
     }).catch(ignoring('NOT_FOUND'));
   }

@@ -27,7 +27,7 @@ export interface ApiClient {
 
 /** With `ids`, half of the writes carry a request ID of the caller's own. */
 export function libraryClient(name: string, client: Client, ids?: Random): ApiClient {
-  const { door } = client;
+  const { raw } = client;
   return {
     name,
     sendsEvents: true,
@@ -36,9 +36,9 @@ export function libraryClient(name: string, client: Client, ids?: Random): ApiCl
       const options = ids?.below(2) ? { requestId: ids.uuid() } : {};
       switch (verb) {
         case 'get':
-          return (await door.ask(verb, id)).value;
+          return (await raw.ask(verb, id)).value;
         case 'list':
-          return (await door.list(id, { labelSelector: LABEL })).list;
+          return (await raw.list(id, { labelSelector: LABEL })).list;
         case 'replace':
           return client.replace(body as KubeObject, options);
         case 'delete':
@@ -47,12 +47,12 @@ export function libraryClient(name: string, client: Client, ids?: Random): ApiCl
           return client.patch(id.plural, path, body!, options);
         case 'json-patch':
         case 'strategic-patch':
-          return (await door.patch(id, { patch: body, type: PATCH_TYPES[verb], options })).value;
+          return (await raw.patch(id, { patch: body, type: PATCH_TYPES[verb], options })).value;
         default:
-          return (await door.ask(verb, id, { body, options })).value;
+          return (await raw.ask(verb, id, { body, options })).value;
       }
     },
     watch: (id, resourceVersion, signal) =>
-      door.changes(id, { labelSelector: LABEL, resourceVersion, signal }),
+      raw.changes(id, { labelSelector: LABEL, resourceVersion, signal }),
   };
 }

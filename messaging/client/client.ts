@@ -12,11 +12,11 @@ import type { Clock } from '../ports.ts';
 import { Session } from '../session.ts';
 import { sharedAbortController } from '../shared-abort.ts';
 import { subjectsOf } from '../subjects.ts';
-import { checkedOptions, isDryRun } from '../verb-options.ts';
+import { checkedOptions } from '../verb-options.ts';
 import { Discovery } from './discovery.ts';
 import { FactStream } from './facts.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
-import { parseObjects, withNamespace, withoutTrailingWildcard } from './inputs.ts';
+import { evictionOf, parseObjects, withNamespace, withoutTrailingWildcard } from './inputs.ts';
 import type { AnyManifest, Kinds } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { readList } from './listing.ts';
@@ -69,7 +69,7 @@ export class Client implements AsyncDisposable {
   readonly cluster: string;
   readonly clock: Clock;
   /** The low-level API, for programs that translate it into another protocol. */
-  readonly door: RawClient;
+  readonly raw: RawClient;
   /** The kinds that the cluster serves, custom ones included. */
   readonly kinds: Discovery;
   readonly #streams: PodStreams;
@@ -82,13 +82,18 @@ export class Client implements AsyncDisposable {
     this.cluster = cluster;
     this.clock = clock;
     const { signal } = this.#shutdown;
-    const { onRepeat = () => {}, onWarning = () => {} } = options;
+    const { onRepeat = () => {}, onWarning = () => {}, session = new Session() } = options;
     const subjects = subjectsOf(cluster);
-    const { session = new Session() } = options;
     this.#requester = { ...options, session, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
     this.kinds = new Discovery(this.#requester);
     this.#streams = new PodStreams(this.#requester);
-    this.door = new RawClient(this.#requester);
+    this.raw = new RawClient(this.#requester);
+  }
+
+  // COMPAT(0.1.0): the former name of `raw`.
+  /** @deprecated Use {@link Client.raw}. */
+  get door(): RawClient {
+    return this.raw;
   }
 
   /** Creates an object and returns it as stored. Errors: `ALREADY_EXISTS`, `INVALID`. */
@@ -145,12 +150,7 @@ export class Client implements AsyncDisposable {
   async evict(name: string, options: EvictOptions = {}): Promise<void> {
     const id = parseObjectId(kindNamed('pods'), name);
     const { dryRun, requestId, ...deleteOptions } = options;
-    const body = {
-      apiVersion: 'policy/v1',
-      kind: 'Eviction',
-      metadata: { name: id.name, namespace: id.namespace },
-      deleteOptions: { ...deleteOptions, ...(isDryRun({ dryRun }) ? { dryRun: ['All'] } : {}) },
-    };
+    const body = evictionOf(id, deleteOptions, dryRun);
     await callApi(this.#requester, { verb: 'evict', id, body, options: { requestId } });
   }
 

@@ -22,9 +22,9 @@ export class ActorRef<Own extends UntypedObject, Event> extends ObjectRef<Own> {
   readonly #kind: Kind;
 
   /** @internal */
-  constructor(client: ObjectSource & { readonly door: RawClient }, kind: Kind, id: ActorId) {
+  constructor(client: ObjectSource & { readonly raw: RawClient }, kind: Kind, id: ActorId) {
     super(client, kind, id);
-    this.#rawClient = client.door;
+    this.#rawClient = client.raw;
     this.#kind = kind;
   }
 

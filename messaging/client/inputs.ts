@@ -1,7 +1,10 @@
 // Pure helpers that normalize the objects, manifests and filters that users pass to the client.
+
 import { parseManifests } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import type { ActorId } from '../identity.ts';
+import { isDryRun } from '../verb-options.ts';
 
 /** Returns the names of all containers of a pod, and its default container. */
 export function containerNamesOf(pod: KubeObject): {
@@ -36,4 +39,10 @@ export function withNamespace(object: KubeObject, namespace: string): KubeObject
  */
 export function withoutTrailingWildcard(filter: string): string {
   return filter.length > 2 && filter.endsWith('.>') ? filter.slice(0, -2) : filter;
+}
+
+/** The body of an `evict` request. */
+export function evictionOf({ name, namespace }: ActorId, options: object, dryRun?: boolean): object {
+  const deleteOptions = { ...options, ...(isDryRun({ dryRun }) && { dryRun: ['All'] }) };
+  return { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name, namespace }, deleteOptions };
 }

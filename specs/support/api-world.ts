@@ -21,7 +21,7 @@ export async function apiWorld(limits: Partial<KernelLimits> = {}, maxPayloadByt
   /** `path` is `configmaps` or `configmaps/name`, in the namespace default. */
   const ask = async (verb: string, path: string, options?: object, body?: unknown): Promise<any> => {
     const [plural = '', name = ''] = path.split('/');
-    return (await until(client.door.ask(verb, { plural, namespace: 'default', name }, { options, body })))
+    return (await until(client.raw.ask(verb, { plural, namespace: 'default', name }, { options, body })))
       .value;
   };
   /** Opens a watch that does not resume. Its events and its final outcome are appended to the returned array. */

@@ -84,7 +84,7 @@ test('two replicas of a service host its kinds, and kill -9 of one loses nothing
     await order.until(({ status }) => status.phase === 'expired', { withinMs: 90_000 });
   // The short plural works in subjects, as any NATS client would write it.
   await client.actor(Order, 'last').apply({ cents: 1, payWithinSeconds: 600 });
-  const paid = await client.door.ask(
+  const paid = await client.raw.ask(
     'ask',
     { plural: 'orders', namespace: 'default', name: 'last' },
     { body: { type: 'pay', payment: 'p' } },

@@ -109,7 +109,7 @@ test('apply merges like kubectl apply, and keeps the changes of another client',
       const again = await cluster.apply(manifests, { namespace });
       expect(again.filter(({ result }) => result !== 'unchanged')).toEqual([]);
       for (const { metadata } of manifests)
-        await cluster.door.patch({ plural: 'deployments', namespace, name: metadata.name }, change);
+        await cluster.raw.patch({ plural: 'deployments', namespace, name: metadata.name }, change);
     }
   }
 });

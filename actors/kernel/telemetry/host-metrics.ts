@@ -60,7 +60,7 @@ async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
   return [...hosts.flatMap(kernelFamilies), ...actors.flat(), ...store, ...processFamilies()];
 }
 
-function kernelFamilies({ catalog, door, hostedKind, shardCount, limits }: Host): Family[] {
+function kernelFamilies({ catalog, api, hostedKind, shardCount, limits }: Host): Family[] {
   const [active, depth] = [new LabeledCounter('resource'), new LabeledCounter('resource')];
   const counts = [...catalog.counts].filter(([, { messages }]) => messages > 0);
   for (const [resource] of counts) for (const tally of [active, depth]) tally.add([resource], 0);
@@ -70,7 +70,7 @@ function kernelFamilies({ catalog, door, hostedKind, shardCount, limits }: Host)
   }
   const labels = { group: hostedKind ?? 'cluster' };
   return [
-    ...(door?.telemetry.requests.families('api', 'the NATS API') ?? []),
+    ...(api?.telemetry.requests.families('api', 'the NATS API') ?? []),
     ...COUNTERS.map(([field, name, help]) => {
       const samples = counts.map(([resource, own]) => ({ labels: { resource }, value: own[field] }));
       return family('counter', name, help, samples);

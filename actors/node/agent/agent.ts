@@ -287,7 +287,8 @@ class RunningAgent implements Agent {
     this.heartbeat?.beatNow();
     listRuntimeInventory(scope).then(
       (all) => this.orphans?.reconcileAfterJoin(all),
-      (error: unknown) => scope.trace.log('debug', 'failed to list the pods on this node', { error: String(error) }),
+      (error: unknown) =>
+        scope.trace.log('debug', 'failed to list the pods on this node', { error: String(error) }),
     );
   }
 

@@ -102,7 +102,10 @@ export const ClaimHandedOver = t.type(
 );
 
 /** The provisioning node's Node was deleted, and no other node can access its volumes. */
-export const ClaimNodeMissing = t.type({ type: t.literal('claim.unmade'), node: t.string }, 'ClaimNodeMissing');
+export const ClaimNodeMissing = t.type(
+  { type: t.literal('claim.unmade'), node: t.string },
+  'ClaimNodeMissing',
+);
 
 /** The volume was expanded to this size. */
 export const ClaimExpanded = t.type(

@@ -30,7 +30,10 @@ export const CronJobsObserved = t.type(
 export type CronJobsObserved = t.TypeOf<typeof CronJobsObserved>;
 
 /** The Job was not created, because it has been created before or another object has its name. */
-export const CronJobNotCreated = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronJobNotCreated');
+export const CronJobNotCreated = t.type(
+  { type: t.literal('cronjob.unmade'), name: t.string },
+  'CronJobNotCreated',
+);
 export type CronJobNotCreated = t.TypeOf<typeof CronJobNotCreated>;
 
 export const CronRefused = t.type({ type: t.literal('cronjob.refused'), name: t.string }, 'CronRefused');

@@ -35,7 +35,7 @@ test('passes the requesting user to the actors on every host, and records it in 
   await world.clock.advance(10_000);
   await until(client.apply(grantOf('Zoë', [rule('create', 'configmaps roles', '*')])));
   const own = new Client({
-    ...client.door.requester,
+    ...client.raw.requester,
     cluster: 'spec',
     onBehalfOf: { username: 'Zoë', groups: [] },
   });

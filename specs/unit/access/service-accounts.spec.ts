@@ -62,7 +62,7 @@ async function start(name: string, spec = {}, container = {}): Promise<Pod> {
 }
 
 async function tokenFor(name: string, spec = {}): Promise<string> {
-  return ((await cluster.door.ask('token', account(name), { body: { spec } })).value as TokenRequest).status
+  return ((await cluster.raw.ask('token', account(name), { body: { spec } })).value as TokenRequest).status
     .token;
 }
 
@@ -175,7 +175,7 @@ describe('TokenRequest', () => {
     expect(kernel().view.count('signingkeys')).toBe(1);
     for (const verb of ['get', 'list', 'history']) {
       const id = { plural: 'signingkeys', namespace: '', name: 'serviceaccounts' };
-      await expect(cluster.door.ask(verb, id)).rejects.toThrow('resource type');
+      await expect(cluster.raw.ask(verb, id)).rejects.toThrow('resource type');
     }
   });
 

@@ -148,7 +148,7 @@ test('a resize is checked against both the LimitRange and the quota', async () =
   await quota({ cpu: '2' });
   await create(pod('a', sized('1'), { nodeSelector: { no: 'node' } }));
   const resize = (cpu: string) =>
-    spec.cluster.door.ask(
+    spec.cluster.raw.ask(
       'patch',
       { plural: 'pods', namespace: 'default', name: 'a' },
       { body: pod('a', sized(cpu)), options: { subresource: 'resize' } },

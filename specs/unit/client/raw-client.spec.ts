@@ -9,7 +9,7 @@ test('a watch resumes on another host after its host is lost, even with a short 
     else event('ADDED', podOf('web', 8));
   };
   const id = { plural: 'pods', namespace: 'default', name: '' };
-  const changes = rig.client.door.changes(id, { resourceVersion: '5' });
+  const changes = rig.client.raw.changes(id, { resourceVersion: '5' });
   const events = await rig.clock.until(take(changes, 2));
   expect(events.map(({ type }) => type)).toEqual(['BOOKMARK', 'ADDED']);
   expect(rig.requests[1]!.options).toEqual({ resourceVersion: '7' });

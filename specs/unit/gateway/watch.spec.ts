@@ -96,9 +96,9 @@ test('a compacted resourceVersion gets an Expired error, so that clients relist'
   const changes = () => {
     throw new TroupeError('GONE', 'too old resource version: 1 (5)');
   };
-  const door = { changeBatches: changes };
+  const raw = { changeBatches: changes };
   const { clock } = gateway.cluster;
-  const world = { client: { door } as never, clock, random: systemRandom(), limits: GATEWAY_LIMITS };
+  const world = { client: { raw } as never, clock, random: systemRandom(), limits: GATEWAY_LIMITS };
   const { signal } = new AbortController();
   const request = { query: new URLSearchParams('resourceVersion=1'), headers: {}, signal } as never;
   const target = { kind: configMapKind, id: { plural: 'configmaps', namespace: '', name: '' }, part: '' };

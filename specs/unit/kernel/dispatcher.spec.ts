@@ -57,13 +57,13 @@ async function startScenario(names = ['a', 'b']) {
   };
   const id = (name: string) => ({ plural: 'readers', namespace: 'default', name });
   const body = { apiVersion: 'spec/v1', kind: 'Reader' };
-  await settle(Promise.all(names.map((name) => api.door.ask('create', id(name), { body }))));
+  await settle(Promise.all(names.map((name) => api.raw.ask('create', id(name), { body }))));
   const messages: string[] = [];
   world.network
     .bus('tap')
     .subscribe('troupe.spec.mail.*.readers.>', ({ subject }) => messages.push(subject.split('.').at(-1)!));
   const reader = async (name: string): Promise<any> =>
-    (await world.clock.until(api.door.ask('get', id(name)))).value;
+    (await world.clock.until(api.raw.ask('get', id(name)))).value;
   const put = (metadata: any, value: string) =>
     api.apply({ apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { value } });
   return { world, hosts, api, settle, messages, reader, put };

@@ -14,7 +14,7 @@ const spec = { containers: [{ name: 'main', image: 'web' }] };
 const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec };
 
 async function inspect(client: Client, key: string): Promise<ActorInspection> {
-  return (await client.door.ask('inspect', idOfKey(key))).value as ActorInspection;
+  return (await client.raw.ask('inspect', idOfKey(key))).value as ActorInspection;
 }
 
 test('every host records messages after one inspect request, and stops when no more arrive', async () => {
@@ -93,7 +93,7 @@ test('omits message bodies, and shows a limited user only the senders that the u
   await cluster.advance('1s');
   const key = `pods.default.${(await cluster.list('pods')).items[0]!.metadata.name}`;
   const ann = clientOf({
-    ...cluster.door.requester,
+    ...cluster.raw.requester,
     cluster: 'dev',
     onBehalfOf: { username: 'ann', groups: [] },
   });

@@ -63,7 +63,7 @@ describe.each(['lose', 'before'] as const)('when store reads have the fault %s',
     const { world, client, until, ask } = await cutOff();
     const options = { resourceVersion: '0' };
     const id = { plural: 'configmaps', namespace: 'default', name: 'a' };
-    expect(await until(client.door.ask('get', id, { options }))).toMatchObject({
+    expect(await until(client.raw.ask('get', id, { options }))).toMatchObject({
       value: { metadata: { name: 'a' } },
       warnings: [expect.stringMatching(STALE_WARNING)],
     });

@@ -93,7 +93,7 @@ test('a rolling update and a scale each have a trace of their own', async () => 
 test('a NATS request continues a valid traceparent, and obeys its sampled flag', async () => {
   const { spans, named, exporter } = register();
   await using cluster = await startCluster({ time: 'virtual' });
-  const { bus } = cluster.door.requester;
+  const { bus } = cluster.raw.requester;
   const apply = async (name: string, traceparent: string) => {
     exporter.reset();
     const options = { timeoutMs: 5_000, headers: { traceparent } };
@@ -229,7 +229,7 @@ test('tracing changes no revision and no record, except for the traceparent of s
 test('a traceparent header is not stored when tracing is off', async () => {
   await using cluster = await startCluster({ time: 'virtual' });
   const options = { timeoutMs: 5_000, headers: { traceparent: `00-${TRACE_ID}-00f067aa0ba902b7-01` } };
-  await cluster.door.requester.bus.request(
+  await cluster.raw.requester.bus.request(
     'troupe.dev.api.apply.deployments.default.web',
     encode(webDeployment('web')),
     options,

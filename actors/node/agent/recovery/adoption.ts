@@ -73,7 +73,11 @@ export async function inspectPod(
       if (statuses.length === 0) return;
       const crashCount = Number(runs.at(-1)!.annotations[ANNOTATION.crashCount] ?? 0);
       const image = runs.at(-1)!.annotations[ANNOTATION.image];
-      containers.set(name, { runs: statuses, image, crashCount: Number.isInteger(crashCount) ? crashCount : 0 });
+      containers.set(name, {
+        runs: statuses,
+        image,
+        crashCount: Number.isInteger(crashCount) ? crashCount : 0,
+      });
     }),
   );
   return {

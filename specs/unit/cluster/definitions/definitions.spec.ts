@@ -95,7 +95,7 @@ test('two groups can have the same plural; without the subresource, status is an
   });
   expect((await cluster.get('widgets.example.dev', 'a')).spec).toMatchObject({ colour: 'red' });
   await expect(
-    cluster.door.ask('get', { plural: 'widgets', namespace: 'default', name: 'a' }),
+    cluster.raw.ask('get', { plural: 'widgets', namespace: 'default', name: 'a' }),
   ).rejects.toThrow('is ambiguous');
 });
 
