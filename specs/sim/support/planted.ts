@@ -141,7 +141,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       'an acknowledged change is a stored change',
       'effects follow the commit',
       'an acknowledged write is never lost',
-      'nobody commits on a revision that is not the newest',
     ],
     withinSeeds: 10,
     plant: () =>
