@@ -23,9 +23,8 @@ export async function selectNodes(
   if (names.length > 0 && selector !== undefined) {
     throw new UsageError('cannot specify both a node name and a --selector option');
   }
-  if (selector !== undefined)
-    return (await client.list('nodes', { labelSelector: selector })).items as Node[];
-  return Promise.all(names.map(async (name) => (await client.get('nodes', parseNodeName(name))) as Node));
+  if (selector !== undefined) return (await client.list('nodes', { labelSelector: selector })).items;
+  return Promise.all(names.map(async (name) => await client.get('nodes', parseNodeName(name))));
 }
 
 function parseNodeName(word: string): string {

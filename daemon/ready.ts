@@ -88,7 +88,7 @@ async function fetchNode(
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
   });
   try {
-    return (await client.get('nodes', node)) as Node;
+    return await client.get('nodes', node);
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return null;
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;

@@ -66,7 +66,7 @@ function mergeStringData({ stringData, ...object }: Secret): Secret {
   const texts = Object.entries(stringData ?? {}).map(([key, value]) => [key, toBase64(value)]);
   const data = { ...object.data, ...Object.fromEntries(texts) };
   const hasData = object.data !== undefined || texts.length > 0;
-  return { ...object, ...(hasData ? { data } : {}), type: object.type || SECRET_TYPE.opaque } as Secret;
+  return { ...object, ...(hasData ? { data } : {}), type: object.type || SECRET_TYPE.opaque };
 }
 
 /** Returns the Secret with its keys but without their values, for logging. The input may be unvalidated. */

@@ -10,7 +10,7 @@ import type { ActorRecord } from '../kernel/store/record.ts';
 
 export const CREDENTIALS = 'usercredentials';
 
-export interface Credential {
+export type Credential = {
   readonly id: string;
   readonly username: string;
   readonly groups: readonly string[];
@@ -24,7 +24,7 @@ export interface Credential {
   /** The role that was bound when the credential was issued. Without a namespace, it applies cluster-wide. */
   readonly role?: { readonly kind: string; readonly name: string; readonly namespace?: string };
   readonly isRevoked?: true;
-}
+};
 
 export function isCredentialId(id: unknown): id is string {
   return typeof id === 'string' && /^[0-9a-f]{12}$/.test(id);
@@ -45,7 +45,7 @@ export function credentialRecord(credential: Credential): ActorRecord {
 }
 
 export function credentialFromRecord({ object }: ActorRecord): Credential {
-  return object.spec as unknown as Credential;
+  return object.spec as Credential;
 }
 
 /** A group with this credential as its only member, so that a role binding lasts only as long as the credential. */

@@ -144,14 +144,14 @@ async function tryAllocate(
   }
 }
 
-interface Owner {
+type Owner = {
   readonly node: string;
   readonly uid: string;
   readonly machine?: string;
-}
+};
 
 function cidrOwnerOf({ record }: Pick<PlainRecord, 'record'>): Owner {
-  return record.object.spec as unknown as Owner;
+  return record.object.spec as Owner;
 }
 
 function isOurs({ node, uid }: Owner, scope: EffectScope): boolean {

@@ -77,7 +77,7 @@ export class Liveness {
     const key = `nodes._.${token}`;
     const entry = this.host.view.get(key);
     if (entry === undefined) return;
-    const { epoch } = entry.record.actor.context as unknown as NodeContext;
+    const { epoch } = entry.record.actor.context as Omit<NodeContext, 'object'>;
     if (epoch !== undefined && epochIn(data) < epoch) return;
     const now = this.host.world.clock.monotonic();
     this.nodes.set(key, { sinceAt: now, hasHeartbeat: true });

@@ -14,14 +14,14 @@ export interface Condition {
 /** The conditions that an agent reports. They become Unknown when its heartbeats stop. */
 const REPORTED = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready'];
 
-export function nodeStatus(state: State): Record<string, unknown> {
-  const context = state.context as NodeContext;
+export function nodeStatus(state: State<NodeContext>): Record<string, unknown> {
+  const context = state.context;
   return { ...mergedNodeStatus(context), conditions: conditionsIn(context, String(state.value)) };
 }
 
 /** The node's conditions while its actor is in the state `value`. */
 export function conditionsIn(context: NodeContext, value: string): Condition[] {
-  const conditions = (mergedNodeStatus(context).conditions ?? []) as Condition[];
+  const conditions = mergedNodeStatus(context).conditions ?? [];
   if (value === 'ready') return conditions;
   const lastTransitionTime = timestamp(context.changedAt);
   if (value === 'silent') {

@@ -76,7 +76,7 @@ async function checkRules(
   const newest = view.get(key);
   if (requestId !== undefined && newest && newest.revision > scope.fence) {
     // Skip superseded requests, so that an overloaded host does not repeat the same check.
-    if (runRequestId(newest.record.actor.context as unknown as PodContext) !== requestId)
+    if (runRequestId(newest.record.actor.context as Omit<PodContext, 'object'>) !== requestId)
       return { verdict: 'overtaken' };
   }
   const self = table.placed.get(key);

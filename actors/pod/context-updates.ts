@@ -15,7 +15,7 @@ import {
 import type { PodEvent, PodEvict } from './events.ts';
 import type { PodContext } from './machine.ts';
 import { externalConditions, keepTransitionTimes, podReadyCondition } from './readiness-gates.ts';
-import { type Condition, factForStatusChange, type ReportedStatus } from './status.ts';
+import { type Condition, factForStatusChange } from './status.ts';
 
 export type NodeReportEvent = Extract<PodEvent, { type: 'node.reported' }>;
 
@@ -45,7 +45,7 @@ export function contextAfterReport(
   { object, reported, ready, foreign = [], node }: PodContext,
   { status, at }: NodeReportEvent,
 ): ReportedContext {
-  const next = keepTransitionTimes(status as ReportedStatus, reported?.conditions ?? []);
+  const next = keepTransitionTimes(status, reported?.conditions ?? []);
   const now = applyNodeReadiness(node, podReadyCondition(object, next, foreign));
   return { reported: next, ready: withTransitionTime(now, ready, now?.lastTransitionTime ?? timestamp(at)) };
 }
@@ -83,7 +83,7 @@ export function isDeletionRequested({ object }: PodContext): boolean {
 }
 
 /** Identifies one of this pod's run requests. */
-export function runRequestId({ scheduledAt = 0, attempts }: PodContext): string {
+export function runRequestId({ scheduledAt = 0, attempts }: Omit<PodContext, 'object'>): string {
   return `${scheduledAt}/${attempts}`;
 }
 

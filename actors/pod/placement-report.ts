@@ -28,7 +28,7 @@ export const explainPlacement: KindVerb = async (id, _body, { bucket, view }): P
 
 function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
   const { name, namespace = '', uid = '' } = object.metadata;
-  const { pinned, ...context } = actor.context as unknown as PodContext;
+  const { pinned, ...context } = actor.context as Omit<PodContext, 'object'>;
   const table = nodeTableOf(view);
   const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
   // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.

@@ -30,7 +30,7 @@ import { BY_GARBAGE_COLLECTION, disruptionTargetCondition, PREEMPTED } from './d
 import type { PodEvent } from './events.ts';
 import { preemptedEvent, taintEvictionEvent } from './eviction-events.ts';
 import { schedulingHoldReason } from './scheduling-hold.ts';
-import { isEnded, type ReportedStatus } from './status.ts';
+import { isEnded } from './status.ts';
 
 const exponentialDelay = (firstMs: number, maxMs: number) => (arg: { context: PodContext }) =>
   backOff(arg.context.attempts, firstMs, maxMs);
@@ -159,7 +159,7 @@ export const podSetup = setup({
     isBoundElsewhere: ({ context, event }) =>
       ![eventOf(event, 'pod.granted').node, ''].includes(boundNodeName(context.object)),
     isNodeBehind: ({ context: { object, reported }, event }) => {
-      const status = event.type === 'node.reported' ? (event.status as ReportedStatus) : reported;
+      const status = event.type === 'node.reported' ? event.status : reported;
       return Number(status?.observedGeneration) < (object.metadata.generation ?? 1);
     },
     isOrphan: ({ context }) => context.node?.exists === false,
@@ -172,7 +172,7 @@ export const podSetup = setup({
       eventOf(event, 'pod.refused', 'pod.gaveWay').order === runRequestId(context),
     isGone: ({ event }) => eventOf(event, 'node.reported').gone,
     missedStop: ({ context, event }) => missedStop(context.object, eventOf(event, 'node.reported')),
-    isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status as ReportedStatus),
+    isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status),
   },
   delays: {
     replace: ({ context }) => schedulingRetryMs(context),

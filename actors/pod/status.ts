@@ -25,8 +25,8 @@ export interface ReportedStatus {
 const BACKING_OFF = new Set(['CrashLoopBackOff', 'ImagePullBackOff', 'ErrImagePull']);
 
 /** The pod's status as the API shows it. */
-export function podStatus(state: State): Record<string, unknown> {
-  const context = state.context as PodContext;
+export function podStatus(state: State<PodContext>): Record<string, unknown> {
+  const context = state.context;
   const reported = context.reported ?? {
     phase: 'Pending',
     qosClass: qosClassOf(context.object.spec!),

@@ -1,7 +1,6 @@
 // Defines the Service kind from its machine, its IP and port allocator, and its status.
 
 import { Findings } from '../../schemas/findings.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { prepareServiceUpdate } from '../../schemas/service/prepare-update.ts';
 import { invalid } from '../../schemas/validate.ts';
@@ -40,7 +39,7 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
       checkServiceStatus(after, findings);
       if (findings.causes.length > 0) throw invalid(serviceKind, before.metadata.name, findings.causes);
     },
-    carry: prepareServiceUpdate as (before: KubeObject, wanted: KubeObject) => KubeObject,
+    carry: prepareServiceUpdate,
     claim: serviceAllocator({
       addresses: addressPool(ranges.network),
       nodePorts: portPool(ranges.nodePorts),

@@ -1,5 +1,7 @@
 // Lists the IPs and ports that a Service holds, from its spec and its load balancer assignment. Pure.
+
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
+import type { Service } from '../../schemas/service/kind.ts';
 import type { ServiceSpec } from '../../schemas/service/spec.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 import type { AllocationKind } from './allocation-records.ts';
@@ -23,9 +25,9 @@ export function allocationsOf(spec: ServiceSpec | undefined, balanced?: Balancer
 }
 
 /** Returns the allocations of a stored Service, or none if it does not exist. */
-export function allocationsInRecord(record: ActorRecord | undefined): Allocation[] {
+export function allocationsInRecord(record: ActorRecord<Service> | undefined): Allocation[] {
   const balanced = record?.actor.context.balanced as BalancerAssignment | undefined;
-  return allocationsOf(record?.object.spec as ServiceSpec | undefined, balanced);
+  return allocationsOf(record?.object.spec, balanced);
 }
 
 export function includesAllocation(all: readonly Allocation[], { kind, value }: Allocation): boolean {

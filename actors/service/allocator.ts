@@ -65,9 +65,7 @@ class ServiceAllocation {
     this.request = request;
     this.pools = pools;
     this.holder = { namespace: id.namespace, service: id.name, uid: after.metadata.uid ?? '' };
-    this.held = new Set(
-      allocationsOf((before as Service | undefined)?.spec).map(({ kind, value }) => `${kind}/${value}`),
-    );
+    this.held = new Set(allocationsOf(before?.spec).map(({ kind, value }) => `${kind}/${value}`));
   }
 
   /** A headless Service without a selector may specify any IP families. */

@@ -1,7 +1,6 @@
 // A pod as a Service backend: its address, readiness and named ports. Pure.
 
 import { findCondition } from '../../schemas/conditions.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
@@ -26,8 +25,8 @@ export interface Backend {
 }
 
 /** Returns undefined for a pod that has no IP yet, or that has succeeded or failed. */
-export function backendOf(object: KubeObject): Backend | undefined {
-  const { metadata, spec, status } = object as Pod;
+export function backendOf(object: Pod): Backend | undefined {
+  const { metadata, spec, status } = object;
   const ip = status?.podIPs?.[0]?.ip || status?.podIP;
   if (!ip || isTerminalPhase(status?.phase)) return undefined;
   const ready = findCondition(status?.conditions, 'Ready');

@@ -1,6 +1,8 @@
 // The Ingress and IngressClass kinds. Troupe stores them, and an ingress controller acts on them.
+
 import { type Ingress as IngressObject, ingressKind } from '../../schemas/service/ingress.ts';
 import { ingressClassKind } from '../../schemas/service/ingress-class.ts';
+import type { State } from '../kernel/activation/step.ts';
 import type { AdmissionPlugin } from '../kernel/admission/plugin.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { passiveActor } from '../kernel/registry/passive.ts';
@@ -33,7 +35,7 @@ const defaultClass: AdmissionPlugin<IngressObject> = {
 
 export const Ingress: ActorDefinition = {
   ...passiveActor(ingressKind),
-  status: ({ context }) => ({ loadBalancer: {}, ...(context.object as IngressObject).status }),
+  status: ({ context }: State<{ object: IngressObject }>) => ({ loadBalancer: {}, ...context.object.status }),
   // Controllers may write the whole status, which the schema validates.
   checkStatus: () => {},
 };

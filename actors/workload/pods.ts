@@ -67,7 +67,7 @@ export function podFromTemplate(
       ...(finalizers && { finalizers }),
       ownerReferences: [controlledBy(owner)],
     },
-    spec: spec as Record<string, unknown>,
+    spec,
   };
 }
 

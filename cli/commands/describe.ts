@@ -5,7 +5,6 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { LimitRange } from '../../schemas/limit-range.ts';
-import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type EndpointSlice, SERVICE_NAME } from '../../schemas/service/endpoint-slice.ts';
@@ -136,7 +135,7 @@ async function describeByKind(
     case 'pods':
       return describePod(page, object as Pod, events);
     case 'nodes':
-      return describeNode(page, object as Node, await podsOnNode(client, object.metadata.name), events);
+      return describeNode(page, object, await podsOnNode(client, object.metadata.name), events);
     case 'namespaces':
       return describeNamespace(page, object, ...(await listQuotasAndRanges(client, object.metadata.name)));
     case 'resourcequotas':

@@ -53,7 +53,7 @@ export const command: CommandDefinition<TaintOptions> = {
     for (const { metadata } of await selectNodes(client, 'taint', args.slice(0, at), options)) {
       const { name } = metadata;
       await retryOnConflict(async () => {
-        const node = (await client.get('nodes', name)) as Node;
+        const node: Node = await client.get('nodes', name);
         const taints = applyTaintChange(name, node.spec?.taints ?? [], change, options.overwrite === true);
         const { resourceVersion } = node.metadata;
         await client.patch('nodes', name, { spec: { taints } }, { dryRun, resourceVersion });

@@ -92,7 +92,7 @@ async function listNodes(
 ): Promise<ReadonlyMap<string, Node>> {
   const fieldSelector = name === undefined ? undefined : `metadata.name=${name}`;
   const { items } = await client.list('nodes', { labelSelector, fieldSelector });
-  return new Map(items.map((node) => [node.metadata.name, node as Node]));
+  return new Map(items.map((node) => [node.metadata.name, node]));
 }
 
 /** Handles an empty metrics list: either no objects match, or their metrics are not available yet. */

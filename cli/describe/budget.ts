@@ -1,7 +1,6 @@
 // Describes a PodDisruptionBudget in kubectl's layout.
 import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
 import type { Event } from '../../schemas/event.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { describeEvents } from './events.ts';
@@ -9,10 +8,10 @@ import type { DescribeWriter } from './writer.ts';
 
 export function describeBudget(
   page: DescribeWriter,
-  object: KubeObject,
+  object: DisruptionBudget,
   events: readonly Event[] | undefined,
 ): void {
-  const { metadata, spec = {}, status = {} } = object as DisruptionBudget;
+  const { metadata, spec = {}, status = {} } = object;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
   if (spec.minAvailable !== undefined) page.field(0, 'Min available', spec.minAvailable);

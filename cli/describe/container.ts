@@ -114,7 +114,7 @@ function probesOf(container: Container): [string, Probe | undefined][] {
   return [
     ['Liveness', container.livenessProbe],
     ['Readiness', container.readinessProbe],
-    ['Startup', container.startupProbe as Probe | undefined],
+    ['Startup', container.startupProbe],
   ];
 }
 

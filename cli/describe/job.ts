@@ -1,7 +1,6 @@
 // Describes Jobs and CronJobs in kubectl's layout.
 import { jobDuration, selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import type { CronJob } from '../../schemas/workload/cron-job.ts';
 import type { Job } from '../../schemas/workload/job.ts';
@@ -15,10 +14,10 @@ export function describeJob(page: DescribeWriter, job: Job, events: readonly Eve
   const { metadata, spec, status = {} } = job;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
-  page.field(0, 'Selector', selectorText(job as KubeObject));
+  page.field(0, 'Selector', selectorText(job));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
-  const owner = controllerOf(job as KubeObject);
+  const owner = controllerOf(job);
   if (owner) page.field(0, 'Controlled By', `${owner.kind}/${owner.name}`);
   const sizes = {
     Parallelism: spec!.parallelism,

@@ -6,7 +6,7 @@ import type { Event } from '../../schemas/event.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import { type Container, describeContainers, describeResources } from './container.ts';
+import { describeContainers, describeResources } from './container.ts';
 import { describeEvents } from './events.ts';
 import { describeVolumes } from './volumes.ts';
 import type { DescribeWriter } from './writer.ts';
@@ -30,7 +30,7 @@ export function describePod(page: DescribeWriter, pod: Pod, events: readonly Eve
   }
   describeContainers(page, 'Containers', containers, status.containerStatuses, pod);
   if (ephemeralContainers.length > 0) {
-    const own = ephemeralContainers as Container[];
+    const own = ephemeralContainers;
     describeContainers(page, 'Ephemeral Containers', own, status.ephemeralContainerStatuses, pod);
   }
   describeConditions(page, pod);

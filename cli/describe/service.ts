@@ -15,13 +15,12 @@ const UNSET = '<unset>';
 /** `slices` are the Service's EndpointSlices. */
 export function describeService(
   page: DescribeWriter,
-  object: KubeObject,
+  service: Service,
   slices: readonly EndpointSlice[],
   events: readonly Event[] | undefined,
 ): void {
-  const service = object as Service;
   const { spec = {} } = service;
-  describeMetadata(page, object);
+  describeMetadata(page, service);
   page.field(0, 'Selector', serviceSelectorText(service));
   page.field(0, 'Type', spec.type ?? '');
   if (spec.ipFamilyPolicy) page.field(0, 'IP Family Policy', spec.ipFamilyPolicy);
@@ -72,12 +71,12 @@ function describePolicies(page: DescribeWriter, spec: ServiceSpec): void {
 
 export function describeEndpoints(
   page: DescribeWriter,
-  object: KubeObject,
+  object: Endpoints,
   events: readonly Event[] | undefined,
 ): void {
   describeMetadata(page, object);
   page.line(0, 'Subsets:');
-  for (const { addresses = [], notReadyAddresses = [], ports = [] } of (object as Endpoints).subsets ?? []) {
+  for (const { addresses = [], notReadyAddresses = [], ports = [] } of object.subsets ?? []) {
     page.field(1, 'Addresses', addresses.map(({ ip }) => ip).join(',') || '<none>');
     page.field(1, 'NotReadyAddresses', notReadyAddresses.map(({ ip }) => ip).join(',') || '<none>');
     if (ports.length > 0) describePorts(page, 1, ports);

@@ -1,7 +1,6 @@
 // Describes DaemonSets and StatefulSets in kubectl's layout.
 import { nodeSelectorText, selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
@@ -18,7 +17,7 @@ export function describeDaemonSet(
   const { metadata, spec, status } = set;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
-  page.field(0, 'Selector', selectorText(set as KubeObject));
+  page.field(0, 'Selector', selectorText(set));
   page.field(0, 'Node-Selector', nodeSelectorText(set));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
@@ -44,7 +43,7 @@ export function describeStatefulSet(
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
   page.field(0, 'CreationTimestamp', page.time(metadata.creationTimestamp));
-  page.field(0, 'Selector', selectorText(set as KubeObject));
+  page.field(0, 'Selector', selectorText(set));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
   page.field(0, 'Replicas', `${spec!.replicas ?? 1} desired | ${status?.replicas ?? 0} total`);

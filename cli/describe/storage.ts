@@ -18,15 +18,18 @@ import type { DescribeWriter } from './writer.ts';
 type Events = readonly Event[] | undefined;
 const NONE = '<none>';
 
-export function describePersistentVolume(page: DescribeWriter, object: KubeObject, events: Events): void {
-  const volume = object as PersistentVolume;
+export function describePersistentVolume(
+  page: DescribeWriter,
+  volume: PersistentVolume,
+  events: Events,
+): void {
   const { metadata, spec = {}, status = {} } = volume;
   page.field(0, 'Name', metadata.name);
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
-  page.field(0, 'Finalizers', finalizersOf(object));
+  page.field(0, 'Finalizers', finalizersOf(volume));
   page.field(0, 'StorageClass', spec.storageClassName ?? '');
-  page.field(0, 'Status', statusOf(page, object));
+  page.field(0, 'Status', statusOf(page, volume));
   page.field(0, 'Claim', claimOf(volume));
   page.field(0, 'Reclaim Policy', spec.persistentVolumeReclaimPolicy ?? '');
   page.field(0, 'Access Modes', shortModes(spec.accessModes));
@@ -49,10 +52,10 @@ interface ClaimDetails {
 
 export function describeClaim(
   page: DescribeWriter,
-  object: KubeObject,
+  object: VolumeClaim,
   { pods, usedBytes, events }: ClaimDetails,
 ): void {
-  const { metadata, spec = {}, status = {} } = object as VolumeClaim;
+  const { metadata, spec = {}, status = {} } = object;
   const isBound = Boolean(spec.volumeName);
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);

@@ -29,7 +29,7 @@ export function describeDeployment(
   page.field(0, 'CreationTimestamp', page.time(metadata.creationTimestamp));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
-  page.field(0, 'Selector', selectorText(deployment as KubeObject));
+  page.field(0, 'Selector', selectorText(deployment));
   const counts = [
     `${replicas} desired`,
     `${updatedReplicas} updated`,
@@ -69,7 +69,7 @@ export function describeReplicaSet(
   const { metadata, spec, status = {} } = set;
   page.field(0, 'Name', metadata.name);
   page.field(0, 'Namespace', metadata.namespace);
-  page.field(0, 'Selector', selectorText(set as KubeObject));
+  page.field(0, 'Selector', selectorText(set));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
   const owner = controllerOf(set);
@@ -109,7 +109,7 @@ export function describeTemplate(page: DescribeWriter, { metadata = {}, spec }: 
   const annotations = Object.entries(metadata.annotations ?? {}).map(([name, value]) => `${name}: ${value}`);
   if (annotations.length > 0) page.list('  Annotations', annotations);
   if (spec.serviceAccountName) page.field(1, 'Service Account', spec.serviceAccountName);
-  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: '' }, spec } as Pod;
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: '' }, spec };
   if (spec.initContainers?.length) {
     describeContainers(page, '  Init Containers', spec.initContainers, undefined, pod);
   }

@@ -55,7 +55,7 @@ export function generateExposingService(object: KubeObject, flags: ExposeFlags):
 
 /** Returns the spec of a pod, or the pod template's spec of a Deployment or ReplicaSet. */
 function podSpecIn({ kind, spec }: KubeObject): PodSpec | undefined {
-  if (kind === 'Pod') return spec as unknown as PodSpec;
+  if (kind === 'Pod') return spec as PodSpec;
   return isWorkload(kind) ? (spec as unknown as Replicated).template.spec : undefined;
 }
 

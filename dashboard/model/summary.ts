@@ -5,6 +5,10 @@ import type { Untyped, UntypedObject } from '../../schemas/any.ts';
 import { summarisePod } from '../../schemas/columns/pod-status.ts';
 import { groupOf, type Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
+import type { Node } from '../../schemas/node.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import type { Ingress } from '../../schemas/service/ingress.ts';
+import type { Job } from '../../schemas/workload/job.ts';
 import type { Item } from './protocol.ts';
 import { toneOfState } from './states.ts';
 
@@ -79,17 +83,16 @@ export function referencesOf({ spec }: UntypedObject, item: Item, kinds: KindTab
 }
 
 const USES: Readonly<Record<string, (object: UntypedObject) => [plural: string, name: unknown][]>> = {
-  pods: ({ spec, metadata }) =>
-    (spec?.volumes ?? []).map(({ name, ephemeral, persistentVolumeClaim }: Untyped) => [
+  pods: ({ spec, metadata }: Pod) =>
+    (spec?.volumes ?? []).map(({ name, ephemeral, persistentVolumeClaim }) => [
       'persistentvolumeclaims',
       ephemeral ? `${metadata.name}-${name}` : persistentVolumeClaim?.claimName,
     ]),
   persistentvolumeclaims: ({ spec }) => [['persistentvolumes', spec?.volumeName]],
-  ingresses: ({ spec }) =>
-    [
-      { backend: spec?.defaultBackend },
-      ...(spec?.rules ?? []).flatMap(({ http }: Untyped) => http?.paths ?? []),
-    ].map(({ backend }) => ['services', backend?.service?.name]),
+  ingresses: ({ spec }: Ingress) =>
+    [{ backend: spec?.defaultBackend }, ...(spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? [])].map(
+      ({ backend }) => ['services', backend?.service?.name],
+    ),
 };
 
 /** The status of a custom resource can have any shape. */
@@ -125,7 +128,7 @@ function pod(object: UntypedObject): Verdict {
   return conditionOf(object, 'Ready') ? { health: 'good', status } : { health: 'warn', status: 'NotReady' };
 }
 
-function node(object: UntypedObject): Verdict {
+function node(object: Node): Verdict {
   if (!conditionOf(object, 'Ready')) {
     const { message } =
       conditionOf(object, 'Ready', 'False') ?? conditionOf(object, 'Ready', 'Unknown') ?? {};
@@ -150,7 +153,7 @@ function replicas(object: UntypedObject): Verdict {
   return { health: desired === 0 ? 'idle' : ready < desired ? 'warn' : 'good', status };
 }
 
-function job(object: UntypedObject): Verdict {
+function job(object: Job): Verdict {
   const failure = conditionOf(object, 'Failed');
   if (failure) return { health: 'bad', status: 'Failed', reason: failure.message };
   if (conditionOf(object, 'Complete')) return { health: 'idle', status: 'Complete' };
@@ -181,5 +184,5 @@ const VERDICTS: Readonly<Record<string, (object: UntypedObject) => Verdict>> = {
       ? { health: 'idle', status: 'Suspended' }
       : { health: 'good', status: spec?.schedule ?? '' },
   services: ({ spec }) => ({ health: 'idle', status: spec?.type ?? 'ClusterIP' }),
-  ingresses: ({ spec }) => ({ health: 'idle', status: spec?.rules?.[0]?.host ?? '' }),
+  ingresses: ({ spec }: Ingress) => ({ health: 'idle', status: spec?.rules?.[0]?.host ?? '' }),
 };

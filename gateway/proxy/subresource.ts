@@ -4,8 +4,6 @@ import type { RemoteConnection } from '../../messaging/client/remote.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Backend, backendsOf, noEndpoints } from '../../schemas/service/backends.ts';
-import type { Endpoints } from '../../schemas/service/endpoints.ts';
-import type { Service } from '../../schemas/service/kind.ts';
 import type { WatchWorld } from '../objects/watch.ts';
 import { type Upstream, unreachable } from './forward.ts';
 
@@ -59,7 +57,7 @@ export async function serviceBackend(
       .get('endpoints', key)
       .catch((error) => (hasCode(error, 'NOT_FOUND') ? undefined : Promise.reject(error))),
   ]);
-  const backends = backendsOf(service as Service, endpoints as Endpoints | undefined, port);
+  const backends = backendsOf(service, endpoints, port);
   return backends[Math.floor(random.next() * backends.length)]!;
 }
 

@@ -28,7 +28,7 @@ const rolledOut: Rule = (object, ...rest) =>
 /** Causes come before their consequences, because only the first problem is reported. */
 const RULES: Readonly<Record<string, Rule>> = {
   Node: (node) => !hasCondition(node, 'Ready') && 'is not Ready',
-  Pod: (pod, state) => podProblem(pod as Pod, state),
+  Pod: (pod, state) => podProblem(pod, state),
   Deployment: rolledOut,
   StatefulSet: rolledOut,
   ReplicaSet: replicated,

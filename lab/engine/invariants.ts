@@ -2,6 +2,7 @@
 
 import { desiredHealthyCount } from '../../actors/pod/disruption/budget.ts';
 import type { Untyped } from '../../schemas/any.ts';
+import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -72,7 +73,7 @@ function minReady({ namespace, selector, min }: InvariantSpec & { type: 'min-rea
 function disruptionBudgets(objects: ObjectIndex): Problems {
   const healthyBefore = new Map<string, number>();
   return (state) =>
-    objects.list<KubeObject<Untyped>>('PodDisruptionBudget').flatMap((budget) => {
+    objects.list<DisruptionBudget>('PodDisruptionBudget').flatMap((budget) => {
       if (!budget.spec?.selector) return [];
       const subject = labelOf(budget);
       const selector = formatSelector(orThrow(selectorOf(budget.spec.selector)));

@@ -20,7 +20,7 @@ export function selectorText(object: KubeObject): string {
 }
 
 const containersOf = ({ spec }: KubeObject) => {
-  const { jobTemplate } = spec as unknown as Partial<CronJobSpec>;
+  const { jobTemplate } = spec as Partial<CronJobSpec>;
   return (jobTemplate?.spec ?? (spec as unknown as Replicated)).template.spec.containers;
 };
 

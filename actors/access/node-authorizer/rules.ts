@@ -9,6 +9,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import { VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { driverSecrets } from '../../../schemas/volume/secret-references.ts';
 import { type NodeApiRequest, type NodeRules, nodeEpoch } from '../../kernel/api/node-rules.ts';
 import type { View } from '../../kernel/store/view.ts';
@@ -126,7 +127,7 @@ function checkRead(node: string, request: NodeApiRequest): void {
 
 /** The key of the claim that a volume is bound to. */
 function claimKeyOf(view: View, volume: ActorId): string {
-  const spec = view.get(keyOf(volume))?.record.object.spec as { claimRef?: Partial<ActorId> } | undefined;
+  const spec = view.get(keyOf(volume))?.record.object.spec as VolumeSpec | undefined;
   const { namespace = '', name = '' } = spec?.claimRef ?? {};
   return keyOf({ plural: 'persistentvolumeclaims', namespace, name });
 }

@@ -1,6 +1,5 @@
 // Authorizes a node's token requests: it may only request the ServiceAccount tokens that its own pods' volumes project.
 import { keyOf } from '../../../messaging/identity.ts';
-import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { NodeApiRequest } from '../../kernel/api/node-rules.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
 import type { View } from '../../kernel/store/view.ts';
@@ -27,7 +26,7 @@ function tokenRefusal(node: string, request: NodeApiRequest, view: View): Error 
     return forbidden(request, 'a node can only request tokens that are bound to a pod by name and UID');
   }
   const key = keyOf({ plural: 'pods', namespace: request.namespace, name: bound.name });
-  const { metadata, spec } = (view.get(key)?.record.object ?? {}) as Partial<Pod>;
+  const { metadata, spec } = view.get(key)?.record.object ?? {};
   if (metadata?.uid !== bound.uid || spec?.nodeName !== node || serviceAccountNameOf(spec) !== request.name) {
     return forbidden(request, noRelationship(node));
   }

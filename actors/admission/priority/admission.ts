@@ -45,14 +45,14 @@ async function findPriorityClass(
   if (typeof requested !== 'string' || requested === '') return globalDefaultClass(objects);
   const found = await objects.find({ plural: PLURAL, namespace: '', name: requested });
   if (!found) throw forbidden(pod, `no PriorityClass with name ${requested} was found`);
-  return found as PriorityClass;
+  return found;
 }
 
 /** Returns the global default class. If there are several, the one with the lowest value is the safest. */
 function globalDefaultClass(objects: ObjectReader): PriorityClass | undefined {
   let lowest: PriorityClass | undefined;
   for (const object of objects.all(PLURAL)) {
-    const one = object as PriorityClass;
+    const one = object;
     if (one.globalDefault && (!lowest || one.value < lowest.value)) lowest = one;
   }
   return lowest;

@@ -11,7 +11,7 @@ import { plainRecord } from '../../kernel/store/plain-records.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { JoinRole, TokenSpec } from './token.ts';
 
-export interface MemberSpec {
+export type MemberSpec = {
   readonly role: JoinRole;
   readonly name: string;
   readonly publicKey: string;
@@ -22,7 +22,7 @@ export interface MemberSpec {
   readonly credentialMs: number;
   /** True when the member holds the cluster's keys. */
   readonly signs?: boolean;
-}
+};
 
 export const memberKey = (role: string, name: string): ActorId => ({
   plural: 'members',
@@ -36,7 +36,7 @@ export function memberRecord(spec: MemberSpec, now: number): ActorRecord {
 }
 
 export function memberOf({ object }: ActorRecord): MemberSpec {
-  return object.spec as unknown as MemberSpec;
+  return object.spec as MemberSpec;
 }
 
 /** Body of a join request. */

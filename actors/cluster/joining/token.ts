@@ -8,7 +8,7 @@ import type { ActorRecord } from '../../kernel/store/record.ts';
 
 export type JoinRole = 'node' | 'host';
 
-export interface TokenSpec {
+export type TokenSpec = {
   readonly role: JoinRole;
   /** Epoch milliseconds. */
   readonly expiresAt: number;
@@ -18,7 +18,7 @@ export interface TokenSpec {
   readonly credentialMs: number;
   /** Host tokens only: the host receives the cluster's keys and then handles join requests too. */
   readonly signs?: boolean;
-}
+};
 
 export interface Token extends TokenSpec {
   readonly id: string;
@@ -44,7 +44,7 @@ export function tokenOf({ object }: ActorRecord): Token {
   const { metadata, spec, status } = object;
   const { used = 0 } = (status ?? {}) as { used?: number };
   const createdAt = String(metadata.creationTimestamp ?? '');
-  return { id: metadata.name, createdAt, used, ...(spec as unknown as TokenSpec) };
+  return { id: metadata.name, createdAt, used, ...(spec as TokenSpec) };
 }
 
 /** Returns the record with its use count incremented. */

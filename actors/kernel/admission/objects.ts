@@ -1,15 +1,16 @@
 // Helpers for admission plugins: look up other objects and deny a request.
+
 import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import { readPlainRecord } from '../store/plain-records.ts';
 import type { AdmissionHost } from './plugin.ts';
 
 /** Reads the view first and then the store, because the object may have been created a moment ago. */
-export async function findObject(
+export async function findObject<Plural extends string>(
   { view, bucket }: Pick<AdmissionHost, 'view' | 'bucket'>,
-  id: ActorId,
-): Promise<KubeObject | undefined> {
+  id: ActorId<Plural>,
+): Promise<ObjectOfPlural<Plural> | undefined> {
   return (view.get(keyOf(id)) ?? (await readPlainRecord(bucket, id)))?.record.object;
 }
 

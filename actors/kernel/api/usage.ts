@@ -8,6 +8,7 @@ import type { Headers } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
   METRICS_VERSION,
@@ -92,7 +93,7 @@ async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promi
 }
 
 function nodeOf({ spec }: KubeObject): string | undefined {
-  return (spec as { nodeName?: string } | undefined)?.nodeName;
+  return (spec as Pod['spec'])?.nodeName;
 }
 
 function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: NodeUse) {

@@ -8,6 +8,7 @@ import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
@@ -249,8 +250,7 @@ export function withDeletionTimestamp<T extends KubeObject>(
   graceSeconds: number | undefined,
   nowMs: number,
 ): T {
-  const specGrace = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
-    ?.terminationGracePeriodSeconds;
+  const specGrace = (object.spec as Pod['spec'])?.terminationGracePeriodSeconds;
   const grace = graceSeconds ?? Math.min(specGrace ?? 0, MAX_GRACE_SECONDS);
   const former = object.metadata.deletionGracePeriodSeconds;
   if (object.metadata.deletionTimestamp !== undefined && grace >= (former ?? 0)) return object;

@@ -6,7 +6,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { AnyType } from '../../../schemas/any.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import type { View } from '../store/view.ts';
-import type { ViewEntry } from '../store/view-entry.ts';
+import type { EntryOf, ViewEntry } from '../store/view-entry.ts';
 import type { KindRef, ReferenceWatch, SelectorWatch, SourceWatch } from './watch.ts';
 
 /** The message by which the dispatcher asks an actor to reconcile. */
@@ -29,9 +29,12 @@ export interface ObserveScope<Context = AnyType> {
   readonly view: View;
   readonly nowMs: number;
   /** The objects of a kind in `owns` that this actor controls. */
-  owned(kind: KindRef): ViewEntry[];
+  owned<Plural extends string>(kind: KindRef<Plural>): EntryOf<Plural>[];
   /** The existing objects that one of the kind's `watches` selects or names. `selector` overrides its own. */
-  watched(watch: SelectorWatch | ReferenceWatch, selector?: Selector): ViewEntry[];
+  watched<Plural extends string>(
+    watch: SelectorWatch<AnyType, Plural> | ReferenceWatch<AnyType, Plural>,
+    selector?: Selector,
+  ): EntryOf<Plural>[];
   /** Reconciles again after `ms` at the latest. It is not stored: a host that takes over reconciles at once. */
   requeueIn(ms: number): void;
 }

@@ -7,7 +7,7 @@ import type { Effect } from '../activation/step.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { stateOf } from '../store/record.ts';
 import type { View } from '../store/view.ts';
-import type { ViewEntry } from '../store/view-entry.ts';
+import type { EntryOf, ViewEntry } from '../store/view-entry.ts';
 import type { ObserveScope, SharedRule } from './observation.ts';
 import { controlledEntries, referencedKey, selectedEntries } from './relations.ts';
 import { schemaOf } from './watch.ts';
@@ -92,9 +92,9 @@ export class Reconciler {
   ): ObserveScope {
     const { view, actor } = this;
     const { object } = record;
-    const counted = (entries: ViewEntry[]) => {
+    const counted = <Plural extends string>(entries: ViewEntry[]) => {
       reply.read += entries.length;
-      return entries;
+      return entries as EntryOf<Plural>[];
     };
     return {
       ...stateOf(record),

@@ -11,7 +11,7 @@ import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 
 /** A kind, by its schema or its definition. */
-export type KindRef = Kind | { readonly kind: Kind };
+export type KindRef<Plural extends string = string> = Kind<Plural> | { readonly kind: Kind<Plural> };
 
 export function schemaOf(kind: KindRef): Kind {
   return 'plural' in kind ? kind : kind.kind;
@@ -20,21 +20,21 @@ export function schemaOf(kind: KindRef): Kind {
 /** An object's name in the same namespace, or its namespace and name. */
 export type ObjectName = string | Pick<ActorId, 'namespace' | 'name'>;
 
-export interface KindWatch {
-  readonly kind: KindRef;
+export interface KindWatch<Plural extends string = string> {
+  readonly kind: KindRef<Plural>;
   /** The part of a watched object that matters, from `summarize`. A change that leaves it equal is skipped. */
   readonly summary?: (entry: ViewEntry) => unknown;
 }
 
 /** Objects in the actor's namespace whose labels match its selector. */
-export interface SelectorWatch<Own = AnyType> extends KindWatch {
+export interface SelectorWatch<Own = AnyType, Plural extends string = string> extends KindWatch<Plural> {
   readonly selector: (object: Own, entry: ViewEntry) => Selector | undefined;
   /** Excludes the watched objects for which it returns false. */
   readonly filter?: (entry: ViewEntry) => boolean;
 }
 
 /** Objects that the actor names. They need not exist. */
-export interface ReferenceWatch<Own = AnyType> extends KindWatch {
+export interface ReferenceWatch<Own = AnyType, Plural extends string = string> extends KindWatch<Plural> {
   readonly references: (object: Own, entry: ViewEntry) => readonly ObjectName[];
 }
 

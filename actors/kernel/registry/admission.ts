@@ -3,6 +3,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Kind } from '../../../schemas/kind.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { findObject } from '../admission/objects.ts';
 import type { AdmissionPlugin } from '../admission/plugin.ts';
@@ -11,9 +12,9 @@ import type { View } from '../store/view.ts';
 /** Read access to other objects. */
 export interface ObjectReader {
   /** Reads the view, and then the store, because the object may have been created a moment ago. */
-  find(id: ActorId): Promise<KubeObject | undefined>;
+  find<Plural extends string>(id: ActorId<Plural>): Promise<ObjectOfPlural<Plural> | undefined>;
   /** All objects of a kind in this process's view. */
-  all(plural: string): Iterable<KubeObject>;
+  all<Plural extends string>(plural: Plural): Iterable<ObjectOfPlural<Plural>>;
 }
 
 /** Returns the spec fields to set; throws FORBIDDEN. `body` is unvalidated, so any field may have the wrong type. */

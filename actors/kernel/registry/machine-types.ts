@@ -1,6 +1,6 @@
 // Types and declared actions for the `setup()` of a kind's machine, so that it needs no casts.
 
-import type { StateMachine } from 'xstate';
+import type { MachineContext, StateMachine } from 'xstate';
 import type { UntypedObject } from '../../../schemas/any.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
 import type { DependentsOutdated } from '../dispatch/writes.ts';
@@ -31,6 +31,9 @@ export type KernelEvent =
 
 /** An event as a machine receives it. `at` is the time of the step, in epoch milliseconds. */
 export type MachineEvent<Event> = (Event | KernelEvent) & { readonly at: number };
+
+/** Each event of a union as its sender writes it, without `at`. */
+export type Unstamped<Event> = Event extends unknown ? Omit<Event, 'at'> : never;
 
 export interface MachineTypes<Context extends { readonly object: unknown }, Event> {
   readonly context: Context;
@@ -70,6 +73,14 @@ export type ActionOf<M> =
   // biome-ignore lint/suspicious/noExplicitAny: xstate's type has 14 parameters, and only one is of interest.
   M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
     ? Action
+    : never;
+
+/** The type of a machine that several kinds share, with the context of one of them. */
+export type WithContext<M, Context extends MachineContext> =
+  // biome-ignore format: only the first of xstate's 14 parameters changes.
+  M extends StateMachine<infer _, infer A, infer B, infer C, infer D, infer E, infer F, infer G, infer H,
+    infer I, infer J, infer K, infer L, infer N>
+    ? StateMachine<Context, A, B, C, D, E, F, G, H, I, J, K, L, N>
     : never;
 
 /** Narrows the event in a named action or guard, where xstate types it as any event. Throws for other types. */

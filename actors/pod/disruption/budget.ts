@@ -120,8 +120,8 @@ export function stillDisrupted(
   return Object.fromEntries(left);
 }
 
-export function budgetStatus(state: State): Record<string, unknown> {
-  const context = state.context as BudgetContext;
+export function budgetStatus(state: State<BudgetContext>): Record<string, unknown> {
+  const context = state.context;
   const { disrupted, counted, turnedAt = 0 } = context;
   const sums = budgetTotals(context);
   const isAllowed = sums.disruptionsAllowed > 0;

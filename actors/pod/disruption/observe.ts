@@ -3,6 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
+import type { DisruptionBudget } from '../../../schemas/disruption-budget.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject, OwnerReference } from '../../../schemas/object.ts';
@@ -37,7 +38,11 @@ const scaleSummary = summarize(({ record: { object } }) => ({
   replicas: object.spec?.replicas,
 }));
 const byNamespace = new ViewIndex('poddisruptionbudgets', ({ key }) => [idOfKey(key).namespace]);
-const pods: SelectorWatch = { kind: podKind, selector: budgetSelector, summary: podSummary };
+const pods: SelectorWatch<DisruptionBudget, 'pods'> = {
+  kind: podKind,
+  selector: budgetSelector,
+  summary: podSummary,
+};
 
 export const WATCHES: readonly Watch[] = [
   pods,

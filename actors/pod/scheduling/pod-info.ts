@@ -2,6 +2,7 @@
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
+import type { PodStatus } from '../../../schemas/pod/pod-status.ts';
 import type { PodRequests } from '../../../schemas/protocols/node.ts';
 import { claimKey, podClaimsOf } from '../../volume/pod-claims.ts';
 import { podRequestsOf } from '../requests.ts';
@@ -44,7 +45,7 @@ export function podInfoOf(pod: KubeObject): PodInfo {
   const owner = { namespace, labels };
   const { containers = [], initContainers = [], affinity, topologySpreadConstraints } = spec;
   const images = [...containers, ...initContainers].map(({ image }) => fullImageName(image ?? ''));
-  const { nominatedNodeName } = (pod.status ?? {}) as { nominatedNodeName?: string };
+  const { nominatedNodeName } = (pod.status ?? {}) as PodStatus;
   return {
     namespace,
     labels,

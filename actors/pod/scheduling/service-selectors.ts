@@ -16,7 +16,7 @@ export class ServiceSelectors {
       this.byTerm.get(former)!.delete(key);
       if (this.byTerm.get(former)!.size === 0) this.byTerm.delete(former);
     }
-    const selector = (service?.spec?.selector ?? {}) as Labels;
+    const selector = service?.spec?.selector ?? {};
     const [first] = Object.entries(selector);
     if (!first) return;
     const term = termOf(service!.metadata.namespace ?? '', first);

@@ -1,8 +1,9 @@
 // Watches for an Endpoint set: its Service, the selected pods, their nodes' zones and its EndpointSlices.
+
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { nodeKind } from '../../../schemas/node.ts';
-import { podKind } from '../../../schemas/pod/kind.ts';
+import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import {
   type EndpointSlice,
@@ -10,7 +11,8 @@ import {
   MANAGED_BY,
   SERVICE_NAME,
 } from '../../../schemas/service/endpoint-slice.ts';
-import { type Service, serviceKind } from '../../../schemas/service/kind.ts';
+import type { Endpoints } from '../../../schemas/service/endpoints.ts';
+import { serviceKind } from '../../../schemas/service/kind.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { MappedWatch, ReferenceWatch, SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
@@ -22,7 +24,7 @@ import { backendOf } from '../backend.ts';
 import { ENDPOINTS_MANAGED_BY, MIRRORING_CONTROLLER, SLICE_CONTROLLER } from '../desired.ts';
 import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';
 
-const backendSummary = summarize(({ record }) => backendOf(record.object));
+const backendSummary = summarize(({ record }: ViewEntry<Pod>) => backendOf(record.object));
 const zoneSummary = summarize(({ record }) => record.object.metadata.labels?.['topology.kubernetes.io/zone']);
 const labelsSummary = summarize(({ record }) => record.object.metadata.labels ?? {});
 
@@ -62,8 +64,11 @@ export const sliceWatch: MappedWatch = {
   kind: endpointSliceKind,
   actors: (_slice, { entry }) => serviceOfSlice(entry),
 };
-const serviceWatch: ReferenceWatch = { kind: serviceKind, references: ({ metadata }) => [metadata.name] };
-const podWatch: SelectorWatch = {
+const serviceWatch: ReferenceWatch<Endpoints, 'services'> = {
+  kind: serviceKind,
+  references: ({ metadata }) => [metadata.name],
+};
+const podWatch: SelectorWatch<Endpoints, 'pods'> = {
   kind: podKind,
   selector: (_endpoints, { record }) => selectorFor(stateOf(record).context.selector),
   filter: (pod) => backendSummary(pod) !== undefined,
@@ -86,7 +91,7 @@ export function observeBackends({
   view,
   watched,
 }: ObserveScope<EndpointsContext>): AnyEventObject | undefined {
-  const service = watched(serviceWatch)[0]?.record.object as Service | undefined;
+  const service = watched(serviceWatch)[0]?.record.object;
   const slices = slicesOf(view, self).filter(isManaged);
   if (!service || service.metadata.deletionTimestamp) {
     // Endpoints that a user created before their Service wait for it.

@@ -29,7 +29,7 @@ export interface BackendsObserved {
   readonly type: 'backends.observed';
   readonly service: Service;
   readonly backends: readonly Backend[];
-  readonly slices: readonly ViewEntry[];
+  readonly slices: readonly ViewEntry<EndpointSlice>[];
   readonly zoneOf: (node: string) => string | undefined;
   /** Revision of the view. It seeds the names of new slices. */
   readonly revision: number;
@@ -68,7 +68,7 @@ function sliceWrites(
   managedBy: string,
   groups: readonly EndpointGroup[],
 ): Write[] {
-  const sliceIn = ({ record }: ViewEntry) => record.object as EndpointSlice;
+  const sliceIn = ({ record }: ViewEntry<EndpointSlice>) => record.object;
   const plan = planSlices(groups, slices.map(sliceIn));
   const updates = slices.flatMap((entry): Write[] => {
     const slice = sliceIn(entry);

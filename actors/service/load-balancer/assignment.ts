@@ -2,7 +2,6 @@
 // load balancer with `loadBalancerClass`; that load balancer then writes the status itself. Pure.
 import * as t from 'io-ts';
 import type { Findings } from '../../../schemas/findings.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import type { ServiceSpec } from '../../../schemas/service/spec.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -87,8 +86,8 @@ function conditionFor({ address, node, problem, since }: StoredAssignment) {
 }
 
 /** Rejects a status update unless the Service uses an external load balancer class. */
-export function checkServiceStatus(after: KubeObject, findings: Findings): void {
-  const { spec } = after as Service;
+export function checkServiceStatus(after: Service, findings: Findings): void {
+  const { spec } = after;
   if (spec?.type !== 'LoadBalancer') {
     findings.forbidden('status.loadBalancer', 'may only be used when `spec.type` is "LoadBalancer"');
   } else if (usesBuiltInBalancer(spec)) {

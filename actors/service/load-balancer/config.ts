@@ -1,6 +1,8 @@
 // Reads the address pool of the built-in load balancer from a ConfigMap, so that anyone who may edit it can change the
 // pool at runtime. The first host that is started with a pool creates the ConfigMap.
+
 import { keyOf } from '../../../messaging/identity.ts';
+import type { ConfigMap } from '../../../schemas/config-map.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ConfiguredPool } from './plan.ts';
 import { balancerPool } from './pool.ts';
@@ -15,8 +17,8 @@ export function poolConfig(text: string): KubeObject {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: NAME, namespace: NAMESPACE }, data };
 }
 
-export function poolTextIn(config: KubeObject | undefined): string | undefined {
-  const { data } = (config ?? {}) as { data?: Record<string, unknown> };
+export function poolTextIn(config: ConfigMap | undefined): string | undefined {
+  const { data } = config ?? {};
   const text = data?.[FIELD];
   return typeof text === 'string' && text.trim() !== '' ? text : undefined;
 }

@@ -5,7 +5,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { compareQuantities } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
-import { defaultStorageClassOf, type StorageClass } from '../../../schemas/volume/storage-class.ts';
+import { defaultStorageClassOf } from '../../../schemas/volume/storage-class.ts';
 import type { Admit, Allocate } from '../../kernel/registry/admission.ts';
 import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 
@@ -13,7 +13,7 @@ import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 export const admitDefaultStorageClass: Admit = async (body, objects) => {
   const { spec } = (body ?? {}) as { spec?: { storageClassName?: unknown } };
   if (spec?.storageClassName !== undefined) return {};
-  const defaultClass = defaultStorageClassOf(objects.all('storageclasses') as Iterable<StorageClass>);
+  const defaultClass = defaultStorageClassOf(objects.all('storageclasses'));
   return defaultClass && !isFallbackClass(defaultClass)
     ? { storageClassName: defaultClass.metadata.name }
     : {};

@@ -6,7 +6,6 @@ import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import { type Expand, ExpandAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf, formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { catchUp } from '../catch-up.ts';
 import { readDriverSecrets } from '../driver-secrets.ts';
@@ -16,7 +15,11 @@ import { callProvisioner } from '../provisioners.ts';
 import { storageTableOf } from '../table.ts';
 import { provision } from './provision.ts';
 
-const volumeId = (name: string): ActorId => ({ plural: 'persistentvolumes', namespace: '', name });
+const volumeId = (name: string): ActorId<'persistentvolumes'> => ({
+  plural: 'persistentvolumes',
+  namespace: '',
+  name,
+});
 
 const bind: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }, scope) => {
   const { namespace, name } = scope.self;
@@ -50,8 +53,7 @@ const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }
   const { view } = scope;
   const object = view.get(keyOf(volumeId(volume)))?.record.object;
   if (!object) return { type: 'claim.unexpanded', message: `persistentvolume "${volume}" not found` };
-  const { local, hostPath, nfs, csi, nodeAffinity, volumeMode, accessModes, mountOptions } =
-    object.spec as VolumeSpec;
+  const { local, hostPath, nfs, csi, nodeAffinity, volumeMode, accessModes, mountOptions } = object.spec!;
   const provisioner = object.metadata.annotations?.[PROVISIONED_BY] ?? csi?.driver ?? '';
   const table = storageTableOf(view);
   // Prefer a node where the volume is attached, since it can also expand the file system.

@@ -8,6 +8,7 @@ import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
+import type { Unstamped } from '../../kernel/registry/machine-types.ts';
 import { volumeMismatch } from '../fit.ts';
 import type { CachedClaim, StorageNode, StorageTable } from '../table.ts';
 import { type DataSource, resolveDataSource } from './data-source.ts';
@@ -22,7 +23,8 @@ import {
   VolumeOffers,
 } from './volume-matching.ts';
 
-type NextEvent = Omit<Extract<ClaimEvent, { type: `claim.${string}` }>, 'at'>;
+/** Excludes the events that have a `reason`, since that field identifies a `PendingReason`. */
+type NextEvent = Unstamped<Exclude<Extract<ClaimEvent, { type: `claim.${string}` }>, { reason: string }>>;
 
 /** Returns the event to send to the claim, or undefined if there is nothing to do. */
 export function nextClaimEvent(
@@ -48,7 +50,7 @@ export function nextClaimEvent(
 }
 
 function pendingEvent({ waits }: CachedClaim, next: PendingReason): NextEvent | undefined {
-  return sameJson(waits, next) ? undefined : ({ type: 'claim.waits', waits: next } as NextEvent);
+  return sameJson(waits, next) ? undefined : { type: 'claim.waits', waits: next };
 }
 
 const wait = (type: PendingReason['type'], reason: string, message: string): PendingReason => ({
@@ -56,8 +58,10 @@ const wait = (type: PendingReason['type'], reason: string, message: string): Pen
   reason,
   message,
 });
-const match = (volume: PersistentVolume) =>
-  ({ type: 'claim.match', volume: volume.metadata.name }) as NextEvent;
+const match = (volume: PersistentVolume): NextEvent => ({
+  type: 'claim.match',
+  volume: volume.metadata.name,
+});
 
 function forPending(
   claim: CachedClaim,
@@ -178,7 +182,7 @@ function planProvisioning(
     reclaimPolicy,
     ...more,
   };
-  return { type: 'claim.provision', order } as NextEvent;
+  return { type: 'claim.provision', order };
 }
 
 /** Returns the volume's data source, or a message that explains why the volume cannot be provisioned now. */
@@ -215,5 +219,5 @@ function forBound(claim: CachedClaim, table: StorageTable): NextEvent | undefine
   const message = volume
     ? 'Two claims are bound to the same volume, this one is bound incorrectly'
     : 'Bound claim has lost its PersistentVolume. Any data on the volume is lost!';
-  return { type: 'claim.lost', message } as NextEvent;
+  return { type: 'claim.lost', message };
 }

@@ -3,8 +3,8 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ClaimContext } from './machine.ts';
 
-export function claimStatus({ value, context }: State): Record<string, unknown> {
-  const { has, isLost, waitsForRoomSince: since } = context as ClaimContext;
+export function claimStatus({ value, context }: State<ClaimContext>): Record<string, unknown> {
+  const { has, isLost, waitsForRoomSince: since } = context;
   if (!has) return { phase: 'Pending' };
   const conditions = [
     since === undefined ? { type: 'Resizing', status: 'True' } : resizePendingCondition(since),

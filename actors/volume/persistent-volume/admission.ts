@@ -1,6 +1,5 @@
 // Admission of PersistentVolume updates. Restores the `claimRef` if a client clears it while the claim still uses the
 // volume, so that no other claim can bind it. Kubernetes also rebinds such a volume to its claim.
-import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Allocate } from '../../kernel/registry/admission.ts';
 import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 import type { ClaimContext } from '../claim/machine.ts';
@@ -17,7 +16,7 @@ export const preserveClaimRef: Allocate = async ({ before, after, bucket }) => {
     ?.record;
   if (claim?.object.metadata.uid !== oldRef.uid) return undefined;
   const { has, asks, order } = claim.actor.context as Partial<ClaimContext>;
-  const { spec } = claim.object as VolumeClaim;
+  const { spec } = claim.object;
   // The volume that the claim is binding, is bound to, or is provisioning.
   const volumeName = asks ?? (has ? spec?.volumeName : order && volumeNameFor(claim.object));
   return volumeName === after.metadata.name ? { claimRef: oldRef } : undefined;

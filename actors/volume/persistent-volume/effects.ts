@@ -18,10 +18,10 @@ import { isClaimBoundElsewhere, PROVISIONED_BY, volumeSpecOf, wasNeverUsed } fro
 const verify: PerformEffect = async (_params, scope) => {
   const { claimRef } = volumeSpecOf(scope.object);
   const { namespace = '', name = '', uid } = claimRef ?? {};
-  const id = { plural: 'persistentvolumeclaims', namespace, name };
+  const id = { plural: 'persistentvolumeclaims', namespace, name } as const;
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const claim = await readPlainRecord(bucket, id);
-  const { metadata, spec } = (claim?.record.object ?? {}) as Partial<VolumeClaim>;
+  const { metadata, spec } = claim?.record.object ?? {};
   if (metadata?.uid === uid) {
     return { type: isClaimBoundElsewhere(spec, scope.object) ? 'volume.unwanted' : 'volume.kept' };
   }

@@ -4,7 +4,6 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
@@ -56,7 +55,7 @@ export function volumeBindRefusal(
     return `volume "${volume.metadata.name}" already bound to a different claim.`;
   }
   if (isBeingDeleted(volume)) return `volume "${volume.metadata.name}" is being deleted`;
-  return volumeMismatch(volumeSpecOf(volume), spec as ClaimSpec);
+  return volumeMismatch(volumeSpecOf(volume), spec);
 }
 
 const isProvisioned = ({ metadata }: KubeObject) => metadata.annotations?.[PROVISIONED_BY] !== undefined;

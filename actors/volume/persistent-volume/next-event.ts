@@ -1,12 +1,13 @@
 // Computes the next event for a volume from a host's view of its claim and of the nodes where it is attached. Pure.
 
+import type { Unstamped } from '../../kernel/registry/machine-types.ts';
 import { claimKey } from '../pod-claims.ts';
 import type { CachedVolume, StorageTable } from '../table.ts';
 import type { Attachment } from './attachments.ts';
 import type { VolumeEvent } from './events.ts';
 import { isClaimBoundElsewhere } from './object.ts';
 
-type NextEvent = Omit<Extract<VolumeEvent, { type: 'volume.look' | `volume.node${string}` }>, 'at'>;
+type NextEvent = Unstamped<Extract<VolumeEvent, { type: 'volume.look' | `volume.node${string}` }>>;
 
 /** Returns undefined when there is nothing to do. */
 export function nextVolumeEvent(volume: CachedVolume, table: StorageTable): NextEvent | undefined {
@@ -31,9 +32,9 @@ function nextNodeEvent(
     ...new Set(entries.filter(([, one]) => predicate(one)).map(([, { node }]) => node)),
   ];
   const outOfService = nodesWhere(({ node }) => table.node(node)?.isOutOfService === true);
-  if (outOfService.length > 0) return { type: 'volume.nodesGone', nodes: outOfService } as NextEvent;
+  if (outOfService.length > 0) return { type: 'volume.nodesGone', nodes: outOfService };
   const deleted = nodesWhere(({ node, isLost }) => !isLost && !table.node(node));
-  if (deleted.length > 0) return { type: 'volume.nodesDeleted', nodes: deleted } as NextEvent;
+  if (deleted.length > 0) return { type: 'volume.nodesDeleted', nodes: deleted };
   // Another machine may have taken over the Node. Only a pod that still exists there shows that it is the same machine.
   const exists = (uid: string, node: string) =>
     table.node(node) !== undefined &&
@@ -45,8 +46,8 @@ function nextNodeEvent(
   if (replaced.length > 0) {
     const [, { node }] = replaced[0]!;
     const pods = replaced.filter(([, one]) => one.node === node).map(([uid]) => uid);
-    return { type: 'volume.nodeReplaced', node, pods } as NextEvent;
+    return { type: 'volume.nodeReplaced', node, pods };
   }
   const pods = entries.filter(([uid, { node, isLost }]) => isLost && exists(uid, node)).map(([uid]) => uid);
-  return pods.length > 0 ? ({ type: 'volume.nodesBack', pods } as NextEvent) : undefined;
+  return pods.length > 0 ? { type: 'volume.nodesBack', pods } : undefined;
 }

@@ -14,8 +14,8 @@ const PHASES: Readonly<Record<string, string>> = {
   verifying: 'Bound',
 };
 
-export function volumeStatus({ value, context }: State): Record<string, unknown> {
-  const { trouble } = context as VolumeContext;
+export function volumeStatus({ value, context }: State<VolumeContext>): Record<string, unknown> {
+  const { trouble } = context;
   if (value === 'removing' && trouble !== undefined) return { phase: 'Failed', message: trouble };
   return { phase: PHASES[String(value)] ?? 'Released' };
 }

@@ -9,8 +9,8 @@ import { type ContentContext, contentBindRefusal, contentSpecOf } from './machin
 
 const NANOS_PER_MS = 1e6;
 
-export function contentStatus({ context }: State): Record<string, unknown> {
-  const { taken, error } = context as ContentContext;
+export function contentStatus({ context }: State<ContentContext>): Record<string, unknown> {
+  const { taken, error } = context;
   const { handle, isReady = false, sizeBytes, takenAt } = taken ?? {};
   return {
     readyToUse: isReady,

@@ -5,7 +5,6 @@ import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
-import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { PerformEffect } from '../../kernel/registry/definition.ts';
 import { readPlainRecord } from '../../kernel/store/plain-records.ts';
 import { catchUp } from '../catch-up.ts';
@@ -15,7 +14,7 @@ import { storageTableOf } from '../table.ts';
 import type { SnapshotContext } from './machine.ts';
 import { buildSnapshotContent, contentNameFor } from './object.ts';
 
-const contentId = (name: string) => ({ plural: 'volumesnapshotcontents', namespace: '', name });
+const contentId = (name: string) => ({ plural: 'volumesnapshotcontents', namespace: '', name }) as const;
 
 const bind: PerformEffect<VolumeSnapshot> = async (
   { content, order }: NonNullable<SnapshotContext['asks']>,
@@ -47,7 +46,7 @@ const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   const { source } = scope.object.spec!;
   const id = contentId(source.volumeSnapshotContentName ?? contentNameFor(scope.object));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
-  const content = (await readPlainRecord(bucket, id))?.record.object as SnapshotContent | undefined;
+  const content = (await readPlainRecord(bucket, id))?.record.object;
   const { volumeSnapshotRef, deletionPolicy } = content?.spec ?? {};
   if (volumeSnapshotRef?.uid !== scope.uid || deletionPolicy !== 'Delete') return { type: 'snapshot.free' };
   const { uid } = content!.metadata;

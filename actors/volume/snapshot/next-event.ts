@@ -1,9 +1,11 @@
 // Computes the next event for a VolumeSnapshot or its content from a host's view of claims, volumes and classes,
 // following Kubernetes' rules and messages. Pure.
+
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { isDefaultSnapshotClass, type SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
+import type { Unstamped } from '../../kernel/registry/machine-types.ts';
 import type { PendingReason } from '../claim/events.ts';
 import { isBeingDeleted } from '../finalizers.ts';
 import { claimKey } from '../pod-claims.ts';
@@ -14,7 +16,7 @@ import type { SnapshotEvent, SnapshotPlan } from './events.ts';
 import { buildSnapshotContent, contentNameFor, observedContentOf } from './object.ts';
 import { type CachedContent, type CachedSnapshot, snapshotKeyOf } from './table.ts';
 
-type NextEvent = Omit<Extract<SnapshotEvent, { type: `snapshot.${string}` }>, 'at'>;
+type NextEvent = Unstamped<Extract<SnapshotEvent, { type: `snapshot.${string}` }>>;
 
 const wait = (reason: string, message: string): PendingReason => ({ type: 'Warning', reason, message });
 const MISSING = 'VolumeSnapshotContent is missing';
@@ -38,7 +40,7 @@ function toEvent(
   next: NextEvent | PendingReason | undefined,
 ): NextEvent | undefined {
   if (!next || !('reason' in next)) return next;
-  return sameJson(waits, next) ? undefined : ({ type: 'snapshot.waits', waits: next } as NextEvent);
+  return sameJson(waits, next) ? undefined : { type: 'snapshot.waits', waits: next };
 }
 
 function forPending(snapshot: CachedSnapshot, table: StorageTable): NextEvent | PendingReason {
@@ -80,7 +82,7 @@ function takeEvent(
 ): NextEvent | PendingReason {
   try {
     buildSnapshotContent(object, order);
-    return { type: 'snapshot.take', order } as NextEvent;
+    return { type: 'snapshot.take', order };
   } catch (error) {
     if (error instanceof TroupeError) return cannot(error.message);
     throw error;
@@ -102,7 +104,7 @@ function assignDefaultClass(driver: string, table: StorageTable): NextEvent | Pe
   const isDefault = (one: SnapshotClass) => one.driver === driver && isDefaultSnapshotClass(one);
   const [defaultClass, ...others] = [...table.snapshots.allClasses()].filter(isDefault);
   if (defaultClass && others.length === 0)
-    return { type: 'snapshot.classed', name: defaultClass.metadata.name } as NextEvent;
+    return { type: 'snapshot.classed', name: defaultClass.metadata.name };
   const why = defaultClass
     ? `${others.length + 1} default snapshot classes were found`
     : 'cannot find default snapshot class';
@@ -124,9 +126,7 @@ function forPreProvisioned(
   const { namespace = '', name, uid = '' } = object.metadata;
   const claim = { type: 'content.claim', at: 0, snapshot: { namespace, name, uid } } as const;
   const refusal = contentBindRefusal(found, claim);
-  return refusal
-    ? wait('SnapshotContentMisbound', refusal)
-    : ({ type: 'snapshot.match', content } as NextEvent);
+  return refusal ? wait('SnapshotContentMisbound', refusal) : { type: 'snapshot.match', content };
 }
 
 function contentOf({ object }: CachedSnapshot, table: StorageTable): CachedContent | undefined {
@@ -138,7 +138,7 @@ function contentOf({ object }: CachedSnapshot, table: StorageTable): CachedConte
 function contentStatusEvent(snapshot: CachedSnapshot, table: StorageTable): NextEvent | undefined {
   const content = contentOf(snapshot, table)?.object;
   const seen = content ? observedContentOf(content) : { error: { message: MISSING, time: '' } };
-  return sameJson(snapshot.seen, seen) ? undefined : ({ type: 'snapshot.seen', seen } as NextEvent);
+  return sameJson(snapshot.seen, seen) ? undefined : { type: 'snapshot.seen', seen };
 }
 
 function forTerminating(

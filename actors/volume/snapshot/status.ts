@@ -4,8 +4,8 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { SnapshotContext } from './machine.ts';
 
-export function snapshotStatus({ context }: State): Record<string, unknown> {
-  const { content, seen = {}, waits, since: time } = context as SnapshotContext;
+export function snapshotStatus({ context }: State<SnapshotContext>): Record<string, unknown> {
+  const { content, seen = {}, waits, since: time } = context;
   const { creationTime, restoreSize, readyToUse = false, error: contentError } = seen;
   const error = waits?.type === 'Warning' ? { message: waits.message, time } : contentError;
   return {

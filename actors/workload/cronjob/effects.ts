@@ -64,8 +64,8 @@ function jobFor(cronJob: CronJob, name: string, time: number): KubeObject {
       namespace: cronJob.metadata.namespace,
       ...(labels && { labels }),
       annotations: { ...annotations, [SCHEDULED]: timestamp(time) },
-      ownerReferences: [controlledBy(cronJob as KubeObject)],
+      ownerReferences: [controlledBy(cronJob)],
     },
-    spec: spec as Record<string, unknown>,
+    spec,
   };
 }

@@ -14,11 +14,11 @@ import { buildDaemonPod } from './pod.ts';
 import { daemonStatus } from './status.ts';
 
 /** `pods` maps each pod's name to its node. */
-const createDaemonPods: PerformEffect = async (
+const createDaemonPods: PerformEffect<Daemons> = async (
   { pods }: { pods: Readonly<Record<string, string>> },
   scope,
 ) => {
-  const bodyOf = (name: string) => buildDaemonPod(scope.object as Daemons, name, pods[name]!);
+  const bodyOf = (name: string) => buildDaemonPod(scope.object, name, pods[name]!);
   const failure = await createWorkloadPods(Object.keys(pods), bodyOf, scope);
   return failure && { type: 'pods.unmade', ...failure };
 };

@@ -1,13 +1,12 @@
 // Observes a DaemonSet's pods, and the nodes that should run one, for its machine.
 import { podKind } from '../../../schemas/pod/kind.ts';
-import { type DaemonSet, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
+import { daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import type { SourceWatch } from '../../kernel/dispatch/watch.ts';
 import { nodeTableOf } from '../../pod/node-table.ts';
 import type { NodeFit } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
-import type { ControllerContext } from '../revisioned-set/plan.ts';
-import { strategy } from './plan.ts';
+import { type DaemonContext, strategy } from './plan.ts';
 import { daemonNodeFit, daemonPodInfo } from './pod.ts';
 
 /** Node changes that affect scheduling. */
@@ -18,10 +17,10 @@ export const nodeChanges: SourceWatch = {
     }),
 };
 
-export function observePods(scope: ObserveScope<ControllerContext>): Observed {
+export function observePods(scope: ObserveScope<DaemonContext>): Observed {
   const owned = scope.owned(podKind);
   const pods = owned.map((entry) => podSummary(entry).seen);
-  const podInfo = daemonPodInfo(scope.context.object as DaemonSet);
+  const podInfo = daemonPodInfo(scope.context.object);
   const nodes: Record<string, NodeFit> = {};
   for (const node of nodeTableOf(scope.view).nodes) nodes[node.name] = daemonNodeFit(podInfo, node);
   // A Pending pod for a deleted node would wait forever. A running one is removed by its own actor.

@@ -40,7 +40,7 @@ export function buildDaemonPod(set: DaemonSet, name: string, node: string): Kube
   const isThatNode = { key: 'metadata.name', operator: 'In', values: [node] };
   const only = { nodeSelectorTerms: [{ matchFields: [isThatNode] }] };
   const nodeAffinity = { ...affinity.nodeAffinity, requiredDuringSchedulingIgnoredDuringExecution: only };
-  const pod = podFromTemplate(set as KubeObject, name, template, hashLabel(set as KubeObject));
+  const pod = podFromTemplate(set, name, template, hashLabel(set));
   const tolerations = tolerationsOf(template.spec);
   return { ...pod, spec: { ...pod.spec, affinity: { ...affinity, nodeAffinity }, tolerations } };
 }

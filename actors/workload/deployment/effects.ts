@@ -1,12 +1,13 @@
 // Effects of the Deployment actor: creates, scales and deletes ReplicaSets. All are idempotent, and the machine makes
 // the decisions.
+
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
+import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { REVISION, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
@@ -59,8 +60,8 @@ async function isOwnReplicaSet(
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(key);
   if (entry?.operation !== 'put') return true;
-  const set = decodeRecord(entry.value, key).object as KubeObject<{ template: PodTemplate }>;
-  const isOurs = controllerOf(set as KubeObject)?.uid === scope.uid;
+  const set = decodeRecord(entry.value, key).object as ReplicaSet;
+  const isOurs = controllerOf(set)?.uid === scope.uid;
   return isOurs && canonicalTemplate(set.spec!.template) === canonicalTemplate(template);
 }
 

@@ -57,7 +57,7 @@ export function buildReplicaSet(deployment: Deployment, hash: string, revision: 
   const labels = { ...template.metadata?.labels, [HASH_LABEL]: hash };
   const { replicas, surge } = rolloutBounds(spec!);
   const annotations = {
-    ...userAnnotationsOf(deployment as KubeObject),
+    ...userAnnotationsOf(deployment),
     ...replicaAnnotations(replicas, replicas + surge),
   };
   return {
@@ -68,7 +68,7 @@ export function buildReplicaSet(deployment: Deployment, hash: string, revision: 
       namespace: metadata.namespace,
       labels,
       annotations: { ...annotations, [REVISION]: String(revision) },
-      ownerReferences: [controlledBy(deployment as KubeObject)],
+      ownerReferences: [controlledBy(deployment)],
     },
     spec: {
       replicas: 0,

@@ -40,7 +40,7 @@ export function buildJobPod(job: Job, name: string, index: number | undefined): 
         annotations: { ...metadata.annotations, ...indexLabel },
       }),
       finalizers: [...(metadata.finalizers ?? []), JOB_TRACKING],
-      ownerReferences: [controlledBy(job as KubeObject)],
+      ownerReferences: [controlledBy(job)],
     },
     spec: {
       ...spec,

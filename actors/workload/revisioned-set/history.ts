@@ -6,7 +6,6 @@ import {
   type ControllerRevision,
   controllerRevisionKind,
 } from '../../../schemas/workload/controller-revision.ts';
-import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
 import { userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
@@ -16,10 +15,10 @@ import {
   deleteObject,
   outdated,
 } from '../../kernel/dispatch/writes.ts';
-import type { ActorContext } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { hashLabel, templateHash } from './hash.ts';
+import type { ControllerContext } from './plan.ts';
 
 export const ControllerRevisions = passiveActor(controllerRevisionKind);
 
@@ -30,8 +29,8 @@ export function observeHistory({
   context,
   owned,
   view,
-}: ObserveScope<ActorContext>): DependentsOutdated | undefined {
-  const set = context.object as DaemonSet;
+}: ObserveScope<ControllerContext>): DependentsOutdated | undefined {
+  const set = context.object;
   const body = revisionFor(set);
   const { key } = createObject(controllerRevisionKind, body);
   const all = owned(controllerRevisionKind);
@@ -50,17 +49,17 @@ export function observeHistory({
 }
 
 /** `data` is the patch that kubectl applies to roll back. */
-function revisionFor(set: DaemonSet): KubeObject {
+function revisionFor(set: ControllerContext['object']): KubeObject {
   const { metadata, spec } = set;
   return {
     apiVersion: 'apps/v1',
     kind: 'ControllerRevision',
     metadata: {
-      name: `${metadata.name}-${templateHash(set as KubeObject)}`,
+      name: `${metadata.name}-${templateHash(set)}`,
       namespace: metadata.namespace,
-      labels: { ...spec!.template.metadata?.labels, ...hashLabel(set as KubeObject) },
-      annotations: userAnnotationsOf(set as KubeObject),
-      ownerReferences: [controlledBy(set as KubeObject)],
+      labels: { ...spec!.template.metadata?.labels, ...hashLabel(set) },
+      annotations: userAnnotationsOf(set),
+      ownerReferences: [controlledBy(set)],
     },
     data: { spec: { template: { ...spec!.template, $patch: 'replace' } } },
   };

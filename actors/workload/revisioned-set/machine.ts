@@ -1,10 +1,15 @@
 // The state machine shared by DaemonSets and StatefulSets. It creates and deletes the pods that the kind's plan
 // specifies.
 
-import { enqueueActions, setup } from 'xstate';
+import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
 import type { AnyType } from '../../../schemas/any.ts';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import {
+  effect,
+  kernelEffects,
+  machineTypes,
+  type WithContext,
+} from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import type { RecordUpgrade } from '../../kernel/store/record.ts';
 import { recordRefusal } from '../back-off.ts';
@@ -59,22 +64,23 @@ function setupFor(strategy: ControllerStrategy) {
   });
 }
 
-export function controllerMachine(strategy: ControllerStrategy) {
+/** The machine is typed with the context of the strategy's kind. */
+export function controllerMachine<C extends ControllerContext>(strategy: ControllerStrategy<C>) {
   const states = statesOf(strategy);
   const writes = pendingWrites(states, 'scaling', {
     createPods: ({ making }) => ({ pods: making }),
     deletePods: ({ ending }) => ({ pods: ending }),
   });
-  return setupFor(strategy).createMachine({
+  const machine = setupFor(strategy).createMachine({
     id: strategy.id,
     context: ({ input }) => ({ ...input, ...strategy.initial }),
     initial: 'progressing',
     on: {
       'pods.seen': {
         guard: ({ context, event }) =>
-          needsControllerUpdate(context, event, strategy.plan(context, event, event.at).context),
+          needsControllerUpdate(context, event, strategy.plan(context as C, event, event.at).context),
         actions: enqueueActions(({ context, event, enqueue }) => {
-          const after: ControllerContext = strategy.plan(context, event, event.at).context;
+          const after: ControllerContext = strategy.plan(context as C, event, event.at).context;
           enqueue.assign({ refusal: undefined, ...after });
           if (event.history) enqueue({ type: 'writeObjects', params: event.history });
           const added = writes.added(context, {
@@ -114,4 +120,5 @@ export function controllerMachine(strategy: ControllerStrategy) {
       gone: { type: 'final' },
     },
   });
+  return machine as AnyStateMachine as WithContext<typeof machine, C>;
 }

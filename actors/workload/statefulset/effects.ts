@@ -3,7 +3,6 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
@@ -13,11 +12,11 @@ import type { RequestedPod } from './plan.ts';
 import { buildStatefulPod, statefulPodClaims } from './pod.ts';
 
 /** Creates the pods, which are keyed by name, each after its claims. */
-const createStatefulPods: PerformEffect = async (
+const createStatefulPods: PerformEffect<StatefulSet> = async (
   { pods }: { pods: Readonly<Record<string, RequestedPod>> },
   scope,
 ) => {
-  const set = scope.object as StatefulSet;
+  const set = scope.object;
   const bodyOf = async (name: string) => {
     await Promise.all(statefulPodClaims(set, name).map((claim) => ensureClaim(claim, scope)));
     return buildStatefulPod(set, name, pods[name]!);
@@ -44,7 +43,7 @@ async function ensureClaim(claim: VolumeClaim, scope: EffectScope): Promise<void
     return;
   }
   try {
-    await scope.ask(id, { type: 'object.create', body: claim as KubeObject });
+    await scope.ask(id, { type: 'object.create', body: claim });
   } catch (error) {
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
   }

@@ -12,12 +12,11 @@ import type { View } from '../../kernel/store/view.ts';
 import { claimKey } from '../../volume/pod-claims.ts';
 import type { ObservedPod } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
-import type { ControllerContext } from '../revisioned-set/plan.ts';
-import { strategy } from './plan.ts';
+import { type StatefulContext, strategy } from './plan.ts';
 import { ordinalOf, statefulPodClaims } from './pod.ts';
 
-export function observePods(scope: ObserveScope<ControllerContext>): Observed {
-  const set = scope.context.object as StatefulSet;
+export function observePods(scope: ObserveScope<StatefulContext>): Observed {
+  const set = scope.context.object;
   const hasOrdinal = ({ name }: { readonly name: string }) => ordinalOf(set, name) !== undefined;
   const owned = scope.owned(podKind);
   const pods = owned.map((entry) => podSummary(entry).seen).filter(hasOrdinal);

@@ -19,8 +19,8 @@ export function ordinalOf({ metadata }: Pick<KubeObject, 'metadata'>, pod: strin
 export function buildStatefulPod(set: StatefulSet, name: string, { template }: RequestedPod): KubeObject {
   const spec = { ...set.spec!, ...(template && { template }) };
   const identity = { [NAME_LABEL]: name, [INDEX_LABEL]: String(ordinalOf(set, name)) };
-  const labels = { ...hashLabel(set as KubeObject, template), ...identity };
-  const pod = podFromTemplate(set as KubeObject, name, spec.template, labels);
+  const labels = { ...hashLabel(set, template), ...identity };
+  const pod = podFromTemplate(set, name, spec.template, labels);
   const own = { hostname: name, ...(spec.serviceName && { subdomain: spec.serviceName }) };
   return { ...pod, spec: { ...withClaims(spec, (claim) => `${claim}-${name}`).spec, ...own } };
 }

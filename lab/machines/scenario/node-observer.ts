@@ -11,8 +11,7 @@ import type { Container } from '../../../actors/node/ports/runtime-types.ts';
 import { statePaths } from '../../../daemon/state-directory.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { packageFile } from '../../../messaging/system/package-files.ts';
-import type { Untyped } from '../../../schemas/any.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { Service } from '../../../schemas/service/kind.ts';
 import { pathOf } from '../../engine/objects.ts';
 import { enterMachineCommand } from '../power.ts';
 
@@ -26,9 +25,9 @@ export interface ServiceAddress {
 }
 
 /** The first TCP port of a Service that has a selector and a cluster IP. */
-export function addressOf(service: KubeObject<Untyped>): ServiceAddress | undefined {
-  const { clusterIP, selector, ports = [] } = service.spec;
-  const first = ports.find(({ protocol }: { protocol: string }) => protocol === 'TCP');
+export function addressOf(service: Service): ServiceAddress | undefined {
+  const { clusterIP, selector, ports = [] } = service.spec!;
+  const first = ports.find(({ protocol }) => protocol === 'TCP');
   if (!first || !selector || !clusterIP || clusterIP === 'None') return undefined;
   const { appProtocol, name = '', port } = first;
   const isHttp = appProtocol ? appProtocol === 'http' : /^http(-|$)/.test(name) || [80, 8080].includes(port);

@@ -15,7 +15,7 @@ function rolledBackDeployment(deployment: Deployment, template: PodTemplate, set
   const { metadata, spec } = deployment;
   const { [HASH_LABEL]: _hash, ...labels } = template.metadata?.labels ?? {};
   // The Deployment keeps its own revision and last-applied annotations.
-  const userAnnotations = userAnnotationsOf(deployment as KubeObject);
+  const userAnnotations = userAnnotationsOf(deployment);
   const own = Object.entries(metadata.annotations ?? {}).filter(
     ([name]) => !Object.hasOwn(userAnnotations, name),
   );

@@ -15,7 +15,7 @@ const pod = (name: string, more: Partial<ObservedPod> = {}): ObservedPod => ({
   name,
   uid: `uid-${name}`,
   node: 'n1',
-  template: templateHash(object),
+  template: templateHash(object as StatefulContext['object']),
   phase: 'Running',
   leaving: false,
   createdAt: 1_000,

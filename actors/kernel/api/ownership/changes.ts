@@ -29,13 +29,7 @@ export const LAST_APPLIED_PATH = [METADATA_PATH, 'f:annotations', `f:${LAST_APPL
 
 /** The part of the object that a write to this subresource can own. */
 export function ownablePart(object: KubeObject, { kind, subresource }: FieldScope): Record<string, unknown> {
-  const {
-    apiVersion: _version,
-    kind: _kind,
-    metadata,
-    status,
-    ...part
-  } = object as KubeObject & Record<string, unknown>;
+  const { apiVersion: _version, kind: _kind, metadata, status, ...part } = object;
   if (subresource === 'status') return { status };
   const { annotations, finalizers, generateName, labels, ownerReferences } = metadata;
   part.metadata = { annotations, finalizers, generateName, labels, ownerReferences };

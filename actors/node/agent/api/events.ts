@@ -72,7 +72,7 @@ export function readRun(
   mountsTokens = false,
 ): { pod: Pod; fence: number; policyRevision?: number } {
   const run = read(Run, value);
-  const pod = run.pod as unknown as Pod;
+  const pod = run.pod as Pod;
   checkUid(pod.metadata?.uid);
   for (const name of [pod.metadata.name, pod.metadata.namespace ?? 'default']) {
     if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9.-]*$/.test(name)) {

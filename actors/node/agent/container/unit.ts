@@ -146,7 +146,7 @@ export class ContainerUnit {
   /** Performs an effect, and drops its result if another run has started in the meantime. */
   private async perform(effect: Effect, scope: ContainerScope): Promise<AnyEventObject | undefined> {
     const event = await performContainer(effect, scope);
-    const { id } = (effect.params ?? {}) as { readonly id?: string };
+    const { id }: { readonly id?: string } = effect.params ?? {};
     return id === undefined || id === this.id ? event : undefined;
   }
 

@@ -90,14 +90,14 @@ export class QueuedPods {
   }
 
   /** Applies a change of a pod. Returns the pod if it is unschedulable or being scheduled. */
-  applyChange(key: string, now: ViewEntry | undefined): QueuedPod | undefined {
+  applyChange(key: string, now: ViewEntry<Pod> | undefined): QueuedPod | undefined {
     const value = now?.record.actor.value;
     const isTerminating = now?.record.object.metadata.deletionTimestamp !== undefined;
     if (!now || isTerminating || (value !== 'unschedulable' && value !== 'placing')) {
       this.pods.delete(key);
       return undefined;
     }
-    const queued = new QueuedPod(now as ViewEntry<Pod>, this.pods.get(key));
+    const queued = new QueuedPod(now, this.pods.get(key));
     this.pods.set(key, queued);
     return queued;
   }

@@ -9,6 +9,7 @@
 
 import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Timer } from '../../../../messaging/ports.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Notify, SourceHost } from '../../../kernel/dispatch/watch.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { schedulingBackOffMs } from '../../binding.ts';
@@ -75,7 +76,7 @@ export class SchedulingQueue {
     this.checkTimer?.cancel();
   }
 
-  private onPodChange(key: string, now: ViewEntry | undefined): void {
+  private onPodChange(key: string, now: ViewEntry<Pod> | undefined): void {
     const pod = this.waiting.applyChange(key, now);
     if (!pod?.isPlacing && this.requeued.delete(key)) this.schedulePass();
     if (!pod || pod.isPlacing) return;

@@ -38,7 +38,7 @@ export class ServiceTable {
     this.objects.set(key, object);
     const service = serviceOf(plural, object);
     if (service === undefined) return touched;
-    if (plural === 'services') this.services.set(service, object as Service);
+    if (plural === 'services') this.services.set(service, object);
     else {
       const serviceSlices = this.slices.get(service) ?? new Map<string, EndpointSlice>();
       this.slices.set(service, serviceSlices.set(key, object as EndpointSlice));

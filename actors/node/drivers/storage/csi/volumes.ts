@@ -39,13 +39,13 @@ const MODES: Readonly<Record<string, string>> = {
 };
 
 /** The `csi` source of a PersistentVolume. */
-interface CsiSource {
+type CsiSource = {
   readonly driver: string;
   readonly volumeHandle: string;
   readonly fsType?: string;
   readonly readOnly?: boolean;
   readonly volumeAttributes?: Readonly<Record<string, string>>;
-}
+};
 
 interface AccessType {
   readonly isBlock: boolean;
@@ -53,7 +53,7 @@ interface AccessType {
   readonly mountOptions: readonly string[] | undefined;
 }
 
-const sourceOf = ({ source }: Pick<MachineVolume, 'source'>) => source.csi as unknown as CsiSource;
+const sourceOf = ({ source }: Pick<MachineVolume, 'source'>) => source.csi as CsiSource;
 
 function capability(mode: string, { isBlock, fsType = '', mountOptions = [] }: AccessType): Wire {
   const access = isBlock ? { block: {} } : { mount: { fsType, mountFlags: mountOptions } };
