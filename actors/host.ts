@@ -196,7 +196,10 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   return { kernel, ranges, stop, crash, [Symbol.asyncDispose]: stop };
 }
 
-/** Creates the objects that every cluster starts with, unless they exist. */
+/**
+ * Creates the objects that every cluster starts with, unless they exist. In the warning about the load balancer pool,
+ * `wanted` is the configured pool and `is` the stored one.
+ */
 async function createInitialObjects(
   { router, view, world }: Host,
   ranges: ServiceRanges,

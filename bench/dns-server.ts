@@ -1,5 +1,7 @@
 // Runs the DNS server alone in a worker thread, with a zone of Services and real sockets. Posts its port to the parent
 // thread.
+//
+// The view is a stub that is always synced, and the forwarder never queries an upstream server.
 import { parentPort, workerData } from 'node:worker_threads';
 import { DnsQueryHandler } from '../actors/node/agent/network/dns/query-handler.ts';
 import { Zone } from '../actors/node/agent/network/dns/zone.ts';

@@ -1,5 +1,7 @@
 // Measures the nftables rules of Services in a separate network namespace: loading 1,000 Services with 10 endpoints
 // each, changing one of them, and the cost of a connection that the rules route.
+//
+// In a route, `isInsideLocal` and `isOutsideLocal` are the internal and external traffic policy `Local`.
 import type { ChildProcess } from 'node:child_process';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { Run } from '../actors/node/drivers/network/real-routes.ts';

@@ -1,4 +1,7 @@
 // The CPU cost of the simulation. `BENCH_BASELINE` names a built checkout of 3e8b1fe, which runs the same workloads.
+//
+// `swarm` holds the settings of a run, in which `blows` are the injected faults and `safetyMs` is the duration of the
+// fault phase. `broken` is the error of a failed run.
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';

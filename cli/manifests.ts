@@ -15,7 +15,7 @@ export interface FileOptions {
 
 /**
  * Runs `perform` for every object in the files, in order. Reports each failure and resolves to their number. Rejects
- * immediately if the cluster is unreachable.
+ * immediately if the cluster is unreachable. `what` names the operation in errors, such as `apply` and `applying`.
  */
 export async function forEachManifest(
   session: Session,

@@ -105,7 +105,9 @@ export class Session {
     return this.#closed;
   }
 
-  /** Prints once, on a terminal, that the command is waiting for the cluster. */
+  /**
+   * Called when the client retries a request. Prints once, on a terminal, that the command is waiting for the cluster.
+   */
   #warnWaiting(): void {
     if (this.#hasWarnedWaiting || !this.io.stderr.isTty) return;
     this.#hasWarnedWaiting = true;

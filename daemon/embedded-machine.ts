@@ -1,5 +1,6 @@
 // Runs this machine as the node of an embedded cluster. The state directory has the same layout and plan file as with
-// `troupe up`, so that `troupe down` can clean up after a program that was killed.
+// `troupe up`, so that `troupe down` can clean up after a program that was killed. The node option `note` records an
+// Event.
 import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';

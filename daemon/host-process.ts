@@ -1,5 +1,5 @@
 // `troupe host`: runs a host in the foreground until it is signalled to stop. It logs to standard error, one JSON
-// object per line.
+// object per line. The log field `cure` is the suggested fix for a warning.
 
 import { startHost } from '../actors/host.ts';
 import type { HostOptions } from '../actors/kernel/host-options.ts';

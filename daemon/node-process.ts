@@ -110,7 +110,8 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     });
     const note = createEventRecorder(world, cluster, name);
     const node = await startNodeAgent({ ...options, paths, world, cluster, shards, podNetwork, note });
-    // If the agent fails to start, the process exits and the supervisor restarts it.
+    // If the agent fails to start or its connection fails permanently (`refused`), the process exits and the supervisor
+    // restarts it.
     const failed = Promise.race([node.ready.then(() => untilAborted(signal)), refused]).catch(
       async (error: unknown) => {
         await node.stop(false);
@@ -217,7 +218,10 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
   };
 }
 
-/** Records Events through the NATS API, like every other write from a node. */
+/**
+ * Records Events through the NATS API, like every other write from a node. The agent takes this function as `note`, and
+ * `notesInFlight` limits the concurrent Event writes.
+ */
 function createEventRecorder(world: World, cluster: string, node: string): RecordEvent {
   const { clock, trace } = world;
   const wire = new Wire({ world, cluster, node, shards: 1, limits: AGENT_LIMITS });

@@ -21,7 +21,10 @@ export interface SigningHandlerOptions {
   readonly bucket: Bucket;
 }
 
-/** Returns undefined if this host has no signing keys. Errors: `SETUP` if they cannot be read. */
+/**
+ * The handlers call `share` to encrypt the signing keys for a joining host's public key, `sealTo`. Returns undefined if
+ * this host has no signing keys. Errors: `SETUP` if they cannot be read.
+ */
 export function startSigningHandlers({
   directory,
   host,

@@ -9,7 +9,10 @@ import { type Bus, connectNats, silentTrace, systemClock, systemRandom } from 't
 
 const VERBS = ['provision', 'expand', 'unprovision'];
 
-/** Handles one JSON request, `{ name, sizeBytes, … }`. Requests may be repeated, so it is idempotent. */
+/**
+ * Handles one JSON request, `{ name, sizeBytes, … }`. Requests may be repeated, so it is idempotent. `isOnNode: false`
+ * in the reply means that every node can use the volume.
+ */
 function handleRequest(
   verb: string,
   { name, sizeBytes }: { name: string; sizeBytes: number },

@@ -1,5 +1,6 @@
 // Writes HTTP responses: JSON (gzipped if it is large and the client accepts that), plain text and streams. Errors are
-// written as a Kubernetes Status. Buffering is bounded, so a slow client cannot exhaust memory.
+// written as a Kubernetes Status. A slow client cannot exhaust memory: it is disconnected after `limits.unreadMs`
+// without reading, or when more than `limits.unreadBytes` are buffered.
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { statusOf } from '../messaging/envelope.ts';

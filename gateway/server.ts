@@ -139,7 +139,8 @@ async function shutDown(
   inFlight: InFlightResponses,
   { clock, limits }: ServerOptions,
 ): Promise<void> {
-  // The server's own `close` would discard data that is written but not yet sent.
+  // Waits up to the grace period `endMs`, because the server's own `close` would discard data that is written but not
+  // yet sent.
   await clock.sleep(limits.endMs, inFlight.drained());
   for (const socket of sockets) socket.end();
   const allClosed = new AbortController();

@@ -203,7 +203,10 @@ interface Startup {
   readonly machine: EmbeddedMachine | undefined;
 }
 
-/** Starts the hosts, then the nodes, and waits until the nodes are Ready. */
+/**
+ * Starts the hosts, then the nodes, and waits until the nodes are Ready. The nodes record Events (`note`) through the
+ * first host that is still running.
+ */
 async function startMembers(
   options: ClusterOptions,
   { cluster, targets, worldOf, closers, machine }: Startup,

@@ -1,4 +1,5 @@
-// A simulated node: the real agent on an in-memory container runtime and disk. Only the machine is simulated.
+// A simulated node: the real agent on an in-memory container runtime and disk. Only the machine is simulated. The
+// option `note` records Kubernetes Events.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/reservations.ts';
 import type { RecordEvent } from '../actors/node/agent/scope.ts';

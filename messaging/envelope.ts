@@ -30,7 +30,10 @@ export const HEADER = {
   sequence: 'Troupe-Sequence',
   /** Streams: the last sequence number sent, in a message that has no number of its own. */
   last: 'Troupe-Last',
-  /** Streams: `<node>.<token>`, which identifies the subjects that both sides switch to after the stream opens. */
+  /**
+   * Streams: the rendezvous ID, `<node>.<token>`, which identifies the subjects that both sides switch to after the
+   * stream opens.
+   */
   meeting: 'Troupe-Stream',
   /** Streams: the channel that the bytes belong to, such as `stdout`. */
   channel: 'Troupe-Channel',

@@ -41,7 +41,7 @@ export const HOST_SYSTEM_PERMISSIONS: Permissions = {
   subscribe: ['_INBOX.>'],
 };
 
-/** Undefined means full access to the account. */
+/** Undefined means full access to the account. `beat` is the subject of a node's heartbeats. */
 export function permissionsOf({ role, name }: Member, cluster: string): Permissions | undefined {
   const subjects = subjectsOf(cluster);
   const inbox = `${inboxPrefixOf({ role, name })}.>`;

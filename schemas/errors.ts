@@ -2,7 +2,7 @@
 // reason, the HTTP status and whether a retry can help. The documentation is generated from this table, and a spec
 // checks every entry. Programmer errors are not listed: they crash the activation, and supervision handles them.
 
-/** The meaning of each code. `retry`: the same request may succeed later. */
+/** The meaning of each code. `retry`: the same request may succeed later. `about`: its description in the docs. */
 export const ERRORS = {
   BAD_REQUEST: { reason: 'BadRequest', http: 400, retry: false, about: 'the request is malformed' },
   UNAUTHORIZED: { reason: 'Unauthorized', http: 401, retry: false, about: 'the client is not authenticated' },

@@ -26,7 +26,7 @@ function jsonOf(value: unknown): string {
   }
 }
 
-/** The validation results for one object. */
+/** The validation results for one object. `clean` is true if there are no errors. */
 export class Findings {
   readonly causes: Cause[] = [];
   /** The paths of unknown fields. */

@@ -18,7 +18,7 @@ export interface NodeVerdict {
   readonly victims?: readonly string[];
 }
 
-/** A summary of the scheduling decision at the time of binding. */
+/** A summary of the scheduling decision at the time of binding. A report has it as `decided`. */
 export interface SchedulingDecision {
   readonly at: string;
   /** The number of nodes, and of feasible nodes. */

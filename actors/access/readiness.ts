@@ -1,4 +1,5 @@
-// Checks whether this host can serve a consistent read, for a gateway's `/readyz`.
+// Checks whether this host can serve a consistent read, for a gateway's `/readyz`. `isHeard` is false if the host has
+// missed its own heartbeats because it was paused or disconnected.
 import { READINESS_MS, type Readiness } from '../../messaging/access.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { succeedsWithin } from '../kernel/store/freshness.ts';

@@ -103,8 +103,9 @@ export class AccessService {
   }
 
   /**
-   * Limits the pending work. Rejects the request if the host may have missed a revocation, which includes a lost
-   * quorum.
+   * Limits the pending work. Rejects the request if the host may have missed a revocation: it has missed its own
+   * heartbeats (`isHeard` is false), its view is not in sync with the store (`isWhole` is false), or the quorum is
+   * lost.
    */
   private async runIfAdmitted<T>({ data }: Message, work: () => Promise<T>): Promise<T> {
     const { isHeard, view, name, limits } = this.host;

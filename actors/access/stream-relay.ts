@@ -1,6 +1,7 @@
 // Relays the frames of a log, exec, attach or port-forward stream between a limited user and a node. A permission for
-// the nodes' stream subjects would expose the streams of all users, so the user stays on its own inbox. Flow control
-// is end to end, and the relay buffers nothing.
+// the nodes' stream subjects would expose the streams of all users, so the user stays on its own inbox. Flow control is
+// end to end, and the relay buffers nothing. The header `Troupe-Stream` requests and returns the rendezvous: the
+// stream's own subjects, `up` to the node and `down` from it.
 import { untilRevoked } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import type { Message, Subscription, Timer, World } from '../../messaging/ports.ts';

@@ -31,7 +31,8 @@ export const namespaceMachine = setup({
         'object.deleted': 'draining',
       },
     },
-    // Deletes the namespace's objects repeatedly, since some may be created late or be slow to terminate.
+    // Deletes the namespace's objects repeatedly, with the backoff delay `again`, since some may be created late or be
+    // slow to terminate.
     draining: {
       entry: 'drain',
       after: { again: { target: 'draining', reenter: true, actions: 'count' } },

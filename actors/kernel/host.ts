@@ -1,6 +1,6 @@
 // A host runs actors. It leases shards, subscribes to their mailboxes, keeps the activations, fires deadlines, performs
-// effects and serves the NATS API. It starts and stops in stages. A crash in any stage is safe, because all durable
-// state is in the records.
+// effects and serves the NATS API (unless the option `door` is false). It starts and stops in stages. A crash in any
+// stage is safe, because all durable state is in the records. `notes` is its recorder of Kubernetes Events.
 
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, idOfKey, shardOf } from '../../messaging/identity.ts';

@@ -1,5 +1,6 @@
 // The part of a Node's status that clients write: extended resources, their own conditions, and any other field that
-// the node's agent does not report. For a Node without an agent, that is the whole status.
+// the node's agent does not report. For a Node without an agent, that is the whole status. The stored field `described`
+// holds the status that the agent last reported.
 import { Findings } from '../../schemas/findings.ts';
 import { type NodeStatus, nodeKind } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';

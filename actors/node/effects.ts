@@ -1,6 +1,7 @@
 // Effects of the Node actor: allocates a pod CIDR and records Events. Each CIDR is a key in the store, and the node
 // that creates the key owns it, so no coordinator is needed. The key outlives a deleted node, whose pods may still use
-// its addresses. Another node takes it over only if no better CIDR is available.
+// its addresses. Another node takes it over only if no better CIDR is available. The effect `claimCidr` allocates the
+// CIDR, and `note` and `noteReadiness` record Events.
 import { type ActorId, hashOf, keyOf } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -5,7 +5,7 @@ import { meta } from '../../schemas/meta.ts';
 import { MachineStatus } from '../../schemas/protocols/node.ts';
 import { NodeClaim } from '../../schemas/protocols/node-holder.ts';
 
-/** The agent reports its machine's capacity, addresses, versions and conditions. */
+/** The agent reports its machine's status: capacity, addresses, versions and conditions. */
 export const NodeDescribed = t.intersection(
   [
     t.type({ type: t.literal('node.described'), status: MachineStatus }),
@@ -22,11 +22,14 @@ export const NodeDescribed = t.intersection(
   'NodeDescribed',
 );
 
-/** The node's heartbeat has timed out, or has resumed. */
+/** The node's heartbeat has timed out (`node.silent`), or has resumed (`node.heard`). */
 export const NodeSilent = t.type({ type: t.literal('node.silent') }, 'NodeSilent');
 export const NodeHeard = t.type({ type: t.literal('node.heard') }, 'NodeHeard');
 
-/** The eviction rate limiter allows evicting the pods of a node that is not ready, or withdraws that permission. */
+/**
+ * The eviction rate limiter allows evicting the pods of a node that is not ready (`node.evict`), or withdraws that
+ * permission (`node.spare`).
+ */
 export const NodeEvict = t.type({ type: t.literal('node.evict') }, 'NodeEvict');
 export const NodeSpare = t.type({ type: t.literal('node.spare') }, 'NodeSpare');
 

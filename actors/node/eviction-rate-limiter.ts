@@ -20,7 +20,7 @@ import {
   zoneOf,
 } from './zones.ts';
 
-/** States of a Node actor whose agent has registered the node. */
+/** States of a Node actor whose agent has registered the node. `silent` means that its heartbeat has timed out. */
 const REGISTERED_STATES: ReadonlySet<unknown> = new Set(['ready', 'silent']);
 
 interface TrackedNode extends NodeHealth {
@@ -49,7 +49,9 @@ export class EvictionRateLimiter {
     this.stopListening();
   }
 
-  /** Returns the nodes that must start or stop evicting now, with the event for each. */
+  /**
+   * Returns the nodes that must start or stop evicting now, with the event for each. `node.spare` stops the eviction.
+   */
   due(): ReadonlyMap<string, 'node.evict' | 'node.spare'> {
     const due = new Map<string, 'node.evict' | 'node.spare'>();
     if (this.unready === 0) return due;

@@ -1,6 +1,7 @@
 // Tracks which machine holds a node's name. There is one holder at a time, identified by an increasing epoch. Messages
 // from a machine with an older epoch are rejected, and it ignores requests for a newer one. Another machine is refused
-// the name until the holder's heartbeats stop. Pure.
+// the name until the holder's heartbeats stop. Pure. Stored names: `heldAt` is when the holder got the name, and
+// `contested` is the last request from another machine.
 import type { NodeNameGrant, NodeNameHolder } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 

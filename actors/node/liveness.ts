@@ -1,5 +1,6 @@
-// The read model of node heartbeats. A Node actor reconciles when its heartbeat stops or returns, and when the
-// eviction rate limiter reaches it. Heartbeats never touch the durable bucket.
+// The read model of node heartbeats. A Node actor reconciles when its heartbeat stops or returns, and when the eviction
+// rate limiter reaches it. Heartbeats never touch the durable bucket. Events: `node.silent` reports a heartbeat
+// timeout, and `node.heard` that heartbeats have resumed.
 
 import { decode } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';

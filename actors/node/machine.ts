@@ -1,5 +1,10 @@
 // The state machine of the Node actor: the agent reports the node's status, the node gets a pod CIDR, and it is ready
 // while its heartbeats arrive. It performs no I/O.
+//
+// Stored and sent names: the agent reports its status in `node.described`, which is kept as `described`. `node.claim`
+// requests the node name, and `contested` records a request from another machine. The state `claiming` allocates the
+// pod CIDR. The state `silent` follows a heartbeat timeout, until `node.heard`. `node.spare` stops eviction, and the
+// effects `note` and `noteReadiness` record Events.
 
 import { assign, setup } from 'xstate';
 import type { Node, NodeStatus } from '../../schemas/node.ts';

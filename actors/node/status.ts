@@ -1,4 +1,7 @@
 // Computes a Node's status from the agent's report and the state of its heartbeat. Pure.
+//
+// The Node actor is `silent` after its heartbeats have stopped, and `undescribed` before the agent has reported the
+// node's status.
 import { findCondition } from '../../schemas/conditions.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';

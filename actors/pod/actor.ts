@@ -1,4 +1,6 @@
 // Defines the Pod kind from its machine, events, effects and status.
+//
+// In the definition, `answer` builds the reply to an event, and `absent` builds it when the pod does not exist.
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Pod as PodObject, podKind } from '../../schemas/pod/kind.ts';
 import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts';

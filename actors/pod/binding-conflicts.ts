@@ -6,6 +6,10 @@
 // earlier one. If the pod violates a rule given those earlier bindings, it is unbound. Later bindings are ignored,
 // since their pods run the same check. Of two conflicting pods, exactly one therefore moves, without a lock or any
 // message between hosts (docs/decisions/0007-scheduling-conflicts.md).
+//
+// A placed pod's `standing` is `bound` until this check passes, then `settled`, or `yielding` while it is being
+// unbound. In its `rules`, `attracts` is required affinity, `repels` is required anti-affinity, and `prefers` holds the
+// preferred terms. `spread` holds its topology spread constraints.
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';

@@ -1,4 +1,8 @@
 // Updates of a Pod actor's context for binding, unbinding and failed scheduling, and the scheduling backoff. Pure.
+//
+// Stored names: `unplaced` is the message of the last failed scheduling attempt, `asked` holds the refusals of nodes
+// that appeared feasible, and `helpedBy` holds the queueing hints. `counted` is the node that the report `counter`
+// belongs to, and `pinned` means that the user set `nodeName`.
 
 import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,5 +1,8 @@
 // Computes a Pod actor's context after a node report, a user's status update or a change in node health. The Ready
 // condition depends on the containers, the readiness gates and the node. Pure.
+//
+// Stored names: `foreign` holds the conditions that external clients set. In a report, `gone` means that the node has
+// removed the pod, and `ending` that the node knows the pod is terminating.
 
 import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

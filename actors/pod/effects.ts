@@ -2,6 +2,13 @@
 // run, update and stop the pod. Each is idempotent. Nodes and victims are chosen by functions of the view
 // (scheduling/attempt.ts, preemption.ts), and binding-conflicts.ts checks a stored binding with the same filters. The
 // results are events: only the machine binds, unbinds or nominates the pod.
+//
+// Results: `pod.held` means that the pod has scheduling gates or another scheduler, and `pod.gaveWay` that its binding
+// conflicts with an earlier one. `order` is the ID of a run request. `repels` holds the anti-affinity terms of an
+// offer, and `note` records an Event.
+//
+// Verdicts on a binding: `stays` (valid), `leaves` (conflict), `waits` (depends on unverified bindings), `lacks`
+// (volumes are not bound yet) and `overtaken` (a newer run request exists).
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

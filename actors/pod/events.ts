@@ -48,13 +48,16 @@ export const PodHeld = t.type({ type: t.literal('pod.held') }, 'PodHeld');
 /** A change may have made the pod schedulable, so scheduling is retried. */
 export const PodPlace = t.type({ type: t.literal('pod.place') }, 'PodPlace');
 
-/** The node refused to run the pod, because the reservation expired and the pod no longer fits. */
+/**
+ * The node refused to run the pod, because the reservation expired and the pod no longer fits. `order` is the ID of the
+ * run request.
+ */
 export const PodRefused = t.type(
   { type: t.literal('pod.refused'), message: t.string, order: t.string },
   'PodRefused',
 );
 
-/** The pod's binding conflicts with a pod that was bound earlier. */
+/** The pod's binding conflicts with a pod that was bound earlier. `order` is the ID of the run request. */
 export const PodBindingConflict = t.type(
   { type: t.literal('pod.gaveWay'), message: t.string, order: t.string },
   'PodBindingConflict',

@@ -1,4 +1,6 @@
 // Kubernetes Events for pods that are evicted or preempted.
+//
+// Each function returns a `note` effect, which records the Event.
 
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

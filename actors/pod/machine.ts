@@ -1,5 +1,12 @@
 // State machine of the Pod actor: schedules the pod, asks its node to run it, stores the node's reports, and terminates
 // the pod when it is deleted. Pure: each state requests its effects on entry, and again after a named delay.
+//
+// States: `placing` schedules the pod, `held` waits for scheduling gates or another scheduler, `yielding` undoes a
+// conflicting binding, and `ended` is the phase Succeeded or Failed.
+//
+// Events: `pod.unplaced` reports that no node fits, `pod.stillUnplaced` that a recheck had the same result, and
+// `pod.gaveWay` a binding conflict. The delays `replace`, `reorder` and `restop` retry scheduling, the run request and
+// the stop request. `order` is the ID of a run request.
 
 import { and } from 'xstate';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,5 +1,9 @@
 // The scheduler's cache of nodes and their pods on one host. The view updates it incrementally. It can lag slightly, so
 // the node's reply to an offer is authoritative.
+//
+// A pod's `standing` is `bound` until its binding is verified, then `settled`, or `yielding` while it is being unbound.
+// A trigger's `help` is the kind of change: `room` means that resources were freed, and `promise` that a node refused
+// an assumed pod.
 
 import { hashOf, idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { Node } from '../../schemas/node.ts';

@@ -1,5 +1,7 @@
 // The inputs of a Pod's reconcile: the health of its node, the claims of its ephemeral volumes, the queue of
 // unschedulable pods, and pod garbage collection. A running pod on a healthy node gets no reconcile message.
+//
+// The event `pod.place` retries the pod's scheduling.
 
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';

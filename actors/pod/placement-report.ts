@@ -1,5 +1,9 @@
 // The `why` verb, which explains a pod's placement. It reports each node's current filter result and score from this
 // host's view, and the decision made at binding. It is read-only and sends nothing to nodes.
+//
+// In the Pod's context, `unplaced` is the last scheduling failure and `asked` holds the nodes' refusals, which the
+// report shows as `answered`. `isFull` and `couldMakeRoom` mean that preemption could help on a node. `words` is the
+// preemption part of the message.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { NodeVerdict, PlacementReport, SchedulingDecision } from '../../schemas/placement-report.ts';

@@ -1,5 +1,7 @@
 // Plans a preemption from this host's view, and confirms it before any victim is evicted. Hosts plan concurrently, so
 // the order in which nominations are stored decides between them (docs/decisions/0007-scheduling-conflicts.md).
+//
+// A refusal with `isFull` is one that preemption could resolve.
 import type { View } from '../kernel/store/view.ts';
 import type { NodeTable } from './node-table.ts';
 import { nominatedAheadOf, nominationOf } from './scheduling/nominated.ts';

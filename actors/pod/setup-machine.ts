@@ -1,4 +1,8 @@
 // Actions, guards and delays of the Pod machine. The statechart is in machine.ts.
+//
+// Stored names: `pod.unplaced` reports that no node fits, `pod.gaveWay` reports a binding conflict, and `order` is the
+// ID of a run request. The delays `replace`, `reorder` and `restop` retry scheduling, the run request and the stop
+// request. The action `leave` unbinds the pod after a conflict, and `restart` resets its attempts.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';

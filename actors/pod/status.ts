@@ -1,5 +1,8 @@
 // Builds a pod's API status from the node's report and the Pod actor's scheduling state, and derives the fact to
 // announce for a status change. Pure.
+//
+// Stored names: `foreign` holds the conditions that external clients set, and `unplaced` and `unplacedAt` are the
+// message and time of the last scheduling failure.
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';

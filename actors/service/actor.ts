@@ -1,4 +1,7 @@
 // Defines the Service kind from its machine, its IP and port allocator, and its status.
+//
+// In the definition, `carry` keeps allocated fields across an update, and `claim` allocates IPs and ports before a
+// write is stored. `balanced` is the stored load balancer assignment.
 
 import { Findings } from '../../schemas/findings.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';

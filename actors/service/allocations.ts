@@ -1,4 +1,6 @@
 // Lists the IPs and ports that a Service holds, from its spec and its load balancer assignment. Pure.
+//
+// `balanced` is the stored name of that assignment.
 
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
 import type { Service } from '../../schemas/service/kind.ts';

@@ -1,4 +1,7 @@
 // Effects of the Service actor: allocates and releases IPs and ports. All are idempotent.
+//
+// `service.balanced` reports the load balancer IP and node that were assigned. `surplus` lists the allocations that are
+// no longer needed.
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { EffectsOf } from '../kernel/registry/define-kind.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';

@@ -1,5 +1,8 @@
 // State machine of a Service. It waits for its load balancer IP, recreates its Endpoint set when that is missing, and
 // releases the IPs and ports that it no longer needs.
+//
+// `service.addressesFree` lists load balancer IPs to try to allocate, and `service.balanced` stores the assignment. The
+// `note` effect records an Event.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';

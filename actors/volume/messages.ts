@@ -1,4 +1,7 @@
 // The storage messages, for the generated reference: subject, sender, purpose, body and reply.
+//
+// The subjects `unprovision` and `unsnapshot` delete a volume and a snapshot. A `mail` subject is the mailbox of an
+// actor.
 import type * as t from 'io-ts';
 import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 import * as snapshots from '../../schemas/protocols/snapshot.ts';

@@ -1,5 +1,8 @@
 // Sends storage requests to a provisioner: either a node that runs it, or a NATS micro service if the provisioner's
 // name is in the domain `nats.troupe.dev`. Services and nodes use the same requests and replies.
+//
+// A request's `answer` is the codec of its reply. `isPatient` turns off the router's retries, since the caller retries
+// with its own backoff.
 import type * as t from 'io-ts';
 import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';

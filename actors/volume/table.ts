@@ -1,5 +1,7 @@
 // A host's cache of volumes, claims, StorageClasses, the pods that use claims and the nodes that run provisioners. The
 // view updates it incrementally. It can lag slightly, so a volume's reply to a request is authoritative.
+//
+// In a claim's stored context, `asks` is the volume being bound and `order` is the provisioning plan.
 import { hashOf, idOfKey } from '../../messaging/identity.ts';
 import type { Node } from '../../schemas/node.ts';
 import { readinessIn, taintsIn } from '../../schemas/node-state.ts';

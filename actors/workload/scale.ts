@@ -30,8 +30,8 @@ export const scale: KindVerb = async (id, body, { name, isHeard, bucket, router,
     if (entry?.operation !== 'put') throw notFound(id);
     return scaleOf(presentRecord(decodeRecord(entry.value, entry.key), entry.revision), paths);
   }
-  // A request that arrived while this host was paused or disconnected was also sent to other hosts, and may have been
-  // superseded since.
+  // `isHeard` is false for a request that arrived while this host was paused or disconnected. Such a request was also
+  // sent to other hosts, and may have been superseded since.
   if (!isHeard)
     throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
   const { metadata = {}, spec } = validateScale(id, body as ScaleBody);

@@ -1,5 +1,7 @@
 // `troupe create`: creates objects from manifest files, or generates a ConfigMap, Secret, Service, Deployment, Job or
 // CronJob from flags.
+//
+// The option `dashed` holds the arguments after `--`.
 import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, captureDashedArgs, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';

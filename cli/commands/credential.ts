@@ -1,4 +1,6 @@
 // `troupe credential`: lists the credentials of joined machines with their expiry, and revokes them.
+//
+// `signs` is true for a machine that holds the cluster's signing keys.
 
 import type { Command } from 'commander';
 import { memberOf } from '../../actors/cluster/joining/member.ts';

@@ -1,5 +1,5 @@
-// `troupe lab`: runs a cluster on isolated machines inside this one, and injects faults: partitions, kills, pauses and
-// latency. No process holds the lab's state; each command finds the lab by its directory and name.
+// `troupe lab`: runs a cluster on isolated machines inside this one, and injects faults: partitions (`cut`), kills,
+// pauses and latency (`slow`). No process holds the lab's state; each command finds the lab by its directory and name.
 import { spawn } from 'node:child_process';
 import { defaultStateDirectory } from '../../daemon/context.ts';
 import { requireCompleteLab } from '../../lab/machines/completeness.ts';

@@ -41,7 +41,11 @@ export const command: CommandDefinition<WhyOptions> = {
   },
 };
 
-/** Formats the pod's state, the scheduling decision, and one row per node. */
+/**
+ * Formats the pod's state, the scheduling decision, and one row per node. In the report, `decided` is the recorded
+ * decision, `refused` is why it filtered out other nodes, and `answered` is a node's response to the last reservation
+ * request.
+ */
 export function formatPlacementReport(report: PlacementReport): string {
   const { metadata, phase, nodeName, nominatedNodeName, message, decided, nodes } = report;
   const name = `${metadata.namespace}/${metadata.name}`;

@@ -33,7 +33,7 @@ export async function machineState(probe: MachineProbe, directory: string): Prom
   };
 }
 
-/** Returns the resources that were added or removed. */
+/** Returns the resources that were added (`left`, for left behind) or removed (`gone`). */
 export function diffMachineState(before: MachineState, after: MachineState): Difference[] {
   const found: Difference[] = [];
   for (const what of Object.keys(before)) {

@@ -1,5 +1,5 @@
-// Subscribes to all subjects of a cluster and summarizes the messages about one pod: sender, receiver and time, in
-// order. It shows only real messages, and counts the unrelated ones.
+// Subscribes to all subjects of a cluster and summarizes the messages about one pod, in order: sender, receiver, time
+// and a short description (`words`). It shows only real messages, and counts the unrelated ones.
 
 import { decode, HEADER } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Message } from '../../messaging/ports.ts';

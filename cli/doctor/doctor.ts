@@ -28,7 +28,7 @@ export function allChecksPass(checks: readonly Check[]): boolean {
   return checks.every(({ verdict }) => verdict !== 'missing');
 }
 
-/** Formats one line per check. */
+/** Formats one line per check: its verdict, its name, the finding (`found`) and the suggested fix (`cure`). */
 export function formatChecks(checks: readonly Check[]): string {
   const lines = checks.map(({ name, verdict, found, cure }) => {
     return `${VERDICT_LABELS[verdict]}\t${name}\t${found}${cure ? ` - fix: ${cure}` : ''}`;

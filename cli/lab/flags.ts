@@ -82,7 +82,10 @@ export function requireLab(session: Session, flags: LabFlags): LabPlan {
   throw new TroupeError('SETUP', `there is no lab "${name}" in ${directory} - is it up? (troupe lab up)`);
 }
 
-/** Parses the requested topology. Errors: a UsageError; `SETUP` if NATS_SERVER is not an executable. */
+/**
+ * Parses the requested topology. `claims` is the capacity that each node reports, and `hostWords` are extra arguments
+ * for each host. Errors: a UsageError; `SETUP` if NATS_SERVER is not an executable.
+ */
 export function parseLabTopology(session: Session, flags: LabFlags): Omit<LabPlanOptions, 'taken' | 'box'> {
   const { name, directory } = locateLab(session, flags);
   return {
@@ -100,7 +103,7 @@ export function parseLabTopology(session: Session, flags: LabFlags): Omit<LabPla
   };
 }
 
-/** Checks that the counts set by flags match the running lab. Errors: `SETUP`. */
+/** Checks that the counts set by flags match the running lab. A machine's `parts` are its roles. Errors: `SETUP`. */
 export function checkSameTopology(
   plan: LabPlan,
   requested: Pick<LabPlanOptions, CountFlag>,

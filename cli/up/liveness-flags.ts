@@ -22,7 +22,10 @@ export function declareLiveness(on: Command): Command {
     .option('--node-eviction-rate <number>', 'failed nodes per second whose pods are evicted (default: 0.1)');
 }
 
-/** Returns undefined if neither flag is set, so that Kubernetes' defaults apply. */
+/**
+ * Converts the grace period to `silentMs`, and the rate to `evictEveryMs`, the interval between nodes. Returns
+ * undefined if neither flag is set, so that Kubernetes' defaults apply.
+ */
 export function parseLivenessFlags(
   flags: LivenessFlags,
   command: string,

@@ -1,4 +1,5 @@
-// Generates Jobs and CronJobs from flags, as `kubectl create` does.
+// Generates Jobs and CronJobs from flags, as `kubectl create` does. `dashed` holds the arguments after `--`, which
+// become the container's command.
 import type { KubeObject } from '../../schemas/object.ts';
 import { controlledBy } from '../../schemas/owner.ts';
 import type { CronJob } from '../../schemas/workload/cron-job.ts';

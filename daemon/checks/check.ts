@@ -1,4 +1,5 @@
-// The result type of machine checks, and the port through which they inspect the machine. Checks are read-only.
+// The result type of machine checks, and the port through which they inspect the machine. Checks are read-only. The
+// fields of a check are also the JSON output of `troupe doctor`.
 
 /** `missing`: Troupe cannot run. `warning`: it runs, but the user should be informed. */
 export type Verdict = 'ok' | 'warning' | 'missing';

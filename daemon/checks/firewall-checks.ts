@@ -21,7 +21,10 @@ interface Rule {
   readonly chain: string;
   /** `accept`, or the chain to jump to. */
   readonly target?: string;
-  /** The rule's only condition, an address match. Null for any other condition; undefined if it matches all packets. */
+  /**
+   * The rule's only condition: the address field `end` must be in `range`. Null for any other condition; undefined if
+   * the rule matches all packets.
+   */
   readonly asks?: { readonly end: AddressField; readonly range: string } | null;
 }
 

@@ -40,7 +40,11 @@ export interface JoinOptions {
   readonly signal: AbortSignal;
 }
 
-/** Errors: `UNAUTHORIZED` for an invalid token, `ALREADY_EXISTS`, `UNAVAILABLE`. */
+/**
+ * Joins and saves the credential. The request's `sealTo` is a public key for which the cluster encrypts its signing
+ * keys, and `keys.by` in the reply is the sender's public key. Errors: `UNAUTHORIZED` for an invalid token,
+ * `ALREADY_EXISTS`, `UNAVAILABLE`.
+ */
 export async function joinCluster(options: JoinOptions): Promise<void> {
   const { token, role, paths, contextFile = paths.context } = options;
   const creds = credsFile(paths, role);

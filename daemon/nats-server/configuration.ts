@@ -1,5 +1,5 @@
 // The files of a private nats-server, in one directory that only its owner can access: the configuration with a random
-// password or the trusted operator, the store, the log, and the settings that a restart reuses.
+// password or the trusted operator, the store, the log, and the settings that a restart reuses (`remembered`).
 
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';

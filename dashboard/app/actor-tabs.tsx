@@ -1,4 +1,5 @@
-// The details of an actor: messages, YAML, Events, and a pod's logs and scheduling.
+// The details of an actor: messages, YAML, Events, and a pod's logs and scheduling. A tab with `isPresentOnly` is
+// hidden for a past time and in a replay. A placement report's `decided` is the recorded scheduling decision.
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { PlacementReport } from '../../schemas/placement-report.ts';

@@ -1,4 +1,5 @@
-// The Actor view: the statechart with the current state, timers and supervision, and tabs with the details.
+// The Actor view: the statechart with the current state, timers and supervision, and tabs with the details. An
+// inspection's `owner` is the host that runs the actor, and `intensity` is its failure limit per `periodMs`, as in OTP.
 import type { ComponentChildren, VNode } from 'preact';
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import { stateLabel, timerLabel } from '../model/states.ts';

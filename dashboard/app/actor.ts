@@ -1,4 +1,5 @@
-// A hook that loads one actor's current state, or its state at the selected time.
+// A hook that loads one actor's current state, or its state at the selected time. A query reloads when its `stamp`
+// changes, and keeps showing its last result while its `subject` stays the same.
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import { conversationLines, type Line } from '../model/conversation.ts';
 import { stateAt } from '../model/lanes.ts';

@@ -1,4 +1,5 @@
-// The Conversation view: a sequence diagram of the messages of an object and of the objects that it owns.
+// The Conversation view: a sequence diagram of the messages of an object and of the objects that it owns (its family).
+// A party is a sender or receiver. A query reloads when its `stamp` changes.
 import type { VNode } from 'preact';
 import {
   conversationLines,

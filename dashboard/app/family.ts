@@ -9,7 +9,7 @@ import { type Result, useQuery } from './query.ts';
 
 const HISTORY_MS = 10_000;
 
-/** The objects that exist now, at the time shown, or were deleted while the page was open. */
+/** The objects that exist now, at the time shown, or were deleted while the page was open (`departed`). */
 export function useKnownItems(): ReadonlyMap<string, Item> {
   const { items, live } = usePage();
   return useMemo(
@@ -18,7 +18,10 @@ export function useKnownItems(): ReadonlyMap<string, Item> {
   );
 }
 
-/** The object, then its descendants with the most recently changed first. Includes deleted descendants. */
+/**
+ * The object, then its descendants with the most recently changed first. Includes deleted descendants, which the
+ * endpoint `former` lists.
+ */
 export function useFamily(key: string | undefined): string[] {
   const known = useKnownItems();
   const former = useQuery<string[]>(key && apiUrl('former', { key })).data;

@@ -1,4 +1,5 @@
-// One row of the map: Services, the tree of owners down to the pods, and volumes.
+// One row of the map: Ingresses and Services (`entries`), the tree of owners down to the pods, and volumes. Objects
+// without an owner are called loose.
 import type { ComponentChildren, VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Branch, Row } from '../model/map.ts';

@@ -31,7 +31,11 @@ export function stateLabel(state: unknown): string {
   return activeLeafStates(state).join(', ');
 }
 
-/** Infers the colour of a state from its name. */
+/**
+ * Infers the colour of a state from its name. Among the built-in states, a node is `undescribed` before its first
+ * status report and `silent` without heartbeats. A pod is `held` while it may not be scheduled yet, `yielding` when it
+ * releases its node after a scheduling conflict, and `forced` after a forced deletion.
+ */
 export function toneOfState(state: unknown): Health | 'action' {
   return TONES.get(activeLeafStates(state)[0]?.split('.').at(-1) ?? '') ?? 'action';
 }

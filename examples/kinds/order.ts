@@ -1,4 +1,5 @@
-// An actor without containers: an order that expires unless it is paid in time.
+// An actor without containers: an order that expires unless it is paid in time. The effect `announce` publishes a fact,
+// and `note` records a Kubernetes Event.
 import * as t from 'io-ts';
 import { defineKind, effect, kernelEffects, machineTypes, type ObjectOf } from 'troupe';
 import { assign, setup } from 'xstate';

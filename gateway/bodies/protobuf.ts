@@ -1,6 +1,7 @@
 // Decodes Kubernetes' Protocol Buffers into the same objects as the JSON encoding. kubectl 1.32 and later sends them
 // and does not fall back to JSON. An unknown field is an error. protobufjs' decoder would skip it silently, so only
-// that library's reader of single values is used. The message tables bound the nesting depth.
+// that library's reader of single values is used. The message tables bound the nesting depth. In them, `many` marks a
+// repeated field or a map, and `keepsEmpty` a field that appears in JSON even when it is empty.
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Field, type Messages, messagesOf, SHARED } from '../../schemas/protobuf/messages.ts';

@@ -80,7 +80,7 @@ interface WatchStart {
   readonly resourceVersion: string;
   /** The next page of existing objects to send. */
   page?: ObjectList;
-  /** Whether a bookmark follows the existing objects. */
+  /** Whether a bookmark marks the end of the existing objects. */
   readonly isMarked?: boolean;
 }
 

@@ -1,4 +1,5 @@
-// An exec or attach client over SPDY, with one stream for each input and output and one for the exit status.
+// An exec or attach client over SPDY, with one stream for each input and output and one for the exit status. After it
+// sends the status, the gateway waits up to `partingMs` for the client to disconnect.
 import type { Clock } from '../../messaging/ports.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';

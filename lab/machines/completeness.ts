@@ -1,5 +1,6 @@
-// Tracks whether a lab is complete. A lab has lost its cluster state if its creation or removal was interrupted, or if
-// the system has rebooted. Such a lab can only be removed, and other commands fail with an error that explains this.
+// Tracks whether a lab is complete, with a marker file named `whole`. A lab has lost its cluster state if its creation
+// or removal was interrupted, or if the system has rebooted. Such a lab can only be removed, and other commands fail
+// with an error that explains this.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, labPaths, SWITCH } from './plan.ts';

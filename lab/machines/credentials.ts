@@ -52,7 +52,10 @@ export async function createLabCredentials(
   return adminContext;
 }
 
-/** Writes a join token to the disk of each host and node. The first host must have initialized the cluster. */
+/**
+ * Writes a join token to the disk of each machine whose roles (`parts`) include host or node. The first host must have
+ * initialized the cluster.
+ */
 export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOptions): Promise<void> {
   const first = firstHost(plan);
   const { context: contextFile, token } = labPaths(plan.directory);

@@ -1,5 +1,5 @@
 // A lab's active faults. They are stored in a file, so that later commands find them and a restarted machine gets them
-// again. Each change applies the whole file.
+// again. Each change applies the whole file. `cuts` are network partitions, each in one direction.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';

@@ -1,4 +1,5 @@
-// The files that a lab creates in its directory. Everything else there is the user's.
+// The files that a lab creates in its directory. Everything else there is the user's. The file `whole` marks a lab that
+// started successfully.
 import { fileNames, namesIn } from '../../daemon/state-files.ts';
 import { type LabPlan, SWITCH } from './plan.ts';
 

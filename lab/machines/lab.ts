@@ -1,5 +1,8 @@
 // A lab: several machines on one Linux system, each with its own network namespace, processes, mounts and disk. All
 // state is in files and named kernel objects, not in a process, so any command that knows the directory can operate it.
+//
+// Stored names: `parts` are the roles of a machine. Among the faults, `cuts` are one-way network partitions, `slow` is
+// delay and packet loss, `clocks` are clock offsets, and `full` lists the machines with a full disk.
 import { existsSync, readFileSync } from 'node:fs';
 import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';

@@ -1,5 +1,7 @@
 // Writes the files that a machine needs at boot: the plan of its node, and its units, which are the programs that it
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
+//
+// Stored names: `parts` are the roles of a machine, and `hostWords` are extra flags for the hosts.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { programPath } from '../../daemon/roles.ts';

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** A role that a machine runs. */
+/** A role that a machine runs. The stored plan lists the roles of each machine as `parts`. */
 export type MachineRole = 'nats' | 'host' | 'node';
 
 export interface MachinePlan {

@@ -20,7 +20,7 @@ const ROLE_OF_PROCESS: Readonly<Record<ProcessName, MachineRole>> = {
   nats: 'nats',
 };
 
-/** The processes that a machine should run. */
+/** The processes that a machine should run for its roles (`parts`). */
 export function processNames({ parts }: Pick<MachinePlan, 'parts'>): ProcessName[] {
   return PROCESSES.filter((name) => parts.includes(ROLE_OF_PROCESS[name]));
 }

@@ -57,7 +57,10 @@ export async function waitForRegistry(plan: LabPlan, waitOptions: WaitOptions): 
   if (!isUp) throw timeout(`the registry at ${url}`, IMAGES_WITHIN_MS, plan, 'sw');
 }
 
-/** Resolves when every node of the lab is Ready. Errors: `TIMEOUT` with the nodes that are not. */
+/**
+ * Resolves when every machine whose roles (`parts`) include node is Ready. Errors: `TIMEOUT` with the nodes that are
+ * not.
+ */
 export async function waitForLabNodes(plan: LabPlan, waitOptions: WaitOptions, step: Step): Promise<void> {
   const names = plan.machines.filter(({ parts }) => parts.includes('node')).map(({ name }) => name);
   const withinMs = READY_WITHIN_MS + READY_EACH_MS * plan.machines.length;

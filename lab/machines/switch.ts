@@ -18,7 +18,9 @@ import { ipBatch, linksIn, listNetworkNamespaces, runChecked, runInNamespace } f
 /** The name of a segment's bridge on the switch. */
 export const segmentBridge = (segment: number) => `seg${segment + 1}`;
 
-/** Creates the switch with all its segments and the uplink. Errors: `SETUP`. */
+/**
+ * Creates the switch with all its segments and the uplink, whose port on the switch is named `box`. Errors: `SETUP`.
+ */
 export async function createSwitch(plan: LabPlan): Promise<void> {
   const namespace = namespaceOf(plan.name, SWITCH);
   await runChecked('ip', ['netns', 'add', namespace]);

@@ -1,4 +1,6 @@
-// A production agent in a simulated process, on a machine whose containers and disk outlive that process.
+// A production agent in a simulated process, on a machine whose containers and disk outlive that process. Among the
+// agent's ports, `names` are the DNS sockets, `packets` the packet rules, and `levels` the free resources that decide
+// evictions.
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
 import { MemoryDnsSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';

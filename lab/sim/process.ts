@@ -19,7 +19,7 @@ import type {
 import { ProcessClock } from './clock.ts';
 import type { Timeline } from './timeline.ts';
 
-/** A commit that was acknowledged to its writer. */
+/** A commit that was acknowledged to its writer. `by` is the name of that process. */
 export interface AcknowledgedWrite {
   readonly by: string;
   readonly key: string;

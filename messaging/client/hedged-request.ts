@@ -6,7 +6,7 @@ import { CLIENT_LIMITS } from './limits.ts';
 export interface HedgeOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
-  /** The delay before the second copy. It grows with each copy. */
+  /** The delay before the second copy. It is multiplied by `againGrowth` for each further copy. */
   readonly hedgeMs: number;
 }
 

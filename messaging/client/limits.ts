@@ -6,8 +6,8 @@ export const CLIENT_LIMITS = {
   /** The timeout of one attempt. The same message is then resent, because the host or the reply may be lost. */
   attemptMs: 5_000,
   /**
-   * The delay before an unanswered read is sent again in parallel. The delay grows with each send. This gives three
-   * sends within the 1.5 seconds for which NATS keeps routing requests to a lost server and its hosts.
+   * The delay before an unanswered read is sent again in parallel. It is multiplied by `againGrowth` after each send.
+   * This gives three sends within the 1.5 seconds for which NATS keeps routing requests to a lost server and its hosts.
    */
   readAgainMs: 500,
   /** The same delay for all other requests. It is longer because they cost a busy cluster more. */

@@ -1,5 +1,6 @@
 // Sends one request to the NATS API, and retries it after transient errors. A write is numbered (../session.ts) or has
 // the caller's own ID, so the cluster applies it once however often it arrives. A rejected request is not retried.
+// `onRepeat` is called before each retry.
 
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { backOff } from '../../schemas/back-off.ts';

@@ -1,5 +1,5 @@
 // Opens the streams of the NATS API: logs, exec, attach and portforward. A request is retried only if it certainly was
-// not delivered, because a command must not run twice.
+// not delivered, because a command must not run twice. `onRepeat` is called before each retry.
 import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';

@@ -1,4 +1,5 @@
-// The Bucket port of one client of a memory network. It injects the network's faults into reads and writes.
+// The Bucket port of one client of a memory network. It injects the network's faults into reads and writes. The read
+// fault `before` simulates a deposed leader, which returns the previous value of a key.
 import { TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkMarker } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';

@@ -1,4 +1,5 @@
-// The Bus port of one client of a memory network.
+// The Bus port of one client of a memory network. `onTheWay` counts the messages in flight to a subscription, and the
+// network's `passed` waits until they are delivered. Its `dismiss` disconnects the client.
 import { TroupeError } from '../../schemas/errors.ts';
 import { checkPattern, checkSubject } from '../checks.ts';
 import type {

@@ -1,4 +1,5 @@
-// The Store port of one client of a memory network.
+// The Store port of one client of a memory network. It has no replicas, so the list of unavailable servers (`away`) is
+// always empty. The network's `dismiss` disconnects the client.
 
 import { TroupeError } from '../../schemas/errors.ts';
 import {

@@ -185,7 +185,7 @@ export class NatsBucket implements Bucket {
     } catch (why) {
       if (why !== 'nobody') throw unacknowledged(why, key, writeTimeoutMs);
     }
-    // No responders: the stream has no leader, JetStream is unavailable, or the bucket is missing.
+    // `nobody` means no responders: the stream has no leader, JetStream is unavailable, or the bucket is missing.
     const canResend = (why: unknown) =>
       why === 'nobody' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
     try {

@@ -52,7 +52,7 @@ function systemWarnings(system: SystemUser, isClustered: boolean): string[] {
   return system === 'missing' && isClustered ? [`No system user is configured: ${SLOW_FAILOVER}`] : [];
 }
 
-/** The servers whose replica of the stream is offline or lagging. */
+/** The servers whose replica of the stream is offline or lagging. The report lists them as `away`. */
 function unavailableReplicas({ cluster }: StreamInfo): string[] {
   const replication = cluster?.replicas ?? [];
   return replication

@@ -48,7 +48,7 @@ export function isJetStreamError(error: unknown, code: number): boolean {
   return error instanceof JetStreamError && error.refusal.err_code === code;
 }
 
-/** True if the stream has no responders, or the responding server reports that it has no leader. */
+/** True if the stream has no responders (`nobody`), or the responding server reports that it has no leader. */
 export function isNoLeaderError(error: unknown): boolean {
   return (
     error === 'nobody' ||

@@ -169,7 +169,10 @@ export class Link {
     }
   }
 
-  /** Sends a request and maps failures to the errors of the Bus: UNAVAILABLE, TIMEOUT or FORBIDDEN. */
+  /**
+   * Sends a request and maps failures to the errors of the Bus: UNAVAILABLE, TIMEOUT or FORBIDDEN. The failure `nobody`
+   * means no responders.
+   */
   async request(
     subject: string,
     data: Uint8Array,

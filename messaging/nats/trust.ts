@@ -138,7 +138,10 @@ export function revocationsIn(accountJwt: string): Revocations {
   return decode<Account>(accountJwt).nats.revocations ?? {};
 }
 
-/** Creates an encryption key pair. Only its creator can open data that is sealed for its public key. */
+/**
+ * Creates an encryption key pair. Only its creator can open data that is sealed for its public key. `by` is the public
+ * key of the sender.
+ */
 export function newSealKey(): { publicKey: string; open(text: string, by: string): string } {
   const keys = createCurve();
   return {

@@ -21,7 +21,7 @@ export function revisionIn(reply: Uint8Array, write: Write): number {
   throw new TroupeError('UNSURE', `${write.key}: the reply to the write is not a JetStream acknowledgement`);
 }
 
-/** Converts a {@link NoReply}; returns any other error unchanged. */
+/** Converts a {@link NoReply}, where `nobody` means no responders. Returns any other error unchanged. */
 export function unacknowledged(why: unknown, key: string, timeoutMs: number): unknown {
   switch (why as NoReply) {
     case 'nobody':

@@ -14,7 +14,7 @@ import { toMessage } from './frame.ts';
 import { STREAM_LIMITS, type StreamLimits } from './limits.ts';
 import { ByteStream } from './stream.ts';
 
-/** The header value with which an opening request asks for a rendezvous. */
+/** The value of the rendezvous header (`HEADER.meeting`) with which an opening request asks for a rendezvous. */
 export const RENDEZVOUS_REQUESTED = 'meet';
 
 export interface OpenOptions {

@@ -1,4 +1,5 @@
-// The sending side of one channel. It splits writes into chunks, and waits while the peer's window is full.
+// The sending side of one channel. It splits writes into chunks of at most `pieceBytes`, and waits while the peer's
+// window is full.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface OutgoingOptions {

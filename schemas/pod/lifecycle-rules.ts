@@ -3,7 +3,9 @@ import type { Findings } from '../findings.ts';
 import type { Container } from './container.ts';
 import type { Pod } from './kind.ts';
 
-/** Annotations that tune the restart back-off of one pod, in seconds. */
+/**
+ * Annotations that tune the restart back-off of one pod, in seconds: `base` is the first delay, and `most` the maximum.
+ */
 export const BACK_OFF_ANNOTATIONS = {
   base: 'troupe.dev/restart-backoff-base-seconds',
   most: 'troupe.dev/restart-backoff-max-seconds',

@@ -1,4 +1,4 @@
-// One row of the generated subject reference.
+// One row of the generated subject reference. `about` describes the message, and `answer` is the body of its reply.
 import type * as t from 'io-ts';
 
 export interface MessageRow {

@@ -1,4 +1,5 @@
 // Pod Security Admission: applies a namespace's labels to pods and workload templates, and validates those labels.
+// Audit violations are recorded as Kubernetes Events through `notes`, the host's Event recorder.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Untyped } from '../../../schemas/any.ts';

@@ -1,5 +1,6 @@
 // Runs users' kinds in this process. Each kind has its own shards, shared among the processes that host it, so a
-// service can gain a kind during a rolling update. All kinds of one process read one view.
+// service can gain a kind during a rolling update. All kinds of one process read one view. These hosts do not serve the
+// NATS API (`door: false`).
 
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';

@@ -1,5 +1,5 @@
 // State machine of a CustomResourceDefinition. It is established until deleted, and then waits until its objects are
-// deleted.
+// deleted. The stored field `rounds` counts the retries of that deletion.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

@@ -96,8 +96,8 @@ export class CachedRecord {
   }
 
   /**
-   * Without an entry, the key's tombstone and its outcome table may have been compacted, so older outcomes are marked
-   * as unknown.
+   * Without an entry, the key's tombstone and its outcome table may have been compacted, so the outcomes up to the
+   * revision `forgotten` are marked as unknown.
    */
   private compactedOutcomes(): Outcomes | undefined {
     const { view } = this.host;

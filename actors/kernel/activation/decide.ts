@@ -1,6 +1,9 @@
 // Computes the next record and its effects for one message: an API verb, a deadline or one of the kind's own events.
 // Pure, except for the stepper that is passed in. It throws operating errors for the sender, and lets the machine's
 // exceptions propagate to supervision.
+//
+// In a definition, `isHosted` marks a user's kind, `answer` computes the reply to an event, and `absent` computes it
+// when the object does not exist. In a record, `applied` is the ID of the commit's message.
 
 import type { AnyEventObject } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';

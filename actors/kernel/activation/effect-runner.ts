@@ -1,5 +1,6 @@
 // Runs effects after a commit, and publishes facts, dead letters and quarantine notifications. It makes no decisions
-// and never throws. The result of an effect is sent back to the actor as an event.
+// and never throws. The result of an effect is sent back to the actor as an event. `note` records a Kubernetes Event,
+// and `mayAsk` stops the retries of an effect's request once this host no longer owns the actor.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, encode, statusOf } from '../../../messaging/envelope.ts';

@@ -1,4 +1,5 @@
-// Answers a duplicate request with the original reply, rebuilt from the record version that the request stored.
+// Answers a duplicate request with the original reply, rebuilt from the record version that the request stored. The
+// field `applied` of a version is the ID of the message that committed it.
 
 import { HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';

@@ -19,7 +19,10 @@ import type { CommitListener } from './plugin.ts';
 type Actor = Pick<ActiveActor, 'id' | 'definition'>;
 type Step = (outcome: VerbOutcome) => Decision;
 
-/** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
+/**
+ * Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. The
+ * definition's `claim` hook allocates exclusive resources, such as a Service's IP address.
+ */
 export async function admit(
   actor: Actor,
   message: ActorMessage,

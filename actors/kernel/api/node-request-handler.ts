@@ -15,7 +15,10 @@ export interface ClusterNetworks {
   readonly serviceNetwork: string;
 }
 
-/** The cluster configuration that a node needs before it can send messages to actors. */
+/**
+ * The cluster configuration that a node needs before it can send messages to actors. It is the reply to the verb
+ * `shape`.
+ */
 export interface ClusterShape {
   readonly cluster: string;
   readonly shards: number;

@@ -46,7 +46,10 @@ type KeyCache = Map<string, { readonly keys: readonly string[]; readonly bytes: 
 export class Pager {
   private readonly caches = new WeakMap<View, KeyCache>();
 
-  /** A Kubernetes List, with `metadata.continue` unless this is the last page. */
+  /**
+   * A Kubernetes List, with `metadata.continue` unless this is the last page. Keys are cached only while the view is in
+   * sync with the store (`isWhole`).
+   */
   page(snapshot: Snapshot, { criteria, after, limit, maxBytes }: PageRequest): unknown {
     const { view, kind, revision } = snapshot;
     const cache: KeyCache = this.caches.get(view) ?? new Map();

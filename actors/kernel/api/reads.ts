@@ -103,7 +103,8 @@ export class ReadHandler {
     }
     const exact = isExact ? version : position?.revision;
     const minRevision = exact ?? version;
-    // Later pages use the snapshot of the first page, regardless of newer writes.
+    // Later pages use the snapshot of the first page, regardless of newer writes. `isWhole` is false while the view
+    // reloads.
     const started = position?.revision === undefined ? undefined : await this.startedView(kind.plural);
     const { view, headers } =
       started?.isWhole && started.revision >= minRevision
@@ -147,8 +148,9 @@ export class ReadHandler {
   }
 
   /**
-   * Returns the view after it has caught up with the store, and waits briefly for `minRevision`. `headers` has a
-   * warning if the view is stale.
+   * Returns the view after it has caught up with the store, and waits briefly for `minRevision`. If the store does not
+   * respond within `newestMs`, a view that is fully loaded (`isWhole`) and recently confirmed may be returned instead,
+   * with a warning in `headers`.
    */
   private async viewFor(plural: string, minRevision: number, mayBeStale: boolean): Promise<ConfirmedView> {
     const view = plural === 'events' ? await this.events.view() : this.host.view;

@@ -1,6 +1,6 @@
 // The `usage` verb: the current resource usage of pods or nodes, in the format of the Kubernetes metrics API. It
-// queries the nodes with limited concurrency and one overall timeout. A node that does not reply is omitted, with a
-// warning.
+// queries the nodes with limited concurrency (`usageAtOnce`) and one overall timeout (`usageMs`). A node that does not
+// reply is omitted, with a warning.
 
 import { decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';

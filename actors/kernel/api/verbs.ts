@@ -43,7 +43,10 @@ const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 /** Fields of metadata that only Troupe writes. */
 const SERVER_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
 
-/** Yields the object exactly once, for mutating admission, and continues with the object that it receives. */
+/**
+ * Yields the object exactly once, for mutating admission, and continues with the object that it receives. In an update,
+ * the definition's `carry` hook first carries over or drops fields of the stored object.
+ */
 export function* performVerb(request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
   const { verb, body } = request;
   checkDepth(body);

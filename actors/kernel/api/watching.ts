@@ -1,6 +1,6 @@
 // Serves one watch: streams the view's changes to the client's inbox as Kubernetes watch events. The keep-alive detects
 // a disconnected client. A slow client is not waited for; the NATS server disconnects it. Every message has a sequence
-// number, so that the client can detect a lost one.
+// number, so that the client can detect a lost one. A watch cannot start while the view reloads (`isWhole` is false).
 
 import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
 import { asTroupeError, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';

@@ -50,7 +50,8 @@ export async function handleWrite(
   if (!definition) {
     throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
   }
-  // After a pause or disconnect, a queued request may have been retried on another host and reverted since.
+  // `isHeard` is false after this host was paused or disconnected. A queued request may then have been retried on
+  // another host and reverted since.
   if (!host.isHeard)
     throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
   const { verb, plural, namespace } = address;
@@ -120,7 +121,10 @@ async function checkCreation(
   if (kind.namespaced) await checkNamespace(host, id);
 }
 
-/** The timeout for the actor request. It is shorter than the client's, so the client gets the cause of a failure. */
+/**
+ * The timeout for the actor request, at most `askMs`. It is `answerMs` shorter than the client's, so the client gets
+ * the cause of a failure.
+ */
 function actorTimeoutMs(host: VerbHost, { headers }: Message): number {
   const { askMs, answerMs } = host.limits;
   const clientTimeoutMs = parseNumberHeader(headers[HEADER.timeout]);

@@ -5,6 +5,10 @@
 // The message carries only its cause. The actor reads its dependencies from the view when its turn comes, so the
 // message stays small however many pods it has, and a late or repeated one is harmless. An actor also reconciles when
 // its own record changes and when a host takes over its shard, which is why the queue need not survive a crash.
+//
+// Reconciles are postponed while the view reloads (`isWhole` is false). The queue has its own backoff, so `isPatient`
+// turns off the router's retries after a timeout or an UNAVAILABLE reply, and `mayAsk` stops all retries once the
+// actor's shard is handed over.
 
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { backOff } from '../../../schemas/back-off.ts';

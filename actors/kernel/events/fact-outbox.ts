@@ -79,7 +79,10 @@ export function withFacts(
   };
 }
 
-/** The facts of the record's own commit. Some commits copy the previous record, including its outbox. */
+/**
+ * The facts of the record's own commit, whose message ID is `applied`. Some commits copy the previous record, including
+ * its outbox.
+ */
 export function factsIn({ actor: { outbox, applied } }: ActorRecord): readonly CommittedFact[] {
   return outbox && outbox.id === applied ? outbox.facts : [];
 }

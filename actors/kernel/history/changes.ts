@@ -1,5 +1,6 @@
 // Describes the entries of one key as changes. The cause is derived from fields that a record already has (its request,
-// fences and deadlines), so history adds only the username to a write.
+// fences and deadlines), so history adds only the username to a write. `applied` is the ID of the commit's message, and
+// `createdBy` that of the message that created the object.
 
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';

@@ -47,7 +47,10 @@ export interface EffectScope<Own = KubeObject> {
    * once.
    */
   ask(id: ActorId, event: AnyEventObject, options?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
-  /** Sends a request to a node's agent, retrying for `withinMs` (default: the host's request timeout). */
+  /**
+   * Sends a request to a node's agent, retrying for `withinMs` (default: the host's request timeout). With `isPatient`,
+   * a timeout or an UNAVAILABLE reply is not retried, because the caller has its own backoff.
+   */
   askNode(
     node: string,
     verb: string,

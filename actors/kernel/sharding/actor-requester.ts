@@ -41,7 +41,10 @@ export class ActorRequester {
     this.catalog = catalog;
   }
 
-  /** Sends an API request. `onDone` runs before any other consequence of the commit. A rejection is thrown. */
+  /**
+   * Sends an API request, with `askMs` as the default timeout. `onDone` runs before any other consequence of the
+   * commit. A rejection is thrown.
+   */
   async ask(
     id: ActorId,
     event: AnyEventObject,

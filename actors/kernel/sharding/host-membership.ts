@@ -1,13 +1,14 @@
 // Host membership, based on heartbeats on the bus. Every second, each host publishes its identity, its state and the
-// record versions that it can read. Heartbeats are not stored, so a leader election in the store cannot make a running
-// host look dead. The receiver measures time, so clocks are never compared. A missing heartbeat counts only while this
-// process was subscribed and running, so a host that was paused does not declare the others dead.
+// record versions that it can read (`reads`). Heartbeats are not stored, so a leader election in the store cannot make
+// a running host look dead. The receiver measures time, so clocks are never compared. A missing heartbeat counts only
+// while this process was subscribed and running, so a host that was paused does not declare the others dead.
 //
-// A host whose heartbeat is late is pinged on its own subject. "No responders" means that its connection is closed and
-// its process has most likely exited, so its lease ends early. If it reconnects, it starts with no shards.
+// A host whose heartbeat is late is pinged on its own subject, `hostHere`. "No responders" means that its connection is
+// closed and its process has most likely exited, so its lease ends early. If it reconnects, it starts with no shards.
 //
 // A host that does not receive its own heartbeats for `selfFenceMs` fences itself: it was paused or disconnected, and
-// others may have taken over. It reports this in its heartbeats, and starts with no shards when it recovers.
+// others may have taken over. It reports this in its heartbeats as the state `deaf`, and starts with no shards when it
+// recovers.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';

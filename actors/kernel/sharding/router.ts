@@ -1,5 +1,6 @@
 // Sends a message to the host that owns an actor. It uses the bus even for this host, so that nothing works only
-// locally. It retries until the sender's timeout. Writes have sequence numbers, so that a retry is recognised.
+// locally. It retries until the sender's timeout (default `askMs`), and each attempt waits at most `tryMs`. Writes have
+// sequence numbers (their `stamp`), so that a retry is recognised.
 
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { decode, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';

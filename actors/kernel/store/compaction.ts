@@ -54,7 +54,11 @@ export class Compaction {
     return this.recentBytes > this.quota.bytes / 4;
   }
 
-  /** Indexes the log up to `revision` and removes one batch from each queue. Resolves to true if more may be due. */
+  /**
+   * Indexes the log up to `revision` and removes one batch from each queue. Resolves to true if more may be due. The
+   * `urgent` queue has the entries that are removed regardless of retention, and an entry's `by` is the revision that
+   * made it obsolete.
+   */
   async pass(revision: number, retention: Retention | undefined): Promise<boolean> {
     const { index, limits } = this;
     this.recentBytes = 0;

@@ -25,7 +25,7 @@ export class Compactor {
     this.unsaved = retention;
     this.subscriptions = [
       view.onChange(({ key, revision, now }) => {
-        // The changes of a resynchronisation are not entries of the log.
+        // While the view resynchronises (`isWhole` is false), its changes are not entries of the log.
         if (!view.isWhole || !this.compaction) return;
         const write = { key, revision, sizeBytes: now?.sizeBytes, atMs: world.clock.monotonic() };
         if (this.compaction.observe(write)) this.pause.abort();

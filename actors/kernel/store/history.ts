@@ -7,7 +7,7 @@ import type { Change, ViewEntry } from './view-entry.ts';
 /** A replaced or deleted Secret value is not served after this long. */
 const CONFIDENTIAL_MS = 10_000;
 
-/** `nowMs` is monotonic. Errors: `GONE`; `UNAVAILABLE` while the view catches up. */
+/** `nowMs` is monotonic. Errors: `GONE`; `UNAVAILABLE` while the view catches up (`isWhole` is false). */
 export function changesSince(view: View, kind: Kind, revision: number, nowMs: number): readonly Change[] {
   if (!view.isWhole) throw new TroupeError('UNAVAILABLE', 'the host is reloading the store');
   if (revision === view.revision) return [];

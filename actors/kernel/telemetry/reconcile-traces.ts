@@ -25,7 +25,9 @@ export class ReconcileTraces {
   /** The change that the view's listeners are processing. */
   private current: Cause | undefined;
 
-  /** Must listen to the view before the watches do. */
+  /**
+   * Must listen to the view before the watches do. Changes are not traced while the view reloads (`isWhole` is false).
+   */
   constructor(tracer: Tracer, view: View) {
     this.tracer = tracer;
     view.onChange(({ key, now }) => {

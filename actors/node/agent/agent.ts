@@ -326,7 +326,10 @@ class RunningAgent implements Agent {
     if (!this.shutdown.signal.aborted) this.networking.startRouting(cidr);
   }
 
-  /** Waits until the runtime has loaded the new network configuration, which takes a moment. */
+  /**
+   * Waits until the runtime has loaded the new network configuration, which takes a moment. The delay between checks
+   * grows from `runtimeFirstMs` to `runtimeMostMs`.
+   */
   private async waitForNetwork(): Promise<void> {
     const { clock } = this.options.world;
     const { runtimeFirstMs, runtimeMostMs } = this.limits;

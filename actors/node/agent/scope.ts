@@ -1,4 +1,5 @@
 // The dependencies that all pods of a node share: ports, the node's name and addresses, compiled machines and limits.
+// `note` records a Kubernetes Event, and `announce` publishes a fact.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';

@@ -1,5 +1,5 @@
 // The port through which the DNS server uses the network. The adapters real-sockets.ts and memory-sockets.ts pass the
-// same conformance spec.
+// same conformance spec. `place` is the address and port of a listener, and `way` is the transport of a query.
 
 /** The IPv4 or IPv6 address and the port of a DNS server. */
 export interface DnsEndpoint {

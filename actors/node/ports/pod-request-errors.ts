@@ -1,4 +1,5 @@
-// Errors of a request to a pod, shared by the real and the in-memory adapter. Pure.
+// Errors of a request to a pod, shared by the real and the in-memory adapter. Pure. `mostBytes` is the maximum size of
+// a response.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { PodMessage, PodRequest } from './pod-requests.ts';
 

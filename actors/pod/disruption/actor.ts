@@ -1,4 +1,6 @@
 // Defines the PodDisruptionBudget kind from its machine, events and status.
+//
+// `budget.claim` requests an eviction. A decision is `free` if it does not consume the budget.
 
 import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

@@ -1,5 +1,8 @@
 // Disruption budget rules, following Kubernetes' disruption controller and Eviction API: how many pods must stay
 // healthy, how many may be evicted, and the reason given for a refused eviction. Pure.
+//
+// Stored names: `counted` is the latest count of the selected pods. Its `present` holds the pods that are not
+// terminating, and its `fault` is the error that prevented computing the expected number.
 import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-budget.ts';
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import { timestamp } from '../../../schemas/time.ts';

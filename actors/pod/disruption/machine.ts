@@ -1,5 +1,9 @@
 // State machine of a PodDisruptionBudget. It stores pod counts and grants evictions one at a time. Each grant is a
 // separate commit, so two concurrent requests never both get the last allowed disruption. Pure.
+//
+// Stored names: `budget.claim` requests an eviction, `counted` is the latest pod count, and its `fault` is the error
+// that prevented counting. `turnedAt` is the last transition time of the DisruptionAllowed condition. The `note` effect
+// records an Event.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';

@@ -1,5 +1,8 @@
 // The decisions of one scheduling attempt: which nodes are offered the pod, and which result the Pod's machine gets.
 // They read the node table and the view, change neither, and do no I/O. The `place` effect sends the offers.
+//
+// The result `pod.unplaced` means that no node fits. Its `asked` holds the nodes' rejections, and `helpedBy` the
+// queueing hints.
 import type { View } from '../../kernel/store/view.ts';
 import type { SchedulingDecision } from '../events.ts';
 import type { NodeTable } from '../node-table.ts';

@@ -9,7 +9,7 @@ import type { Labels } from './scheduler-snapshot.ts';
 
 export const ANTI_AFFINITY_MISMATCH = "node(s) didn't match pod anti-affinity rules";
 
-/** The fields of a pod that the node's anti-affinity check needs. */
+/** The fields of a pod that the node's anti-affinity check needs. `repels` holds its required anti-affinity terms. */
 export interface ColocatedPod {
   readonly namespace: string;
   readonly labels: Labels;

@@ -1,5 +1,7 @@
 // Determines the nominated pods for which a pod must leave resources free, and builds the snapshot in which they are
 // already bound. Pure.
+//
+// A pod's `rules` are its inter-pod affinity and anti-affinity, and `spread` holds its topology spread constraints.
 
 import type { PodRules } from './affinity-rules.ts';
 import { addTo, usedWith } from './node-usage.ts';

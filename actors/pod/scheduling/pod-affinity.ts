@@ -1,5 +1,9 @@
 // The InterPodAffinity filter and score: the pod's own affinity and anti-affinity, and that of existing pods. Existing
 // pods are evaluated in groups that share the same rules, not one by one. Pure.
+//
+// In a pod's `rules`, `attracts` is required affinity, `repels` is required anti-affinity, and `prefers` holds the
+// preferred terms. `places` holds pod counts by topology domain. A refusal with `isFull` is one that preemption could
+// resolve.
 
 import type { Term, WeightedTerm } from './affinity-rules.ts';
 import { type Filter, normalizeScores, type Score } from './plugin.ts';

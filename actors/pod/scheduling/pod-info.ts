@@ -1,4 +1,6 @@
 // The fields of a pod that scheduling uses, parsed once from its object. Pure.
+//
+// `rules` holds the inter-pod affinity and anti-affinity, and `spread` the topology spread constraints.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';

@@ -13,7 +13,10 @@ export interface SelectablePod {
   readonly isEnding: boolean;
   /** UID of the controller whose replicas are spread by default. */
   readonly replicaOwner?: string;
-  /** Whether the pod's binding has been verified. See `binding-conflicts.ts`. */
+  /**
+   * `bound`: the binding is not verified yet. `yielding`: the pod is being unbound. `settled`: the binding is verified.
+   * See `binding-conflicts.ts`.
+   */
   readonly standing?: 'bound' | 'yielding' | 'settled';
 }
 

@@ -1,6 +1,8 @@
 // Filters and ranks nodes for a pod, as a pure function of the pod and this host's snapshot. The ranking is only a
 // proposal: the node accepts or refuses the pod, since only the node knows its reservations. The filters and scores,
 // their order and weights, and the failure messages follow kube-scheduler.
+//
+// A pod's `rules` are its inter-pod affinity and anti-affinity, and `spread` holds its topology spread constraints.
 import { hashOf } from '../../../messaging/identity.ts';
 import { imageLocality } from './images.ts';
 import { nodeAffinity, nodeName, preferredNodes } from './node-affinity.ts';

@@ -27,7 +27,10 @@ export function refusalFromReply(reasons: readonly string[]): Refusal {
   return { reasons, isFull: reasons.every((reason) => RESOLVABLE_BY_PREEMPTION.test(reason)) };
 }
 
-/** `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable. preemption: …` */
+/**
+ * `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable. preemption: …`. `plan.words` replaces the
+ * text after `preemption:`.
+ */
 export function unschedulableMessage(
   refused: ReadonlyMap<string, Refusal>,
   plan: { words?: string; nominated?: string },

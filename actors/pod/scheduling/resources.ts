@@ -1,5 +1,7 @@
 // Filters and scores for resources: whether a pod's requests fit on a node, how full the node would be, and whether the
 // pod's host ports are free. Pure.
+//
+// A refusal with `isFull` is one that preemption could resolve.
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
 import { scoredRequests } from './node-usage.ts';
 import { usedWithNominated } from './nominated.ts';

@@ -1,5 +1,8 @@
 // The PodTopologySpread filter and score: enforces `maxSkew`, and prefers the domains with the fewest matching pods.
 // Pure.
+//
+// `places` holds pod counts by topology domain, and `least` is the smallest count. A refusal with `isFull` is one that
+// preemption could resolve.
 
 import type { TopologySpreadConstraint } from '../../../schemas/pod/affinity.ts';
 import { defaultSpread } from './default-spread.ts';

@@ -1,4 +1,6 @@
 // Keeps a pod off nodes where its claims would exceed a CSI driver's `max_volumes_per_node`. Pure.
+//
+// The refusal has `isFull`, since preemption could resolve it.
 import { volumeLimitKey } from '../../../schemas/protocols/volume.ts';
 import type { StorageTable } from '../../volume/table.ts';
 import type { Filter } from './plugin.ts';

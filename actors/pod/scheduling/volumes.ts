@@ -1,5 +1,8 @@
 // The VolumeBinding filter. A node passes if each claim's volume is accessible from it or can be bound or provisioned
 // there, and the access modes allow another pod. The messages are Kubernetes'. Pure.
+//
+// A refusal with `isFull` is one that preemption could resolve. A claim with `isOwn` belongs to a generic ephemeral
+// volume of the pod. `isCreated` checks whether a volume can be provisioned on a node.
 
 import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
 import { isInAllowedTopology, provisioningSource } from '../../volume/claim/next-event.ts';

@@ -1,4 +1,7 @@
 // Watches for a LoadBalancer Service: the address pool, the allocated IPs and the nodes that can announce one.
+//
+// `balanced` is the Service's stored load balancer assignment, and `service.balanced` changes it. A plan either keeps
+// the current IP (`keep`) or lists the IPs to try to allocate (`claim`).
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { nodeKind } from '../../../schemas/node.ts';

@@ -1,4 +1,6 @@
 // Defines the PersistentVolumeClaim kind from its machine, events, effects and status.
+//
+// In the definition, `claim` is the hook that runs before a write is stored. Here it admits a resize.
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

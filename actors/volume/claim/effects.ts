@@ -1,5 +1,9 @@
 // Effects of the PersistentVolumeClaim actor: asks a volume to bind, and asks nodes to provision or expand one. All are
 // idempotent, and the machine makes the decisions.
+//
+// Results: `claim.unexpanded` means that the expansion failed, and `claim.expandsLater` that the file system resize
+// waits for pods to release the volume. `volume.claim` asks a volume to bind, and `volume.grown` reports its new size.
+// `note` records an Event.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';

@@ -44,7 +44,7 @@ export type ProvisionPlan = t.TypeOf<typeof ProvisionPlan>;
 /** This volume appears to match, so the claim requests to bind it. */
 export const ClaimMatch = t.type({ type: t.literal('claim.match'), volume: t.string }, 'ClaimMatch');
 
-/** No volume matches, so one must be provisioned. */
+/** No volume matches, so one must be provisioned. `order` is the plan for it. */
 export const ClaimProvision = t.type(
   { type: t.literal('claim.provision'), order: ProvisionPlan },
   'ClaimProvision',

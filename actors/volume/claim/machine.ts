@@ -1,5 +1,14 @@
 // State machine of a PersistentVolumeClaim. It binds a matching volume or provisions one, and a deleted claim stays
 // until no pod uses it. `next-event.ts` chooses the volume; a claim without a match stays pending indefinitely. Pure.
+//
+// Stored names: `order` is the provisioning plan, `asks` is the volume being bound, `waits` is the reason why the claim
+// is pending, and `repeats` counts retries. The delay `again` retries an effect, and `later` is the backoff after
+// failed provisioning.
+//
+// Events: `claim.classed` assigns the default class, and `claim.look` checks whether the claim is still in use.
+// `claim.passedOn` hands provisioning over to another node, and `claim.unmade` reports that the provisioning node was
+// deleted. `claim.unprovisioned` and `claim.unexpanded` report failures, and `claim.expandsLater` a pending file system
+// resize.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';

@@ -1,6 +1,10 @@
 // Computes the next event for a claim from a host's view of volumes, classes, pods and nodes, following Kubernetes'
 // binding rules and messages. A volume that is pre-bound to the claim comes first, then the smallest volume that is
 // large enough, then dynamic provisioning. Otherwise the claim stays pending, indefinitely if necessary. Pure.
+//
+// Events: `claim.waits` gives the reason why the claim is pending, `claim.classed` assigns the default class, and
+// `claim.look` checks whether the claim is still in use. In `claim.provision`, `order` is the provisioning plan,
+// `place` is the node's topology, and `isChosen` means that the claim's pod is on that node.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';

@@ -1,5 +1,7 @@
 // Updates a claim's spec and Kubernetes annotations during binding and provisioning, and builds the PersistentVolume
 // for a provisioned claim. Pure.
+//
+// In a provisioning plan, `isChosen` means that a pod that uses the claim is on the plan's node.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';

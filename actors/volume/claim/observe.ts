@@ -91,7 +91,10 @@ function claimsFor({ metadata, spec }: PersistentVolume, table: StorageTable) {
   );
 }
 
-/** A manifest may list a volume after its claim and pod, so a new claim waits this long for the fallback class. */
+/**
+ * A manifest may list a volume after its claim and pod, so a new claim waits this long before `claim.classed` assigns
+ * the fallback class.
+ */
 const FALLBACK_DELAY_MS = 3_000;
 
 const { observe } = reconcileBy((key, _table, view) => matching.of(view).offerOrNext(key));

@@ -1,6 +1,10 @@
 // Provisions a volume for a claim. The same provisioner is retried until it reports an outcome, since it may already
 // have created the volume. Only an error that certainly left nothing behind ends the attempt. If the driver has left
 // the node, another node in the same topology takes over, and its driver recognizes an existing volume by its name.
+//
+// `order` is the provisioning plan, and its `place` is the node's topology. Results: `claim.unprovisioned` reports a
+// failure, `claim.passedOn` hands over to another node, and `claim.unmade` reports that the node was deleted and no
+// other can take over.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';

@@ -1,4 +1,8 @@
 // Actions, guards and delays of the PersistentVolumeClaim machine. The statechart is in machine.ts.
+//
+// Events: `claim.classed` assigns the default class, `claim.passedOn` hands provisioning over to another node, and
+// `claim.unmade` reports that the provisioning node was deleted. `claim.unprovisioned` and `claim.unexpanded` report
+// failures. The delay `again` retries an effect, and `later` is the backoff after failed provisioning.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

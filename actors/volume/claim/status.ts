@@ -1,4 +1,7 @@
 // Builds the Kubernetes status of a PersistentVolumeClaim from its actor's state. Pure.
+//
+// Stored names: `has` holds the capacity and access modes of the bound volume, and `waitsForRoomSince` is the time
+// since which a file system resize has been pending.
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ClaimContext } from './machine.ts';

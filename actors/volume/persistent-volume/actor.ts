@@ -1,4 +1,6 @@
 // Defines the PersistentVolume kind from its machine, events, effects and status.
+//
+// In the definition, `answer` builds the reply to an event, and `claim` is the hook that runs before a write is stored.
 
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

@@ -17,7 +17,7 @@ export const preserveClaimRef: Allocate = async ({ before, after, bucket }) => {
   if (claim?.object.metadata.uid !== oldRef.uid) return undefined;
   const { has, asks, order } = claim.actor.context as Partial<ClaimContext>;
   const { spec } = claim.object;
-  // The volume that the claim is binding, is bound to, or is provisioning.
+  // The volume that the claim is binding (`asks`), is bound to (`has`), or is provisioning (`order`).
   const volumeName = asks ?? (has ? spec?.volumeName : order && volumeNameFor(claim.object));
   return volumeName === after.metadata.name ? { claimRef: oldRef } : undefined;
 };

@@ -1,5 +1,9 @@
 // Effects of the PersistentVolume actor: reads its claim from the store, and asks a provisioner to delete the backing
 // storage. All are idempotent, and the machine makes the decisions.
+//
+// Results: `volume.kept` means that the claim still exists, `volume.unwanted` that the claim never used this volume,
+// and `volume.stuck` that the deletion failed. `lostMachines` holds the CSI node IDs of force-detached machines. `note`
+// records an Event.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';

@@ -1,5 +1,11 @@
 // State machine of a PersistentVolume. It binds to one claim and attaches to as many pods as its access modes allow.
 // When its claim is deleted, it retains or deletes its data according to the reclaim policy. Pure.
+//
+// Events: `volume.claim` requests a binding. `volume.look` verifies the claim in the store, with the result
+// `volume.kept` (it exists), `volume.unwanted` (it never used this volume) or `volume.released`. `volume.stuck` reports
+// a failed deletion, which the delay `again` retries. `volume.nodesGone` reports nodes that are out of service, and
+// `volume.nodesBack` recreated ones. In `volume.attach`, `takenFrom` lists the lost machines from which the driver has
+// detached the volume.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

@@ -1,4 +1,7 @@
 // Computes the next event for a volume from a host's view of its claim and of the nodes where it is attached. Pure.
+//
+// Events: `volume.look` verifies the claim in the store, `volume.nodesGone` reports nodes that are out of service, and
+// `volume.nodesBack` recreated ones. A node's `heldAt` is the time at which its current machine registered it.
 
 import type { Unstamped } from '../../kernel/registry/machine-types.ts';
 import { claimKey } from '../pod-claims.ts';

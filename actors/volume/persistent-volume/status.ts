@@ -1,4 +1,7 @@
 // Builds the status of a PersistentVolume, and its replies to bind and attach requests. Pure.
+//
+// Stored names: `trouble` is the last deletion error, and `lostMachines` holds the CSI node IDs of force-detached
+// machines.
 import type { AnyEventObject } from 'xstate';
 import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { State } from '../../kernel/activation/step.ts';

@@ -1,5 +1,9 @@
 // Effects of the VolumeSnapshotContent actor: asks a node that runs its driver to create or delete the snapshot, and
 // reads its VolumeSnapshot from the store. All are idempotent, and the machine makes the decisions.
+//
+// Results: `content.refused` is a final failure, and `content.stuck` an unknown outcome or a failed deletion.
+// `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not. `repeats` counts
+// retries, and `note` records an Event.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';

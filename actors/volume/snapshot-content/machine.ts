@@ -1,5 +1,9 @@
 // State machine of a VolumeSnapshotContent. It asks the driver to create the snapshot and waits until it is ready to
 // use. When its VolumeSnapshot is gone, it deletes the snapshot unless the deletion policy is Retain. Pure.
+//
+// Events: `content.claim` requests a binding, and `content.stuck` reports an unknown outcome or a failed deletion.
+// `content.look` verifies the VolumeSnapshot in the store, with the result `content.kept` (it exists) or
+// `content.free`. The delay `again` retries an effect, and `later` is the backoff after a rejection.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

@@ -1,4 +1,6 @@
 // Builds the status of a VolumeSnapshotContent, and its reply to a bind request. Pure.
+//
+// `taken` is the stored snapshot status that the driver reported.
 
 import type { AnyEventObject } from 'xstate';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';

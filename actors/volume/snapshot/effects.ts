@@ -1,5 +1,8 @@
 // Effects of the VolumeSnapshot actor: creates its content or binds the content that it names, and deletes the content
 // on deletion. All are idempotent, and the machine makes the decisions.
+//
+// Stored names: `asks` is the content to bind, and its `order` is the plan for creating it. The `drop` effect deletes
+// the content, and returns `snapshot.free` when none remains to delete. `report` records its `notes` as Events.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';

@@ -45,7 +45,7 @@ export const SnapshotClassAssigned = t.type(
   'SnapshotClassAssigned',
 );
 
-/** The source volume is available, so the snapshot can be created. */
+/** The source volume is available, so the snapshot can be created. `order` is the plan for it. */
 export const SnapshotTake = t.type({ type: t.literal('snapshot.take'), order: SnapshotPlan }, 'SnapshotTake');
 
 /** The named content is reserved for this snapshot, so the snapshot requests to bind it. */

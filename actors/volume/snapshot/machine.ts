@@ -1,5 +1,10 @@
 // State machine of a VolumeSnapshot. It creates a content or binds the one that it names, mirrors the content's status,
 // and deletes the content on deletion if the deletion policy is Delete. `next-event.ts` computes its events. Pure.
+//
+// Stored names: `order` is the plan for a new content, and `seen` is the content's last observed status.
+// `snapshot.classed` assigns the default class, `snapshot.look` checks whether the deletion can finish, and
+// `snapshot.free` confirms it. The effect `drop` deletes the content, and `report` records its `notes` as Events. The
+// delay `again` is the retry backoff.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

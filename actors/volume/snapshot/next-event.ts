@@ -1,5 +1,9 @@
 // Computes the next event for a VolumeSnapshot or its content from a host's view of claims, volumes and classes,
 // following Kubernetes' rules and messages. Pure.
+//
+// Events: `snapshot.waits` gives the reason why the snapshot is pending, `snapshot.classed` assigns the default class,
+// and `snapshot.seen` carries the content's status. `order` is the plan for a new content. `snapshot.look` and
+// `content.look` make the actor check whether it can be deleted.
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';

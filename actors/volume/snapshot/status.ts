@@ -1,4 +1,6 @@
 // Builds the Kubernetes status of a VolumeSnapshot from its actor's state. Pure.
+//
+// Stored names: `seen` is the content's last observed status, and `waits` is the reason why the snapshot is pending.
 import { formatBytes } from '../../../schemas/quantity.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';

@@ -45,7 +45,7 @@ function activePods(text: string, { view, self }: Scope): Pod[] {
     .filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase !== 'Failed');
 }
 
-/** The pods of a node that does not answer have no sample. */
+/** The pods of a node that does not reply have no sample. `isPatient` turns off the router's retries. */
 async function samplesOf(pods: readonly Pod[], scope: Scope): Promise<Map<string, Sample>> {
   const samples = new Map<string, Sample>();
   const nodes = new Set(pods.flatMap(({ spec }) => spec?.nodeName ?? []));

@@ -1,4 +1,6 @@
 // Defines the CronJob kind from its machine, events, effects and status.
+//
+// `madeFor` is the stored scheduled time of the most recent Job.
 
 import { timestamp } from '../../../schemas/time.ts';
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';

@@ -1,5 +1,8 @@
 // Effects of the CronJob actor: creates Jobs and deletes old ones. Both are idempotent, and the machine makes the
 // decisions.
+//
+// Stored names: `making` is the name of the Job to create, `madeFor` is its scheduled time, and `ending` holds the Jobs
+// to delete. `cronjob.unmade` means that the Job's name is or was taken.
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';

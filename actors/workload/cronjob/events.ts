@@ -1,5 +1,7 @@
 // Events of the CronJob actor, in addition to the kernel's. Each codec defines both the wire format and the machine
 // event.
+//
+// A Job with `leaving` is being deleted.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 

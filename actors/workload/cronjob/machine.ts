@@ -1,4 +1,9 @@
 // State machine of a CronJob. It creates a Job for each scheduled time, and deletes Jobs beyond the history limits.
+//
+// Stored names: `making` is the name of the Job to create, `madeFor` is its scheduled time, and `ending` holds the Jobs
+// to delete. `wokenAt` is the time at which the schedule timer last fired, and `seenAt` is the view revision of the
+// last reconcile. `cronjob.seen` carries the observed Jobs, and `cronjob.unmade` means that the Job's name is or was
+// taken.
 import { assign, enqueueActions, setup } from 'xstate';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';

@@ -1,4 +1,6 @@
 // Summarises the Jobs of a CronJob for its machine.
+//
+// In the `cronjob.seen` event, a Job with `leaving` is being deleted, and `end` is its outcome.
 import type { Job } from '../../../schemas/workload/job.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
 import { INSTANTIATE } from '../../../schemas/workload/well-known-keys.ts';

@@ -3,6 +3,8 @@
 // A Job is named after its scheduled minute, and that time is committed before the Job is requested. Each scheduled
 // time therefore gets one Job, whichever host owns the CronJob, and earlier times get none. If several times were
 // missed, only the latest one runs.
+//
+// An observed Job with `leaving` is being deleted, and `end` is its outcome.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';

@@ -1,4 +1,6 @@
 // Defines the DaemonSet kind from its plan, effects and status.
+//
+// The event `pods.unmade` lists the pods that could not be created.
 
 import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
 import type { State } from '../../kernel/activation/step.ts';

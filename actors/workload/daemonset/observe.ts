@@ -1,4 +1,6 @@
 // Observes a DaemonSet's pods, and the nodes that should run one, for its machine.
+//
+// A trigger's `help` is the kind of change. The fit `bars` means that a node must not have a pod of the DaemonSet.
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';

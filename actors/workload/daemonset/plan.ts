@@ -3,6 +3,9 @@
 //
 // A node gets a new pod only after its previous pod is gone, unless `maxSurge` allows both to run together. Outdated
 // pods that are unavailable serve no traffic, so they are replaced first and without limit.
+//
+// Stored names: `tally` holds the status counts, and `making` the pending creations. A node's `fit` is `runs` if it
+// should run a pod, and `bars` if it must not have one.
 
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';

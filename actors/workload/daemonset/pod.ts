@@ -53,7 +53,10 @@ export function daemonPodInfo({ metadata, spec }: DaemonSet): PodInfo {
   return podInfoOf({ apiVersion: 'v1', kind: 'Pod', metadata: { name: '', namespace }, spec: all });
 }
 
-/** An untolerated NoSchedule taint blocks new pods but keeps existing ones. */
+/**
+ * Returns whether the node should run a pod (`runs`), may keep an existing one (`keeps`), or must not have one
+ * (`bars`). An untolerated NoSchedule taint blocks new pods but keeps existing ones.
+ */
 export function daemonNodeFit(podInfo: PodInfo, node: Candidate): NodeFit {
   const { nodeName = node.name, tolerations } = podInfo;
   if (nodeName !== node.name || !matchesNodeAffinity(podInfo, node)) return 'bars';

@@ -1,4 +1,6 @@
 // Builds the Kubernetes status of a DaemonSet. Pure.
+//
+// `tally` holds the stored node counts.
 import type { DaemonSetStatus } from '../../../schemas/workload/daemon-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { DaemonContext } from './plan.ts';

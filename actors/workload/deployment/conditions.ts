@@ -1,5 +1,7 @@
 // Computes a Deployment's conditions with Kubernetes' reasons: whether enough pods are available, and whether its
 // rollout is progressing. Pure.
+//
+// In the inputs, `was` and `is` are the totals at the previous and the current reconcile.
 import { findCondition } from '../../../schemas/conditions.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 import { rolloutBounds } from './sizes.ts';

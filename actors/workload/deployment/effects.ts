@@ -1,5 +1,9 @@
 // Effects of the Deployment actor: creates, scales and deletes ReplicaSets. All are idempotent, and the machine makes
 // the decisions.
+//
+// Stored names: `making` is the ReplicaSet to create, and `orders` holds the pending scale requests, which are sent as
+// `replicaset.ordered`. In a request, `number` is its sequence number and `allowed` is the Deployment's maximum
+// replicas.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';

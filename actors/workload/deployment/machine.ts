@@ -1,5 +1,10 @@
 // State machine of a Deployment. It creates the ReplicaSet for the current template, scales each ReplicaSet, and
 // deletes those beyond the revision history limit.
+//
+// Stored names: `making` is the ReplicaSet to create, `orders` holds the pending scale requests, and `number` is the
+// sequence number of the latest one. `ending` holds the ReplicaSets to delete, `sums` the pod counts, and `seenAt` the
+// view revision of the last reconcile. `deployment.seen` carries the observed ReplicaSets, and `deployment.overdue` is
+// the progress deadline.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';

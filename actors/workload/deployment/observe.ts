@@ -1,4 +1,8 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
+//
+// In a ReplicaSet's context, `tally` holds its pod counts, `making` its pending creations, and `order` the last scale
+// request that it applied. In the event, `wanted` is its desired replicas, `most` is the most pods that it can have
+// now, and `allowed` is the Deployment's maximum replicas when it was last scaled.
 
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import {

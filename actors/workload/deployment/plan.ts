@@ -4,6 +4,10 @@
 // Each ReplicaSet is scaled by a numbered request, which is committed here before it is sent. Until the ReplicaSet
 // shows that it has applied the last request, it may have as many pods as the largest pending request and as few as the
 // smallest. sizes.ts assumes the worst case of both.
+//
+// In an observed ReplicaSet, `order` is the number of the last request that it applied, `wanted` is its desired
+// replicas, and `most` is the most pods that it can have now. The stored `sums` are the pod counts over all
+// ReplicaSets.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';

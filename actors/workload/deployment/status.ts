@@ -1,4 +1,6 @@
 // Builds the Kubernetes status of a Deployment. Pure.
+//
+// `sums` holds the stored pod counts over all ReplicaSets, and its `wanted` is their desired replicas.
 import { timestamp } from '../../../schemas/time.ts';
 import type { DeploymentStatus } from '../../../schemas/workload/deployment.ts';
 import type { State } from '../../kernel/activation/step.ts';

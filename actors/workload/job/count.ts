@@ -1,4 +1,7 @@
 // Counts each finished pod of a Job exactly once. Pure.
+//
+// An observed pod with `leaving` is being deleted, and one with `held` still has the tracking finalizer. `action` and
+// `why` come from the matching podFailurePolicy rule. `target` is the outcome of a Job that is finishing.
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import type { JobOutcome } from './conditions.ts';
 import type { ObservedJobPod } from './events.ts';

@@ -1,5 +1,7 @@
 // Effects of the Job actor: creates and deletes pods, and removes the tracking finalizer from counted pods. All are
 // idempotent, and the machine makes the decisions.
+//
+// The event `job.unmade` lists the pods that could not be created.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';

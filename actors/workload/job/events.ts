@@ -1,4 +1,7 @@
 // Events of the Job actor, in addition to the kernel's. Each codec defines both the wire format and the machine event.
+//
+// Timers: `job.again` ends the creation backoff, `job.overdue` is `activeDeadlineSeconds`, and `job.expired` is
+// `ttlSecondsAfterFinished`.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 

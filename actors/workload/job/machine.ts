@@ -1,4 +1,12 @@
 // State machine of a Job. It counts its finished pods, creates missing pods and deletes excess ones.
+//
+// Stored names: `making`, `ending` and `releasing` hold the pods to create, to delete, and to remove the tracking
+// finalizer from. `drawn` counts the generated names, `tally` holds the pod counts, and `seenAt` is the view revision
+// of the last reconcile. `heldUntil` is the end of the creation backoff, and `target` is the outcome of a Job that is
+// finishing.
+//
+// Events: `job.seen` carries the observed pods, and `job.unmade` lists those that could not be created. The timer
+// `job.again` ends the backoff.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { type Job, labelsOfJob } from '../../../schemas/workload/job.ts';

@@ -1,4 +1,6 @@
 // Summarises the pods of a Job for its machine.
+//
+// In the `job.seen` event, a pod with `leaving` is being deleted, and one with `held` still has the tracking finalizer.
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';

@@ -8,6 +8,8 @@
 //
 // A pod that the view does not show is requested again. The Pod actor detects duplicate requests, so the pod is created
 // only once and is not recreated after its deletion.
+//
+// An observed pod with `leaving` is being deleted. A tracked pod with `isTold` was deleted by the Job itself.
 
 import { backOff } from '../../../schemas/back-off.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';

@@ -1,4 +1,6 @@
 // Builds the Kubernetes status of a Job. Pure.
+//
+// `tally` holds the stored counts of the existing pods.
 import { timestamp } from '../../../schemas/time.ts';
 import type { JobStatus } from '../../../schemas/workload/job.ts';
 import type { State } from '../../kernel/activation/step.ts';

@@ -1,4 +1,6 @@
 // The ReplicaSet and ReplicationController kinds, which share one machine.
+//
+// The event `replicaset.unmade` lists the pods that could not be created.
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';

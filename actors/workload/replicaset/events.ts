@@ -1,5 +1,7 @@
 // Events of the ReplicaSet actor, in addition to the kernel's. Each codec defines both the wire format and the machine
 // event.
+//
+// The timer `replicaset.again` ends the backoff after a failed creation.
 
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';

@@ -1,4 +1,9 @@
 // State machine of a ReplicaSet. It creates missing pods and deletes excess ones.
+//
+// Stored names: `making` and `ending` hold the pods to create and to delete, `drawn` counts the generated names, and
+// `tally` holds the pod counts. `isHeldBack` is set during the creation backoff, which the timer `replicaset.again`
+// ends. `replicaset.ordered` is a Deployment's scale request, and `replicaset.unmade` lists the pods that could not be
+// created.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';

@@ -1,4 +1,6 @@
 // Counts the pods of a ReplicaSet for its machine.
+//
+// In the event, `members` are the active pods, and `leaving` names those that are terminating or finished.
 
 import { findCondition } from '../../../schemas/conditions.ts';
 import { controllerOf } from '../../../schemas/owner.ts';

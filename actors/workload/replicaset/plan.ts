@@ -4,6 +4,9 @@
 // generated and committed before the pod is requested. The create request has its own ID, so it is applied only once,
 // whichever host repeats it. A generated name counts as a pod until a count shows the outcome, and a pod whose deletion
 // was requested counts until it is terminating.
+//
+// In a count, `members` are the active pods, and `leaving` names those that are terminating or finished. The stored
+// `tally` holds the status counts.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';

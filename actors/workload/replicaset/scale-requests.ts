@@ -1,5 +1,8 @@
 // Applies a Deployment's scale requests to a ReplicaSet. Each request is applied once, and late requests are ignored.
 // Pure.
+//
+// The stored `order` is the last request that was applied: `by` is the Deployment's UID, and `number` is the sequence
+// number.
 
 import { controllerOf } from '../../../schemas/owner.ts';
 import { sameJson } from '../../../schemas/same-json.ts';

@@ -1,4 +1,6 @@
 // Builds the Kubernetes status of a ReplicaSet. Pure.
+//
+// `tally` holds the stored pod counts.
 import { timestamp } from '../../../schemas/time.ts';
 import type { ReplicaSetStatus } from '../../../schemas/workload/replica-set.ts';
 import type { State } from '../../kernel/activation/step.ts';

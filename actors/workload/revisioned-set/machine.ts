@@ -1,5 +1,8 @@
 // The state machine shared by DaemonSets and StatefulSets. It creates and deletes the pods that the kind's plan
 // specifies.
+//
+// Stored names: `making` and `ending` hold the pods to create and to delete. `pods.seen` carries the observed pods, and
+// `pods.unmade` lists those that could not be created.
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
 import type { AnyType } from '../../../schemas/any.ts';

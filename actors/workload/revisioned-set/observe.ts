@@ -1,4 +1,6 @@
 // Summarises the pods of a DaemonSet or StatefulSet for its machine.
+//
+// A summary's `seen` is the pod as it appears in the `pods.seen` event, where `leaving` means that it is being deleted.
 
 import { findCondition } from '../../../schemas/conditions.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';

@@ -3,6 +3,8 @@
 // As with ReplicaSets, a pod is committed here before it is requested, and counts as existing until the view shows the
 // outcome. A pod whose deletion was requested counts as unavailable from then on. A plan also gives the time at which
 // the same pods would produce a different plan, because `minReadySeconds` or a backoff has elapsed.
+//
+// An observed pod with `leaving` is being deleted.
 
 import { backOff } from '../../../schemas/back-off.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';

@@ -1,5 +1,7 @@
 // Effects of the StatefulSet actor: creates claims and pods, and deletes pods. All are idempotent, and the machine
 // makes the decisions.
+//
+// The event `pods.unmade` lists the pods that could not be created.
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';

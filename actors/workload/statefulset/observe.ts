@@ -1,5 +1,7 @@
 // Observes a StatefulSet's pods for its machine, once their claims have the owners that the retention policy requires.
 // No pod is deleted before that.
+//
+// A pod summary's `seen` holds the fields that the machine receives.
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { OwnerReference } from '../../../schemas/object.ts';

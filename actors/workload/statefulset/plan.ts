@@ -6,6 +6,9 @@
 // With OrderedReady, each pod waits for its predecessors, and the highest ordinal is deleted first. Kubernetes also
 // waits forever for a pod with a broken template to become ready, until a user deletes it (kubernetes#67250). Here the
 // next pod to be replaced does not have to be ready.
+//
+// Stored names: `tally` holds the status counts, and `making` the pending creations. An observed pod with `leaving` is
+// being deleted.
 
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';

@@ -1,4 +1,6 @@
 // Builds the Kubernetes status of a StatefulSet. Pure.
+//
+// `tally` holds the stored pod counts, and `current` is the template of the last completed rollout.
 import type { StatefulSetStatus } from '../../../schemas/workload/stateful-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import { templateHash } from '../revisioned-set/hash.ts';

@@ -1,4 +1,5 @@
-// Checks that counters add up. This finds lost and repeated events even where no client saw each version.
+// Checks that counters add up. This finds lost and repeated events even where no client saw each version. `seen` is the
+// tick at which a client first saw a version.
 import { hasSucceeded, isEvent, isRefused, type Tick } from '../history.ts';
 import { countLeading, type Evidence } from './evidence.ts';
 import { type Finding, finding } from './finding.ts';

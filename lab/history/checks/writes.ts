@@ -15,7 +15,7 @@ export function* checkWrites(evidence: Evidence): Generator<Finding> {
   }
 }
 
-/** All `versions` have the same writer. */
+/** All `versions` have the same writer. `seen` is the tick at which a client first saw a version. */
 function* checkOrigin(evidence: Evidence, versions: readonly SeenVersion[]): Generator<Finding> {
   const { key, revision, writer, seen, seenMs } = versions[0]!;
   const write = evidence.writes.get(writer);

@@ -30,7 +30,10 @@ export type MachineFault = { readonly machine: string } & (
   | { readonly type: 'skew'; readonly offsetMs: number }
 );
 
-/** Delays, losses and offsets of the same machine add up. */
+/**
+ * Delays, losses and offsets of the same machine add up. In the result, `cuts` are one-way network partitions, `slow`
+ * is delay and packet loss, and `full` lists the machines with a full disk.
+ */
 export function combinedFaults(leased: readonly MachineFault[]): Faults {
   const slow: Record<string, LinkImpairment> = {};
   const clocks: Record<string, number> = {};

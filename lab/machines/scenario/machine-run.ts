@@ -10,7 +10,10 @@ import { machineStates } from '../lab.ts';
 import type { LabPlan } from '../plan.ts';
 import type { MachineWorld } from './machine-world.ts';
 
-/** Other faults would distort the verdict, and the run would heal them. Errors: `SETUP`. */
+/**
+ * Fails if a machine already has a fault, such as a partition (`cuts`) or network delay (`slow`). It would distort the
+ * verdict, and the run would heal it. Errors: `SETUP`.
+ */
 export function checkHealthy(plan: LabPlan): void {
   const faulty = machineStates(plan).filter(
     ({ power, cuts, slow, paused, clockOffsetMs, isDiskFull }) =>

@@ -1,4 +1,5 @@
-// Implements the scenario engine's LabWorld on the lab's machines.
+// Implements the scenario engine's LabWorld on the lab's machines. `parts` are the roles of a machine. Among the leased
+// faults, `cut` is a network partition, `slow` is delay and packet loss, and `freeze` pauses one process.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { preferredHost } from '../../../actors/kernel/sharding/shards.ts';
 import { View } from '../../../actors/kernel/store/view.ts';

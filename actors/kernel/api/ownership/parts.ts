@@ -3,7 +3,10 @@
 import type { Description } from '../../../../schemas/meta.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
 
-/** A child of a value, named as in `fieldsV1`: `f:image` in an object, `k:{"name":"web"}` or `v:"x"` in a list. */
+/**
+ * A child of a value, named as in `fieldsV1`: `f:image` in an object, `k:{"name":"web"}` or `v:"x"` in a list. `about`
+ * is its schema description.
+ */
 interface Part {
   readonly name: string;
   readonly value: unknown;

@@ -1,5 +1,5 @@
-// Sends the latest state until it is acknowledged, retrying with back-off. At most one message is in flight, and
-// changes are coalesced, so there is no queue to bound.
+// Sends the latest state until it is acknowledged, retrying with a back-off from `repeatFirstMs` up to `repeatMostMs`.
+// At most one message is in flight, and changes are coalesced, so there is no queue to bound.
 
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';

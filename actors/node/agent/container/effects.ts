@@ -1,5 +1,6 @@
 // Performs the container machine's effects against the runtime. All are idempotent: the container name and attempt
-// identify a run, and an existing run counts as created.
+// identify a run, and an existing run counts as created. In the scope, `note` records a Kubernetes Event, `place` has
+// the values for the downward API, and `watch` and `unwatch` start and stop the probes.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';

@@ -1,6 +1,7 @@
 // Builds a container's environment as kubelet does: `envFrom` first, then `env` in order. A later variable overrides an
 // earlier one with the same name. Only reads ConfigMaps and Secrets. A missing one throws a `ConfigProblem` with
-// kubelet's message, which names objects and keys but never values.
+// kubelet's message, which names objects and keys but never values. The option `place` has the values for the downward
+// API.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { fromBase64 } from '../../../../schemas/base64.ts';

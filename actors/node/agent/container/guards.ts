@@ -1,4 +1,5 @@
-// Guards of the container machine. Each is a pure function of the context and one event.
+// Guards of the container machine. Each is a pure function of the context and one event. `probe.turned` reports that a
+// probe's result has changed, and `by` is the deadline of a stop request.
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import { asObservationEvent, type ContainerContext, type ContainerEvent, wantsRestart } from './run.ts';
 

@@ -1,6 +1,10 @@
 // The state machine of one container: pull, create, start, restart and terminate. It performs no I/O: states request
 // effects on entry, and results arrive as events. Events carry the time, which keeps back-off exact and pure. The state
 // is not stored; after an agent restart it is rebuilt from the runtime.
+//
+// The effect `note` records a Kubernetes Event, and `watch` and `unwatch` start and stop the probes. `probe.turned`
+// reports that a probe's result has changed. The delay `notice` is how long an error stays in the status before the
+// back-off reason replaces it.
 
 import type { ContainerSettings } from './run.ts';
 import { containerSetup, NEW_RUN_FLAGS } from './setup-machine.ts';

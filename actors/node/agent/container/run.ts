@@ -1,5 +1,6 @@
-// The context and events of the container machine, and the pure rules for restarts and back-off. Events carry the time,
-// which keeps back-off exact.
+// The context and events of the container machine, and the pure rules for restarts and back-off. Events carry the time
+// (`at`), which keeps back-off exact. `by` is the deadline of a stop request, and `probe.turned` reports that a probe's
+// result has changed. `noticeMs` is how long an error stays in the status before the back-off reason replaces it.
 
 import { backOff } from '../../../../schemas/back-off.ts';
 import { eventOf } from '../../../kernel/registry/machine-types.ts';

@@ -1,5 +1,8 @@
 // Actions, guards and delays of the container machine. Effects are declared here with empty bodies and performed in
 // effects.ts. Everything here is pure: events carry the time, which keeps back-off and grace periods exact.
+//
+// The effect `note` records a Kubernetes Event, and `probe.turned` reports that a probe's result has changed. The delay
+// `notice` is how long an error stays in the status before the back-off reason replaces it.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';

@@ -1,5 +1,5 @@
 // One container of a pod in memory: runs the container machine, performs its effects, and tracks the IDs of earlier
-// runs.
+// runs. It sends `probe.turned` when a probe's result changes.
 import type { AnyEventObject } from 'xstate';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';

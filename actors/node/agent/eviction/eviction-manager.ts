@@ -38,7 +38,7 @@ export class EvictionManager {
     this.options = options;
   }
 
-  /** Checks periodically until the agent stops. */
+  /** Checks every `pressureLookMs` until the agent stops. */
   async run(): Promise<void> {
     const { clock, limits, signal, trace } = this.options.node;
     while (!signal.aborted) {

@@ -1,6 +1,6 @@
-// Pulls images for all pods of a node. Concurrent requests with the same image and credentials share one pull. The
-// number of parallel pulls is limited, and the rest wait in a queue. If the disk is full, space is reclaimed and the
-// pull is retried once. Credentials are only held for the duration of a pull.
+// Pulls images for all pods of a node. Concurrent requests with the same image and credentials share one pull. At most
+// `pullsAtOnce` pulls run in parallel, and up to `pullsWaiting` more wait in a queue. If the disk is full, space is
+// reclaimed and the pull is retried once. Credentials are only held for the duration of a pull.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';

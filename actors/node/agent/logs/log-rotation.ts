@@ -79,7 +79,7 @@ export class LogRotator {
     this.names = names;
   }
 
-  /** Checks periodically until the agent stops. */
+  /** Checks every `logLookMs` until the agent stops. */
   async run(): Promise<void> {
     const { clock, limits, signal } = this.node;
     while (!signal.aborted) {

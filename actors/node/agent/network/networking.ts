@@ -1,5 +1,8 @@
 // Assembles a node's networking: routes to other nodes' pods, the Service proxy, NetworkPolicies, load balancer IPs,
-// cluster DNS and Services as NATS subjects. Each component only runs if the machine has a driver for it.
+// cluster DNS and Services as NATS subjects. Each component only runs if the machine has a driver for it. Driver names:
+// `packets` installs the Service rules, `arrivals` detects connections that a pod has not accepted yet, `addressesHeld`
+// announces load balancer IPs, `names` provides the DNS sockets, and `requests` forwards NATS requests to pods.
+// `takeMs` limits the wait for a pod to accept its pending connections.
 import { LOAD_BALANCERS_UNAVAILABLE } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';

@@ -1,6 +1,8 @@
 // Maintains the routes to the pods of all other nodes. It fetches a Node when a fact about it arrives. Because facts
 // can be lost, it also lists all Nodes about every 30 seconds and after each reconnect. Routes stay unchanged while the
 // cluster is unreachable. It reads only Nodes, including its own for the zone, and routes.ts computes the routes.
+// `routes.keep` installs the routes, and `routes.foreign` lists conflicting ones. Limits: `referenceMs` is the list
+// interval, `routesSoonMs` batches Node changes, and `repeatFirstMs` and `repeatMostMs` bound the retry back-off.
 
 import type { Bus, Clock, Random, Subscription, Timer, Trace } from '../../../../messaging/ports.ts';
 import { parseFact } from '../../../../messaging/subjects.ts';

@@ -86,7 +86,7 @@ export function writeCheckpoint(files: Files, kept: PodCheckpoint): Promise<void
   return files.write(fileOf(kept.pod.metadata.uid!), encode(kept));
 }
 
-/** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and otherwise ignored. */
+/** Reads all checkpoints into `kept`. Files that cannot be parsed are listed in `broken` and otherwise ignored. */
 export async function readCheckpoints(files: Files): Promise<{ kept: PodCheckpoint[]; broken: string[] }> {
   const kept: PodCheckpoint[] = [];
   const broken: string[] = [];

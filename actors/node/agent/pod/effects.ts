@@ -1,4 +1,5 @@
 // Performs the pod machine's effects: manages the pod's sandboxes, files and containers. All are idempotent.
+// `worker.note` records an Event, `cgroups.bound` creates a cgroup with limits, and `by` is a termination deadline.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';

@@ -1,7 +1,8 @@
 // The agent's state machine of one pod: mounts volumes, creates the sandbox, runs the init containers in order and then
 // the regular ones. On termination, sidecars stop last, in reverse order. Each container has its own machine; this one
 // only learns that a container has started or terminated permanently. It performs no I/O. A pod that is adopted after
-// an agent restart takes the same path, because starting a running container adopts it.
+// an agent restart takes the same path, because starting a running container adopts it. In events and effects, `by` is
+// the termination deadline, `at` is the time of the event, and `later` lists the containers that stop afterwards.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';

@@ -1,5 +1,6 @@
 // The pod workers of one node. Handles offer, run and stop requests, and connects each worker to its status reporter
-// and reservation. A request is checkpointed before it is acknowledged, and one with a stale fence is refused.
+// and reservation. A request is checkpointed before it is acknowledged, and one with a stale fence is refused. Protocol
+// names: `repels` holds a pod's anti-affinity terms, and `gone` means that the pod has been removed from this node.
 
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';

@@ -1,6 +1,7 @@
 // Reports one pod's status to its actor. Each report has the full status and an increasing counter, and is retried
 // until acknowledged. Changes within one turn, or during a fast start, are coalesced. An unchanged status is resent
-// periodically with the same counter, which causes no write and confirms that the pod still belongs on this node.
+// periodically with the same counter, which causes no write and confirms that the pod still belongs on this node. In a
+// report, `ending` means that the pod is terminating, and `gone` that it has been removed.
 import { hashOf } from '../../../../messaging/identity.ts';
 import type { Clock, Timer, Trace } from '../../../../messaging/ports.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';

@@ -1,5 +1,5 @@
 // The worker of one pod on this node: runs the pod machine and its container machines, routes events between them, and
-// reports changes. The machines make all decisions.
+// reports changes. The machines make all decisions. `note` records an Event about the pod.
 
 import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';

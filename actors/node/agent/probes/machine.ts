@@ -1,5 +1,6 @@
 // The state machine of one probe for one run of a container: schedules the probe and applies the success and failure
-// thresholds. It performs no I/O, and only reports when the overall result changes.
+// thresholds. It performs no I/O, and only reports when the overall result changes. Effects: `ask` runs the probe,
+// `turn` reports a new overall result, and `recordFailure` records an Event. The final state is `over`.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';

@@ -1,5 +1,6 @@
 // Runs the probes of a container's current run, each with its own machine, and forwards their results. Liveness and
-// readiness probes wait until the startup probe has succeeded. `stop` cancels all timers.
+// readiness probes wait until the startup probe has succeeded. `stop` cancels all timers. The machine's effect `ask`
+// runs a probe, and `turn` reports a new overall result (the `verdict`).
 import type { AnyEventObject } from 'xstate';
 import { hashOf } from '../../../../messaging/identity.ts';
 import type { Probe } from '../../../../schemas/pod/probe.ts';

@@ -179,7 +179,10 @@ async function openRuntime(
   return { runtime: isPrivate ? withLostSandboxRecovery(cri, socket) : cri, cgroups: podCgroups() };
 }
 
-/** Opens the agent's files, volumes and persistent storage. */
+/**
+ * Opens the agent's files, volumes and persistent storage. `isSeen` is false if the runtime cannot see this node's
+ * mounts.
+ */
 async function openDisk({ directory, criSocket, world: { clock, trace } }: RealNodeOptions) {
   const paths = realNodePaths(directory);
   const files = await openFiles(paths.files);
@@ -208,6 +211,8 @@ function networkOf(
 
 /**
  * The network drivers of a node with a Troupe-managed pod network. With any other network, its provider routes packets.
+ * `packets` installs the Service rules, `arrivals` detects connections that a pod has not accepted yet, `addressesHeld`
+ * announces load balancer IPs, and `names` provides the DNS sockets.
  */
 async function openNetworkDrivers(
   network: RealPodNetwork,

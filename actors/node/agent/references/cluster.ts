@@ -1,6 +1,7 @@
 // Implements `References` over the NATS API. Objects are read with `get`. A watched object is rechecked when one of its
 // facts arrives and, because facts can be lost, about every 30 seconds and after each reconnect. All watchers of an
-// object share one subscription and one timer. Nothing is stored on disk.
+// object share one subscription and one timer. Nothing is stored on disk. `follow` starts a watch, and `referenceMs` is
+// the recheck interval.
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { Bus, Clock, Random, Subscription, Timer } from '../../../../messaging/ports.ts';
 import { hasCode } from '../../../../schemas/errors.ts';

@@ -1,5 +1,5 @@
 // Publishes the node's heartbeat, which is never written to the durable bucket. Also detects when the agent was
-// disconnected or stalled long enough that the cluster may have marked the node as lost.
+// disconnected or stalled long enough that the cluster may have marked the node as lost. That threshold is `awayMs`.
 import type { Bus, Clock, Timer } from '../../../../messaging/ports.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';

@@ -2,7 +2,8 @@
 // and starts accepting pods. It reconfirms the name periodically, and whenever it may have lost it. If another machine
 // holds the name, this one terminates its pods, stops reporting and keeps retrying. If the Node object was deleted, it
 // waits until the cluster has removed its pods, then registers as a new node. This class neither subscribes to the bus
-// nor runs pods.
+// nor runs pods. A request for the name results in `held` (this machine has it), `taken` (another machine has it),
+// `absent` (there is no Node object) or `unknown` (the request failed).
 
 import type { Random } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';

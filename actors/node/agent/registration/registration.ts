@@ -1,5 +1,6 @@
 // Registers the node: applies the Node object, waits for its pod CIDR, and reports its status to the Node actor.
-// Everything is retried with back-off for as long as NATS is unavailable.
+// Everything is retried with back-off for as long as NATS is unavailable. The status is sent in the event
+// `node.described`.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
@@ -62,7 +63,10 @@ const UNKNOWN_MACHINE: NodeInfo = {
   systemUUID: '',
 };
 
-/** The node's networking conditions: the reason on failure, the reason on success, and the message on success. */
+/**
+ * The node's networking conditions: the reason on failure, the reason on success, and the message on success.
+ * `RulesKept` and `AddressesKept` mean that the rules or addresses are applied.
+ */
 const NETWORK_CONDITIONS = {
   ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
   NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],

@@ -24,7 +24,7 @@ export class EphemeralStorageMonitor {
     this.podWorkers = podWorkers;
   }
 
-  /** Checks periodically until the agent stops. */
+  /** Checks every `storageLookMs` until the agent stops. */
   async run(): Promise<void> {
     const { clock, limits, signal } = this.node;
     while (!signal.aborted) {

@@ -20,7 +20,7 @@ interface Reservation {
   readonly until: number | undefined;
 }
 
-/** The default for an offer without a namespace, labels or anti-affinity terms. */
+/** The default for an offer without a namespace, labels or anti-affinity terms (`repels`). */
 const NO_AFFINITY: ColocatedPod = { namespace: '', labels: {}, repels: [] };
 
 export class Reservations {

@@ -77,7 +77,10 @@ const UNLIMITED: CgroupLimits = {
   processes: undefined,
 };
 
-/** Limits all pods together to the unreserved resources, and clears limits from an earlier configuration. */
+/**
+ * Limits all pods together to the unreserved resources, and clears limits from an earlier configuration.
+ * `cgroups.bound` sets the limits, and `boundsOf` reads them.
+ */
 export async function limitPodsCgroup(
   cgroups: Cgroups,
   cgroupRoot: string,

@@ -1,5 +1,6 @@
 // Holds calls to the container runtime while it is unavailable, so that an outage does not fail pods. One shared health
-// check retries with back-off, and the node reports that it is not ready in the meantime.
+// check retries with back-off, and the node reports that it is not ready in the meantime. The back-off doubles from
+// `runtimeFirstMs` up to `runtimeMostMs`.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock } from '../../../../messaging/ports.ts';

@@ -2,6 +2,10 @@
 // PersistentVolume, staged and published. To detach, it is unpublished, unstaged after the last pod, and released.
 // Every step is idempotent, so a restarted agent can repeat the sequence. Each volume runs one step at a time, and a
 // step that hangs fails with a timeout.
+//
+// Stored and sent names: `isOver` marks a use that is unpublished but not yet released, and `isOfPod` an inline volume.
+// `lostMachines` lists the lost nodes that still have the volume attached; `takeFrom` force-detaches it from them, and
+// `takenFrom` confirms that. `nameFor` returns this node's ID in the CSI driver.
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type {

@@ -31,7 +31,7 @@ export async function writeVolumeCheckpoint(files: Files, kept: VolumeCheckpoint
   else await files.write(file, encode(kept));
 }
 
-/** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and left in place. */
+/** Reads all checkpoints into `kept`. Files that cannot be parsed are listed in `broken` and left in place. */
 export async function readVolumeCheckpoints(
   files: Files,
 ): Promise<{ kept: VolumeCheckpoint[]; broken: string[] }> {

@@ -1,5 +1,5 @@
 // Resolves a pod's claims and inline volumes to volumes that the machine can mount, with kubelet's error messages.
-// Pure.
+// Pure. `isOfPod` marks an inline volume, and `isGroupKept` stands for `fsGroupChangePolicy: OnRootMismatch`.
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';

@@ -1,6 +1,6 @@
 // Handles requests to provision, expand, snapshot and delete volumes on this machine. A slow operation continues in the
 // background and is reported as in progress; a repeated request gets its result. A volume that a pod uses is never
-// deleted.
+// deleted. An operation counts as slow after `storageAnswerMs`, and at most `storageOrders` run concurrently.
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';

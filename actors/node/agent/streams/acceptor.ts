@@ -1,5 +1,5 @@
 // Accepts stream requests: limits the open streams of each kind, ignores duplicate requests, and ends each stream with
-// its handler's result or error.
+// its handler's result or error. `meeting` is the stream's ID, from which both sides derive its subjects.
 import type { Bus, Clock, Message, Random } from '../../../../messaging/ports.ts';
 import {
   acceptStream,

@@ -20,7 +20,7 @@ export interface SizeWatch {
   readonly onExceeded: (message: string) => void;
 }
 
-/** Runs until the pod terminates or a volume exceeds its limit. Never rejects. */
+/** Measures every `volumeLookMs` until the pod terminates or a volume exceeds its limit. Never rejects. */
 export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
   const { node, signal, isOver, usage, onExceeded } = watch;
   const limited = mountedVolumes(pod).filter(isLimited);

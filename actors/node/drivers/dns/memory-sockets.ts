@@ -1,4 +1,5 @@
-// In-memory adapter for the DNS sockets port. It does not limit the size of datagrams.
+// In-memory adapter for the DNS sockets port. It does not limit the size of datagrams. `place` is the address and port
+// of a listener, and `way` is the transport, UDP or TCP.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type {

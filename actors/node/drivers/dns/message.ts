@@ -68,7 +68,7 @@ export function readQuery(bytes: Uint8Array): ParsedQuery {
   return isInternet ? { query } : { refusal: writeAnswer(query, { rcode: RCODE.REFUSED }, 'udp') };
 }
 
-/** Encodes a locally produced answer within the client's size limit. */
+/** Encodes a locally produced answer within the client's size limit. `isOurs` marks an authoritative answer. */
 export function writeAnswer(query: Query, answer: Answer, transport: DnsTransport): Uint8Array {
   const { answers = [], authorities = [], additionals = [] } = answer;
   const records = (list: typeof answers) => list.map((one) => ({ ...one, ttl: TTL_SECONDS }) as PacketRecord);

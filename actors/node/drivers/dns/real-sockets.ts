@@ -1,4 +1,5 @@
 // The real DNS sockets: listens on UDP and TCP on the same port, and sends each upstream query from a new socket.
+// `place` is the address and port of a listener, and `way` is the transport of a query.
 import { createSocket } from 'node:dgram';
 import { createConnection, isIPv6 } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';

@@ -1,5 +1,6 @@
 // Serves DNS over TCP. Queries can be pipelined, and responses are sent as they complete. Limits apply to the number of
-// connections and to each connection's queries in flight, unread bytes and idle time.
+// connections and to each connection's queries in flight, unread bytes and idle time. `questionsEach` is the limit on
+// queries in flight.
 import { createServer, type Socket } from 'node:net';
 import { FrameDecoder, frameMessage } from './real-framing.ts';
 import type { ListenOptions } from './real-udp.ts';

@@ -1,5 +1,5 @@
 // In-memory PodRequests adapter, in which a function plays the pods. A NATS request reaches it with the method `NATS`
-// and the subject as its path.
+// and the subject as its path. `ask` sends such a request, and `mostBytes` is the maximum size of a response.
 import type { Clock } from '../../../../messaging/ports.ts';
 import {
   podTimeoutError,

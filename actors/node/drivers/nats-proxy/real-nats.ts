@@ -1,5 +1,5 @@
 // Sends a request to a pod that runs a NATS server. Each request opens its own connection and closes it after the
-// reply.
+// reply. `mostBytes` is the maximum size of the reply.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { connectNats } from '../../../../messaging/nats/index.ts';

@@ -1,4 +1,5 @@
 // The real PodRequests adapter. As with probes, each request opens its own connection and closes it after the response.
+// `ask` sends a NATS request, and `mostBytes` is the maximum size of a response.
 import { type IncomingMessage, request } from 'node:http';
 import type { Clock } from '../../../../messaging/ports.ts';
 import {

@@ -39,7 +39,7 @@ export class Masquerade {
     this.applied = { podCIDR, listing: await this.listing() };
   }
 
-  /** Whether the table is unchanged since it was written. If not, the next `keep` rewrites it. */
+  /** Whether the table is unchanged since it was written. If not, the next `apply` rewrites it. */
   async isIntact(): Promise<boolean> {
     const listing = await this.listing();
     // Another program may have deleted the table before it was first listed.

@@ -1,4 +1,5 @@
-// In-memory PodRoutes adapter: stores the routes, and rejects those that a kernel would reject.
+// In-memory PodRoutes adapter: stores the routes, and rejects those that a kernel would reject. `keep` replaces the
+// routes, `segments` lists the local subnets, and a route's `how` is its mode, direct or VXLAN.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { contains } from '../../../../schemas/ipv4-range.ts';
 import type { PodRoute, PodRoutes } from './routes.ts';

@@ -1,5 +1,5 @@
 // Combines a node's Service rules and its masquerade rule. Flushing the ruleset removes both, so they are checked and
-// restored together.
+// restored together. `keep` applies both, and `own` is this node's pod CIDR.
 import type { PacketRules, PortRoutes } from '../../ports/proxy.ts';
 import type { Masquerade } from './masquerade.ts';
 

@@ -4,7 +4,7 @@
 //
 // Neighbours update their ARP caches from the sender address of any ARP request. To advertise a new address, the
 // adapter sends one datagram from it to an unused address on the subnet, which makes the kernel broadcast such a
-// request.
+// request. `keep` sets the addresses to announce.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { ADDRESS_LIFETIME_SECONDS, type AnnouncedAddresses } from './announced-addresses.ts';

@@ -1,5 +1,6 @@
 // The pod network of one node: the bridge, the CNI configuration, masquerading and the routes to other nodes' pods. It
-// lowers the pod MTU when a route uses VXLAN.
+// lowers the pod MTU when a route uses VXLAN. `keep` applies routes or addresses, `own` is this node's pod CIDR, and a
+// route's `how` is its mode, direct or VXLAN.
 
 import { policyTable } from '../firewall/table.ts';
 import { runProgram } from '../runtime/programs.ts';

@@ -1,6 +1,6 @@
 // Detects connections that a pod has not accepted yet: those in an accept queue, those half open, and those dropped
 // because the queue was full. The pod's network namespace only counts drops, so the clients that still retry are found
-// in the node's conntrack table.
+// in the node's conntrack table. `areAwaited` is true while the pod has such connections.
 import { readFile } from 'node:fs/promises';
 import type { PendingConnections } from '../../ports/pending-connections.ts';
 import { runProgram } from '../runtime/programs.ts';

@@ -1,6 +1,7 @@
 // The real PodRoutes adapter. Routes are tagged with Troupe's protocol number and a per-node metric, so that they are
 // found again after a crash and two nodes on one machine do not touch each other's routes. Each call reads the kernel's
-// state and writes only the differences, in one batch.
+// state and writes only the differences, in one batch. `keep` applies the routes, `own` is this node's pod CIDR, a
+// segment is a local subnet, and a route's `how` is its mode, direct or VXLAN.
 import { createHash } from 'node:crypto';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';

@@ -6,7 +6,7 @@ import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { contains, networkOf, overlaps } from '../../../../schemas/ipv4-range.ts';
 import type { Node } from '../../../../schemas/node.ts';
 
-/** The route to the pods of one other machine. */
+/** The route to the pods of one other machine. `how` is its mode. */
 export interface PodRoute {
   /** The machine's pod CIDR, such as `10.244.2.0/24`. */
   readonly podCIDR: string;

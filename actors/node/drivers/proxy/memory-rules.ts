@@ -1,4 +1,4 @@
-// In-memory PacketRules adapter: stores the routes and computes the verdict for a packet.
+// In-memory PacketRules adapter: stores the routes and computes the verdict for a packet. `keep` replaces the routes.
 import type { Clock, Random } from '../../../../messaging/ports.ts';
 import type { PacketRules, PortRoute, PortRoutes, Target } from '../../ports/proxy.ts';
 import { type NodeNetwork, type Packet, type PacketVerdict, packetVerdictOf } from './verdict.ts';

@@ -1,5 +1,7 @@
 // A reference model of the packet filter: computes what happens to one packet under the given routes. The in-memory
-// adapter uses it, and the conformance spec checks the kernel against it. Pure.
+// adapter uses it, and the conformance spec checks the kernel against it. Pure. In a route, `isInsideLocal` and
+// `isOutsideLocal` mean that the internal or external traffic policy is Local, and `isRestricted` that `sourceRanges`
+// applies.
 import { contains } from '../../../../schemas/ipv4-range.ts';
 import type { PortRoute, PortRoutes, Target } from '../../ports/proxy.ts';
 

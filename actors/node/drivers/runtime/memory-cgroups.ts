@@ -1,4 +1,5 @@
-// In-memory Cgroups adapter: stores limits without enforcing them. The caller sets the process counts.
+// In-memory Cgroups adapter: stores limits without enforcing them. The caller sets the process counts. `bound` sets the
+// limits of a cgroup, and `boundsOf` reads them.
 import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 

@@ -1,5 +1,6 @@
 // The real Cgroups adapter: creates a pod's cgroup and writes its limits, on cgroup v1 (one hierarchy per controller)
-// or v2 (unified). It uses the kernel's file names and units, and moves no processes.
+// or v2 (unified). It uses the kernel's file names and units, and moves no processes. `bound` sets the limits, and
+// `boundsOf` reads them.
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';

@@ -16,7 +16,7 @@ export interface StrayShimsOptions {
   readonly lookMs?: number;
 }
 
-/** Checks periodically until `signal` is aborted. */
+/** Checks every `lookMs` until `signal` is aborted. */
 export async function reapStrayShims(options: StrayShimsOptions): Promise<void> {
   const { runtime, socket, clock, signal, log, lookMs: intervalMs = STRAY_SHIM_CHECK_MS } = options;
   let suspected: ReadonlySet<number> = new Set();

@@ -1,5 +1,6 @@
 // The Cgroups port for a runtime with the systemd cgroup driver, which accepts only a slice as a pod's cgroup parent.
-// Limits are set as unit properties: systemd overwrites the files of its cgroups whenever it reloads.
+// Limits are set as unit properties: systemd overwrites the files of its cgroups whenever it reloads. `bound` sets the
+// limits, and `boundsOf` reads them.
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';

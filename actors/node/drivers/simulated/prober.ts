@@ -1,5 +1,5 @@
 // The simulated Prober adapter. The script of a container's image decides the response, and a container without a
-// script passes every probe. It passes the same conformance spec as the real adapter.
+// script passes every probe. It passes the same conformance spec as the real adapter. `way` is the protocol of a probe.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import { dialFailure, GRPC_FAILURES, HTTP_TIMEOUT, httpFailure } from '../../ports/probe-errors.ts';

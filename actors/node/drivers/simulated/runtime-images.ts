@@ -31,7 +31,10 @@ export interface SimulatedRun {
   readonly attached?: SimulatedProgram;
   /** The programs that serve forwarded connections, by port. */
   readonly ports?: Readonly<Record<number, SimulatedProgram>>;
-  /** Responds to network probes. Undefined refuses the connection. Default: every probe succeeds. */
+  /**
+   * Responds to network probes, whose `way` is the protocol. Undefined refuses the connection. Default: every probe
+   * succeeds.
+   */
   readonly serve?: (request: SimulatedProbeRequest) => SimulatedProbeResponse | undefined;
 }
 

@@ -304,7 +304,10 @@ export class SimulatedRuntime implements Runtime {
     this.#events.closeAll();
   }
 
-  /** Wraps every call: checks availability, applies faults and latency, then runs the work. */
+  /**
+   * Wraps every call: checks availability, applies faults and latency, then runs the work. With the fault `lostAnswer`,
+   * the work is done but the caller gets `unavailable`.
+   */
   async #call<T>(call: RuntimeCall, subject: string, work: () => T | Promise<T>): Promise<T> {
     const name = call[0]!.toUpperCase() + call.slice(1);
     if (this.#isDown) throw this.#unavailable(name);

@@ -1,5 +1,7 @@
 // In-memory Storage adapter for the simulation and embedded clusters. Its volumes are stored next to the node's pod
-// volumes and, like a disk, outlive the agent and its pods. It requires the same order of steps as the real adapter.
+// volumes and, like a disk, outlive the agent and its pods. It requires the same order of steps as the real adapter. It
+// has no CSI drivers, so `follow` (watch the drivers), `nameFor` (CSI node ID) and `takeFrom` (force-detach) do
+// nothing.
 
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { BUILT_IN_TOPOLOGY_KEYS, LOCAL_PATH, LOOP } from '../../ports/storage.ts';

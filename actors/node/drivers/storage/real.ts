@@ -1,6 +1,9 @@
 // The real Storage adapter. Provisioned volumes are stored in a dedicated directory, which is emptied only on request.
 // Mounts are created in the node's volumes directory, where the container runtime sees them and a restarted agent finds
 // them.
+//
+// Port names: `follow` watches the CSI drivers, `nameFor` returns this node's CSI node ID, `takeFrom` force-detaches a
+// volume from lost nodes, and `isGroupKept` stands for `fsGroupChangePolicy: OnRootMismatch`.
 import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

@@ -1,5 +1,9 @@
 // The pods that a host's view shows as unschedulable or being scheduled, in scheduling order. It covers the whole
 // cluster, regardless of which host owns a pod. Pure.
+//
+// In the Pod's record, the state `placing` means that it is being scheduled, `asked` holds the nodes' refusals, and
+// `helpedBy` the queueing hints. The trigger `room` means that resources were freed, and `promise` that a node refused
+// an assumed pod. A parked pod is one for which the view alone shows that no node fits.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { isParked } from '../../binding.ts';

@@ -1,4 +1,7 @@
 // Repeats the scheduling of an unschedulable pod from the view alone. The pod is written only if the result differs.
+//
+// `unplaced` is the stored failure message. The result is `pod.place` to schedule the pod again, or `pod.stillUnplaced`
+// if nothing changed.
 import type { View } from '../../../kernel/store/view.ts';
 import type { PodContext } from '../../context.ts';
 import { nodeTableOf } from '../../node-table.ts';

@@ -5,7 +5,7 @@ import type { QueueingHint } from '../queueing-hints.ts';
 /** `promise`: the resources of an assumed pod are free again, because the node refused the offer. */
 export type TriggerKind = QueueingHint | 'promise';
 
-/** A change that affects one node, or all nodes if `node` is absent. */
+/** A change that affects one node, or all nodes if `node` is absent. `help` is the kind of change. */
 export interface RequeueTrigger {
   readonly help: TriggerKind;
   readonly node?: string;

@@ -1,4 +1,5 @@
-// An LRU cache of responses from upstream DNS servers. An entry expires with its TTL.
+// An LRU cache of responses from upstream DNS servers. An entry expires with its TTL. `longestSeconds` caps the TTL of
+// a positive response, and `longestDenialSeconds` that of a negative one.
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { cacheLifetimeOf, reduceTtls } from '../../../drivers/dns/wire-format.ts';
 

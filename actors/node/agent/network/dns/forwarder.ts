@@ -1,7 +1,7 @@
 // Forwards queries for names outside the cluster to the machine's upstream servers, tries them in order and caches
 // responses for their TTL. Identical concurrent queries share one upstream request, which also breaks forwarding loops.
 // Requests are limited in number and duration. The forwarder skips its own addresses and accepts only responses that
-// match the query.
+// match the query. `way` is the transport of an upstream request, UDP or TCP.
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
 import type { DnsLimits } from '../../../drivers/dns/limits.ts';
 import { encodeUpstreamQuery, type Query } from '../../../drivers/dns/message.ts';

@@ -1,6 +1,7 @@
 // A node's cluster DNS server: connects the zone, the forwarder and the sockets. It listens on the first address of the
 // node's pod CIDR, which only this node and its pods query. If it cannot listen, it records an Event and retries; pods
-// get its address regardless.
+// get its address regardless. The retry delay doubles from `listenFirstMs` up to `listenMostMs`, and `note` records an
+// Event.
 
 import type { Random } from '../../../../../messaging/ports.ts';
 import { backOff } from '../../../../../schemas/back-off.ts';

@@ -28,7 +28,7 @@ export interface ZoneOptions {
 }
 
 export interface ZoneAnswer extends Answer {
-  /** The name outside the cluster that ends the CNAME chain. */
+  /** The name outside the cluster that ends the CNAME chain. The query handler resolves it upstream. */
   readonly outside?: string;
 }
 

@@ -1,5 +1,6 @@
 // Serves each Service's healthCheckNodePort in kube-proxy's format, so that external load balancers know whether this
-// node has local endpoints. Responses are computed per request; only the set of open ports is reconciled.
+// node has local endpoints. Responses are computed per request; only the set of open ports is reconciled. `delivery`
+// coalesces and retries the reconciles, and `note` records an Event.
 import { hasHealthPort } from '../../../../../schemas/service/defaults.ts';
 import { isReadyAndNotTerminating } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';

@@ -1,6 +1,7 @@
 // Exposes Services as NATS subjects. Each ready local pod of such a Service is an instance of a NATS micro service, so
 // a request goes directly to a node with a ready pod, and `nats micro` lists every pod. Requests in flight still get
-// replies after a pod stops being ready.
+// replies after a pod stops being ready. `requests.ask` sends a NATS request to a pod, and `mostBytes` is the maximum
+// size of its response.
 import { asTroupeError, HEADER, respondError } from '../../../../../messaging/envelope.ts';
 import type { Message, Subscription, World } from '../../../../../messaging/ports.ts';
 import { serveMicroService } from '../../../../../messaging/service.ts';

@@ -1,6 +1,7 @@
 // Enforces NetworkPolicies on one node. Hosts resolve them per pod UID, and the node adds the pods' addresses, which it
 // learns first. No container of an isolated pod is created before the rules are in the kernel. The last response is
-// cached on disk, so pods that restart while the cluster is unreachable stay isolated.
+// cached on disk, so pods that restart while the cluster is unreachable stay isolated. The rules are checked for drift
+// every `packetsLookMs`.
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus } from '../../../../../messaging/ports.ts';
 import { hasCode } from '../../../../../schemas/errors.ts';

@@ -2,7 +2,9 @@
 // restores them if another program removes them. After a long disconnection the node releases them, because another
 // node announces them by then. After reconnecting, it waits for the current assignments first. Repeated failures are
 // reported, so that the cluster reassigns the addresses; the node then checks periodically, without taking an address,
-// whether it can announce again.
+// whether it can announce again. `addresses.keep` sets the announced addresses. Limits: a disconnection takes effect
+// after `awayMs` and a reconnection after `backMs`, `packetsSoonMs` batches changes, and `packetsLookMs` is the resync
+// interval.
 import type { Bus, Timer } from '../../../../../messaging/ports.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
 import type { AnnouncedAddresses } from '../../../drivers/network/announced-addresses.ts';

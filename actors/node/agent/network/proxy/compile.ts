@@ -66,7 +66,10 @@ export function compileServiceRoutes(
   return { routes, problems };
 }
 
-/** The settings that all ports of a Service share. */
+/**
+ * The settings that all ports of a Service share. `isInsideLocal` and `isOutsideLocal` mean that the internal or
+ * external traffic policy is Local. `isRestricted` means that `sourceRanges` applies.
+ */
 function sharedRouteSettings({ status }: Service, spec: ServiceSpec) {
   const { clusterIP = '', externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
   const isBalanced = spec.type === 'LoadBalancer';

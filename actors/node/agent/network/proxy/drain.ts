@@ -30,7 +30,10 @@ export interface DrainOptions {
   readonly subjects: Subjects;
   readonly services: ServiceView;
   readonly limits: Pick<AgentLimits, 'drainMs' | 'drainSilentMs' | 'drainAgainMs' | 'drains'>;
-  /** The other nodes, except those marked as lost. */
+  /**
+   * The other nodes, except those marked as lost. Unconfirmed nodes get the request again every `drainAgainMs`.
+   * `drainSilentMs` is the shorter timeout for unresponsive ones.
+   */
   readonly others: () => readonly string[];
   /** Resolves when this node's rules reflect all changes known so far. */
   readonly settled: () => Promise<void>;
@@ -96,7 +99,7 @@ export class ServiceDrainer {
     if (this.confirmCallbacks.get(uid) === confirm) this.confirmCallbacks.delete(uid);
     if (unconfirmed.size === 0) return true;
     // If this node has not seen the change either, as with unmanaged endpoints, the other nodes are not marked as
-    // silent.
+    // unresponsive.
     const isSilence = !unconfirmed.has(node) && withinMs >= limits.drainMs;
     if (isSilence) for (const other of unconfirmed) this.silent.add(other);
     trace.log('warn', 'terminating a pod that may still receive Service traffic', {

@@ -15,7 +15,10 @@ export interface AcceptWaitOptions {
   readonly signal: AbortSignal;
 }
 
-/** Resolves when the pod has accepted all pending connections, or after `maxMs`. */
+/**
+ * Resolves when the pod has accepted all pending connections, or after `maxMs`. `areAwaited` is true while some are
+ * pending.
+ */
 export async function waitUntilAccepted(
   connections: PendingConnections,
   pod: PodNetworkRef,

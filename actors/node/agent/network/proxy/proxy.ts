@@ -1,7 +1,8 @@
 // The Service proxy of one node: watches Services and reconciles the machine's packet rules. Changes that arrive
 // together are written together. A failed write is reported and retried with back-off, and rules that another program
 // removed are restored. The previous agent's rules stay until the Services have been listed. The routes are computed in
-// compile.ts.
+// compile.ts. `rules.keep` applies the routes. `packetsSoonMs` is the batching delay, and `packetsLookMs` the interval
+// between drift checks. The Event reason `PortNotLed` means that a Service port is not routed.
 
 import type { PacketRules, Target } from '../../../ports/proxy.ts';
 import { Delivery } from '../../api/delivery.ts';

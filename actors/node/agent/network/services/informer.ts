@@ -158,7 +158,7 @@ export class ServiceInformer implements ServiceView {
     this.scheduleSave();
   }
 
-  /** Batches changes into one write. */
+  /** Batches the changes within `servicesKeptMs` into one write. */
   private scheduleSave(): void {
     const { world, limits, signal } = this.options;
     if (this.isSaveScheduled || this.synced.size < PLURALS.length || signal.aborted) return;

@@ -1,6 +1,7 @@
 // Computes the `ipvsadm -R` commands that turn the current virtual services into the desired ones. IPVS has no
 // transactions, so additions come before removals, and a Service that has endpoints is never left without a target.
-// Pure.
+// Pure. `how` is the scheduler of a virtual service with its options, and `busy` lists the targets that have
+// connections.
 import type { VirtualService, VirtualServices } from './virtual-services.ts';
 
 const NONE: VirtualService = { how: '', targets: new Map() };

@@ -2,6 +2,11 @@
 // are masqueraded so that replies return through this node, and which packets are rejected. It also records which
 // virtual services belong to this node, because the IPVS table is shared by the whole machine. The table is rewritten
 // whole on every change. Pure.
+//
+// Names in the kernel: the chains `lead-incoming` and `lead-own` handle incoming and locally generated packets,
+// `bear-own` marks a packet for masquerading, `inside` handles cluster IPs, and `leave-to-others` handles packets of
+// other clusters. The set `leaving` holds the IPs of deleted Services. In a route, `isInsideLocal` and `isOutsideLocal`
+// mean that the internal or external traffic policy is Local.
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { matchOtherBridges, serviceTableName } from '../nftables/base-table.ts';
 import { serviceAddresses, type VirtualServices } from './virtual-services.ts';

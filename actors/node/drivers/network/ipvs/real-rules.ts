@@ -3,7 +3,7 @@
 // the kernel's state at startup, after a failure and after drift, and writes only the differences.
 //
 // IPVS has no transactions. A Service port therefore gets its targets first, then its filter rules, and its address
-// last. The next `keep` repairs a partial update.
+// last. The next `keep` repairs a partial update. `keep` applies the routes, and `own` is this node's pod CIDR.
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import type { PacketRules, PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { runProgram } from '../../runtime/programs.ts';

@@ -1,5 +1,6 @@
 // Maps Service routes to virtual services of IPVS, the kernel's load balancer, with pods as their targets. IPVS ignores
-// the client's address, so rules that depend on it are in nftables: see filter.ts. Pure.
+// the client's address, so rules that depend on it are in nftables: see filter.ts. Pure. In a route, `isInsideLocal`
+// and `isOutsideLocal` mean that the internal or external traffic policy is Local.
 import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
 /** The IPVS schedulers, which choose the target of a new connection. */

@@ -45,7 +45,10 @@ export interface BaseChain extends Chain {
   readonly hook?: Hook;
 }
 
-/** Returns the base chains by name. */
+/**
+ * Returns the base chains by name. `lead-incoming` and `lead-own` route incoming and locally generated packets to
+ * Services, and `refuse-incoming` and `refuse-own` reject them.
+ */
 export function baseChains({ bridge, own, seesBridged }: BaseTableOptions): ReadonlyMap<string, BaseChain> {
   const foreign = `${matchOtherBridges(bridge)} accept`;
   const toNode = 'fib daddr type local ip daddr != 127.0.0.0/8 meta l4proto . th dport';

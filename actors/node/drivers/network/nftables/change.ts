@@ -1,5 +1,5 @@
 // Computes the nftables transaction that turns a table's current content into the desired content, touching only the
-// differences. Pure.
+// differences. Pure. Chains are compared by their fingerprints.
 import { MAPS, type TableContent } from './content.ts';
 
 /** Maximum elements per line of the transaction. */

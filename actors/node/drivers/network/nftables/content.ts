@@ -1,5 +1,7 @@
 // Builds the per-Service content of a node's nftables table: chains, session affinity sets, and elements of the base
-// maps. Pure. Names and addresses were already validated when the routes were built.
+// maps. Pure. Names and addresses were already validated when the routes were built. In a route, `isInsideLocal` and
+// `isOutsideLocal` mean that the internal or external traffic policy is Local, and `isRestricted` that `sourceRanges`
+// applies.
 import { createHash } from 'node:crypto';
 import { contains } from '../../../../../schemas/ipv4-range.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';

@@ -82,7 +82,8 @@ export function staleFlows(
 
 /**
  * Returns the valid targets for a destination. `isInCluster` marks an in-cluster client, which may reach any endpoint
- * even through an external address.
+ * even through an external address. `isInsideLocal` and `isOutsideLocal` mean that the internal or external traffic
+ * policy is Local.
  */
 function targetsAt(route: PortRoute, address: string, isInCluster: boolean): readonly Target[] {
   const { clusterIP, port, isInsideLocal, isOutsideLocal, targets, local } = route;

@@ -1,5 +1,6 @@
 // The nftables adapter for the PacketRules port, with one table per node. It caches what it last wrote and applies only
-// the differences, in one transaction. It reads the kernel's table at startup, after a failure and after drift.
+// the differences, in one transaction. It reads the kernel's table at startup, after a failure and after drift. `keep`
+// applies the routes, and `own` is this node's pod CIDR.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';

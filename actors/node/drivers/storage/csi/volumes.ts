@@ -1,5 +1,6 @@
 // The lifecycle of CSI volumes: attached by the controller, staged once per node and published for each pod, then
-// undone in reverse order. Steps that a driver does not support are skipped.
+// undone in reverse order. Steps that a driver does not support are skipped. `isOfPod` marks an inline ephemeral
+// volume, and `lostMachines` lists the CSI node IDs of lost nodes that still have a volume attached.
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { hasCode, TroupeError } from '../../../../../schemas/errors.ts';
