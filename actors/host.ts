@@ -153,7 +153,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const retention = checkedRetention(options.historyRetention);
   const facts = checkedFactRetention(options.factRetention);
   const opened = await openBuckets(options, { services: initialRanges(options.services) });
-  const ranges = storedRanges(opened.settled, options.cluster, options.services);
+  const ranges = storedRanges(opened.settings, options.cluster, options.services);
   if (facts !== undefined)
     await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
   const given = options.definitions ?? [];

@@ -103,13 +103,13 @@ function figuresOf(what: string, bound: readonly number[], baseline: number): Fi
 }
 
 /** Creates the objects and returns the milliseconds until all are acknowledged. */
-async function createAll(client: Client, make: (index: number) => KubeObject): Promise<number> {
+async function createAll(client: Client, build: (index: number) => KubeObject): Promise<number> {
   const since = performance.now();
   let next = 0;
   const worker = async () => {
     while (next < CLAIMS) {
       next += 1;
-      await client.create(make(next));
+      await client.create(build(next));
     }
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, worker));

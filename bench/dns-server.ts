@@ -15,15 +15,19 @@ const { services } = workerData as { services: readonly KubeObject[] };
 const table = new ServiceTable();
 for (const service of services) table.set('services', service);
 const view = {
-  isKnown: true,
-  known: async () => {},
+  hasSynced: true,
+  waitForSync: async () => {},
   keys: () => table.keys(),
   service: (key: string) => table.service(key),
   slices: (key: string) => table.slicesOf(key),
   onChange: () => () => {},
 };
 const zone = new Zone({ view, domain: 'cluster.local', address: () => undefined });
-const handler = new DnsQueryHandler({ zone, forwarder: { ask: async () => undefined }, trace: silentTrace });
+const handler = new DnsQueryHandler({
+  zone,
+  forwarder: { forward: async () => undefined },
+  trace: silentTrace,
+});
 const sockets = new RealDnsSockets(systemClock(), DNS_LIMITS);
 const listener = await sockets.listen(
   { address: '127.0.0.1', port: 0 },

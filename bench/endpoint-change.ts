@@ -51,7 +51,7 @@ export async function endpointChange(): Promise<Figure[]> {
       );
     }),
   );
-  const [sliced, routed, resolved, bare]: number[][] = [[], [], [], []];
+  const [sliceDelays, routed, resolved, bare]: number[][] = [[], [], [], []];
   await first.run('nft', ['-f', '-'], 'table ip bare { chain one { accept; }; }');
   const ready = await watchReadiness(world);
   for (let change = 0; change < CHANGES; change += 1) {
@@ -60,9 +60,9 @@ export async function endpointChange(): Promise<Figure[]> {
     const since = ready(pod);
     await Promise.all([client.delete('pods', `p${change}`), client.create(podOf(pod))]);
     const [seen, readyAt] = [await Promise.all(all), await since];
-    sliced!.push(Math.min(...seen.map(({ slicedAt }) => slicedAt)) - readyAt);
-    const followed = isHeadless(change) ? resolved! : routed!;
-    followed.push(Math.max(...seen.map(({ followedAt }) => followedAt)) - readyAt);
+    sliceDelays!.push(Math.min(...seen.map(({ inSliceAt }) => inSliceAt)) - readyAt);
+    const delays = isHeadless(change) ? resolved! : routed!;
+    delays.push(Math.max(...seen.map(({ appliedOnNodeAt }) => appliedOnNodeAt)) - readyAt);
     const begun = performance.now();
     await first.run('nft', ['-f', '-'], 'flush chain ip bare one\nadd rule ip bare one accept\n');
     bare!.push(performance.now() - begun);
@@ -75,7 +75,7 @@ export async function endpointChange(): Promise<Figure[]> {
       unit: 'ms',
     });
     return [
-      figure('slice', sliced!),
+      figure('slice', sliceDelays!),
       { ...figure('packets', routed!), baseline: quantile(bare!, share) },
       figure('names', resolved!),
     ];
@@ -113,30 +113,30 @@ async function startProxyNode(world: World, node: string, rules: PacketRules, si
   signal.addEventListener('abort', () => proxy.stop());
   services.start();
   proxy.open('10.244.1.0/24');
-  await services.known(signal);
+  await services.waitForSync(signal);
   await proxy.settled();
   const until = async (service: number, pod: string) => {
     const key = `default/s${service}`;
-    const { ip, slicedAt } = await new Promise<{ ip: string; slicedAt: number }>((resolve) => {
+    const { ip, inSliceAt } = await new Promise<{ ip: string; inSliceAt: number }>((resolve) => {
       const stop = services.onChange((changed) => {
         const all = changed === key ? services.slices(key).flatMap(({ endpoints }) => endpoints) : [];
         const found = all.find(({ targetRef, conditions }) => targetRef?.name === pod && conditions?.ready);
         if (!found) return;
         stop();
-        resolve({ ip: found.addresses[0]!, slicedAt: performance.now() });
+        resolve({ ip: found.addresses[0]!, inSliceAt: performance.now() });
       });
     });
     if (isHeadless(service)) {
       const answer = zone.answer({ name: `s${service}.default.svc.cluster.local`, type: 'A' });
       if (!JSON.stringify(answer).includes(`"${ip}"`)) throw new Error(`${node} does not resolve to ${ip}`);
-      return { slicedAt, followedAt: performance.now() };
+      return { inSliceAt, appliedOnNodeAt: performance.now() };
     }
-    const followedAt = await new Promise<number>((resolve) => {
+    const appliedOnNodeAt = await new Promise<number>((resolve) => {
       onApplied = (routes) => {
         if (routes.get(`${key}/tcp/80`)?.targets.some((one) => one.ip === ip)) resolve(performance.now());
       };
     });
-    return { slicedAt, followedAt };
+    return { inSliceAt, appliedOnNodeAt };
   };
   return { until };
 }

@@ -149,7 +149,7 @@ class WriteLoop {
     return this.acknowledgedAt - since;
   }
 
-  longest(): number {
+  takeLongestGapMs(): number {
     const longest = this.longestMs;
     this.longestMs = 0;
     return longest;
@@ -163,9 +163,9 @@ class WriteLoop {
 }
 
 async function measureBaseline(writer: WriteLoop): Promise<number> {
-  writer.longest();
+  writer.takeLongestGapMs();
   await new Promise((resolve) => setTimeout(resolve, BASELINE_MS));
-  return writer.longest();
+  return writer.takeLongestGapMs();
 }
 
 /** The host that holds the shard's lease. */

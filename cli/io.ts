@@ -14,7 +14,7 @@ export interface Input {
   /** Yields the input until it ends or `signal` is aborted. Can be read only once. */
   read(signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Sets raw mode, in which the reader receives every key, including Ctrl-C. Applies only to a terminal. */
-  raw(isRaw: boolean): void;
+  setRawMode(isRaw: boolean): void;
   /** Returns undefined if there is no terminal. */
   size(): TerminalSize | undefined;
   /** Calls `listener` whenever the terminal is resized. Returns a function that unsubscribes. */
@@ -41,5 +41,5 @@ export interface Io {
   /** Aborted on Ctrl-C, and when the reader of the output closes its pipe. */
   readonly signal: AbortSignal;
   /** Returns the local time zone's offset from UTC in minutes, at a time given in epoch milliseconds. */
-  readonly zoneMinutes: (ms: number) => number;
+  readonly utcOffsetMinutes: (ms: number) => number;
 }

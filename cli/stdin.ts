@@ -7,7 +7,7 @@ export function processInput(): Input {
       return process.stdin.isTTY === true;
     },
     read,
-    raw(isRaw) {
+    setRawMode(isRaw) {
       if (process.stdin.isTTY) process.stdin.setRawMode(isRaw);
     },
     size() {

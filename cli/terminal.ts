@@ -22,7 +22,7 @@ export async function pipeTerminal(
   };
   const stopResize = tty ? io.stdin.onResize(sendSize) : () => {};
   const isRaw = tty && stdin;
-  if (isRaw) io.stdin.raw(true);
+  if (isRaw) io.stdin.setRawMode(true);
   try {
     if (tty) sendSize();
     if (stdin) pumpInput(io, remote, finished.signal).catch(() => remote.close());
@@ -31,7 +31,7 @@ export async function pipeTerminal(
   } finally {
     finished.abort();
     stopResize();
-    if (isRaw) io.stdin.raw(false);
+    if (isRaw) io.stdin.setRawMode(false);
     await remote.close();
   }
 }

@@ -46,7 +46,7 @@ function processIo(stop: AbortController): Io {
     sources,
     files,
     signal: stop.signal,
-    zoneMinutes: (ms) => -new Date(ms).getTimezoneOffset(),
+    utcOffsetMinutes: (ms) => -new Date(ms).getTimezoneOffset(),
   };
 }
 

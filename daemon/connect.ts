@@ -38,7 +38,7 @@ export interface ConnectOptions {
    * credentials are taken from `natsDirectory`, from the directory of the process's own credentials, or from the
    * context.
    */
-  readonly asksServers?: boolean;
+  readonly useSystemAccount?: boolean;
   /** The directory of a private nats-server. */
   readonly natsDirectory?: string;
   /** The timeout for retrying. Default: retry until `signal` is aborted. */
@@ -54,7 +54,7 @@ export async function connectWithContext(options: ConnectOptions): Promise<Conne
     trace,
     signal,
     syncAlways,
-    asksServers = false,
+    useSystemAccount = false,
     natsDirectory,
     withinMs = Number.POSITIVE_INFINITY,
   } = options;
@@ -63,7 +63,7 @@ export async function connectWithContext(options: ConnectOptions): Promise<Conne
   for (let attempt = 0; ; attempt += 1) {
     const context = options.chosen ?? (await loadContext(contextFile));
     if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
-    const system = asksServers ? systemUser(context, natsDirectory) : undefined;
+    const system = useSystemAccount ? systemUser(context, natsDirectory) : undefined;
     try {
       const servers = context.server.split(',');
       const nats = await connectNats({

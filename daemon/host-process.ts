@@ -51,7 +51,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal } = options;
   const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
   const natsDirectory = options.directory === undefined ? undefined : statePaths(options.directory).nats;
-  const own = { asksServers: true, natsDirectory };
+  const own = { useSystemAccount: true, natsDirectory };
   const { nats, context, ...connected } = await connectWithContext({
     ...options,
     ...own,

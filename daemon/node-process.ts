@@ -183,7 +183,7 @@ async function startNodeAgent(options: AgentStartOptions): Promise<RunningAgent>
 async function startSimulatedAgent(options: AgentStartOptions, directory: string): Promise<RunningAgent> {
   const { cluster, name, world, shards, note, version, limits, nodeIp } = options;
   const { clock, random } = world;
-  const facts = await readMachineInfo(nodeIp);
+  const machine = await readMachineInfo(nodeIp);
   const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => ({
     exitAfterMs: completionMs(agent.pod(labels[LABEL.podUid]!), name),
   });
@@ -203,10 +203,10 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     note,
     limits,
     // Simulated pods consume no resources, so the node advertises a large capacity.
-    capacity: { ...facts.capacity, cpuMillis: 1_000_000, pods: 10_000 },
-    addresses: [{ type: 'InternalIP', address: facts.address }],
-    info: { ...facts.info, kubeletVersion: version },
-    identity: { boot: facts.info.bootID },
+    capacity: { ...machine.capacity, cpuMillis: 1_000_000, pods: 10_000 },
+    addresses: [{ type: 'InternalIP', address: machine.address }],
+    info: { ...machine.info, kubeletVersion: version },
+    identity: { boot: machine.info.bootID },
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   });
   return {

@@ -61,11 +61,14 @@ export function startSigningHandlers({
     subjects: subjectsOf(cluster),
     bucket,
     sign,
-    spread: publishRevocations,
+    publishRevocations,
     servers,
   };
   const share = (sealTo: string) => sealText(JSON.stringify(seeds), sealTo);
-  const handlers = [new JoinHandler({ ...shared, signSystem, share }), new TrustHandler(shared)];
+  const handlers = [
+    new JoinHandler({ ...shared, signSystem, encryptKeysFor: share }),
+    new TrustHandler(shared),
+  ];
   const stop = () => {
     for (const handler of handlers) handler.stop();
   };

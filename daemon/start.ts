@@ -57,7 +57,7 @@ export interface StartedCluster {
   readonly plan: ClusterPlan;
   readonly node: Node;
   /** True if the cluster was already running, so nothing was started. */
-  readonly already: boolean;
+  readonly wasAlreadyUp: boolean;
   readonly supervisor: number | undefined;
   /** Warnings about the store's durability and the Kubernetes API. */
   readonly warnings: readonly string[];
@@ -88,7 +88,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
     if (external) await saveContext(paths.context, { ...external, cluster: plan.cluster });
     removeStaleKubeconfig(paths);
     supervisor = spawnRole('up', [SUPERVISE], paths);
-    supervisor.release();
+    supervisor.unref();
     return await waitUntilUp(options, plan, supervisor.pid, false);
   } catch (error) {
     await rollBack(supervisor?.pid).catch(({ message }: Error) =>
@@ -138,7 +138,7 @@ async function waitUntilUp(
   options: UpOptions,
   plan: ClusterPlan,
   supervisor: number | undefined,
-  already: boolean,
+  wasAlreadyUp: boolean,
 ): Promise<StartedCluster> {
   const paths = statePaths(options.directory);
   // The supervisor of a concurrent `up` may have replaced ours.
@@ -149,7 +149,7 @@ async function waitUntilUp(
   const isServed = await waitForGateway(paths, options.clock, options.signal);
   const unserved = `the Kubernetes API is not served yet: see ${paths.log('host')}`;
   const warnings = isServed ? durability.warnings : [...durability.warnings, unserved];
-  return { paths, plan, node, already, supervisor, warnings, durability: durabilityLine(durability) };
+  return { paths, plan, node, wasAlreadyUp, supervisor, warnings, durability: durabilityLine(durability) };
 }
 
 /** Builds the plan from the options and the previous plan. Exported for its spec. */
@@ -197,7 +197,7 @@ async function durabilityOf(
     trace: silentTrace,
     signal,
     syncAlways,
-    asksServers: true,
+    useSystemAccount: true,
     natsDirectory: paths.nats,
     withinMs: 5_000,
   });

@@ -22,23 +22,23 @@ interface Reply {
 
 export class StoreProbe {
   readonly #clock: Clock;
-  #nextMs: number;
+  #nextProbeAtMs: number;
   #failures = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#nextMs = clock.monotonic() + PROBE_INTERVAL_MS;
+    this.#nextProbeAtMs = clock.monotonic() + PROBE_INTERVAL_MS;
   }
 
   /** Probes the store if a probe is due. Returns true after a reported write error or too many failed probes. */
   async isDead(server: Server): Promise<boolean> {
-    if (this.#clock.monotonic() < this.#nextMs) return false;
+    if (this.#clock.monotonic() < this.#nextProbeAtMs) return false;
     const [info, health] = await Promise.all([
       this.#request(server, INFO),
       this.#request(server, HEALTH, { creds: server.creds('system') }),
     ]);
     this.#failures = info && !info.error ? 0 : this.#failures + 1;
-    this.#nextMs = this.#clock.monotonic() + PROBE_INTERVAL_MS;
+    this.#nextProbeAtMs = this.#clock.monotonic() + PROBE_INTERVAL_MS;
     return this.#failures >= MAX_FAILED_PROBES || /write error/.test(health?.data?.error ?? '');
   }
 

@@ -58,7 +58,7 @@ export class SupervisedRole implements SupervisedProcess {
   async waitForExit(signal: AbortSignal): Promise<string> {
     if (this.#spawned) {
       await unlessAborted(this.#spawned.exit, signal);
-      this.#spawned.release();
+      this.#spawned.unref();
       return UNEXPECTED_EXIT;
     }
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
@@ -72,7 +72,7 @@ export interface SpawnedProcess {
   readonly pid: number | undefined;
   readonly exit: Promise<void>;
   /** Lets this process exit while the child keeps running. */
-  release(): void;
+  unref(): void;
 }
 
 /** A command saves what it needs of these variables in private files. They are not passed to long-running processes. */
@@ -96,7 +96,7 @@ export function spawnRole(role: Role, args: readonly string[], paths: StateDirec
     child.once('exit', () => resolve());
     child.once('error', () => resolve());
   });
-  return { pid: child.pid, exit, release: () => child.unref() };
+  return { pid: child.pid, exit, unref: () => child.unref() };
 }
 
 /** Returns the members that run on this machine: a host and a node on the first machine, otherwise the joined role. */

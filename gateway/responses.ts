@@ -35,12 +35,12 @@ export interface TextResponse {
 export interface StreamingResponse {
   readonly type: string;
   /** Resolves when the body is complete. If it throws, the response is aborted. */
-  live(outlet: ResponseStream): Promise<void>;
+  writeBody(stream: ResponseStream): Promise<void>;
 }
 
 /** A response that writes its own status, headers and body. */
 export interface RawResponse {
-  own(response: ServerResponse): Promise<void>;
+  writeRaw(response: ServerResponse): Promise<void>;
 }
 
 /**
@@ -70,11 +70,11 @@ const SMALL_BYTES = 16 * 1_024;
 /** Errors: `STREAM_BROKEN` if the client has disconnected or is not reading. */
 export async function writeResponse(result: GatewayResponse, context: WriteContext): Promise<void> {
   const { response } = context;
-  if ('own' in result) return result.own(response);
-  if ('live' in result) {
+  if ('writeRaw' in result) return result.writeRaw(response);
+  if ('writeBody' in result) {
     response.writeHead(200, { 'Content-Type': result.type, 'Cache-Control': 'no-cache, private' });
     response.flushHeaders();
-    await result.live(responseStream(context));
+    await result.writeBody(responseStream(context));
     response.end();
     return;
   }

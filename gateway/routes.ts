@@ -66,7 +66,7 @@ export function createRoutes(
   );
   const pod = '/api/v1/namespaces/:namespace/pods/:name';
   only('GET', `${pod}/log`, ({ query, signal }, { namespace, name }) => ({
-    own: (response) => {
+    writeRaw: (response) => {
       const { client } = world;
       return serveLogs({ client, namespace: namespace!, name: name!, verb: 'log', query, signal }, response);
     },

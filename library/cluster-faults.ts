@@ -65,7 +65,7 @@ export class ClusterFaults {
   readonly #rules = new RuleSet((rule) => {
     this.#active.get(rule)!.hits += 1;
   });
-  readonly #down = new Set<string>();
+  readonly #stoppedMembers = new Set<string>();
   #isClosed = false;
 
   /** @internal */
@@ -139,8 +139,8 @@ export class ClusterFaults {
     );
   }
 
-  #during(work: Promise<void>): Promise<void> {
-    return this.#ports.time?.during(work) ?? work;
+  #advanceTimeUntil(work: Promise<void>): Promise<void> {
+    return this.#ports.time?.advanceUntil(work) ?? work;
   }
 
   #onMessages(method: string, options: MessageFaultOptions, fate: MessageFate): ActiveFault {
@@ -152,12 +152,12 @@ export class ClusterFaults {
   }
 
   async #kill(name: string, member: Member): Promise<ActiveFault> {
-    if (this.#down.has(name)) refuse('faults', `${name} is already down`);
-    this.#down.add(name);
-    await this.#during(member.kill());
-    return this.#handle({ hits: 1 }, async () => {
-      await this.#during(member.start());
-      this.#down.delete(name);
+    if (this.#stoppedMembers.has(name)) refuse('faults', `${name} is already down`);
+    this.#stoppedMembers.add(name);
+    await this.#advanceTimeUntil(member.kill());
+    return this.#activeFault({ hits: 1 }, async () => {
+      await this.#advanceTimeUntil(member.start());
+      this.#stoppedMembers.delete(name);
     });
   }
 
@@ -166,7 +166,7 @@ export class ClusterFaults {
     const fault = { hits };
     this.#active.set(rule, fault);
     this.#install(network);
-    return this.#handle(fault, async () => {
+    return this.#activeFault(fault, async () => {
       this.#active.delete(rule);
       this.#install(network);
     });
@@ -178,7 +178,7 @@ export class ClusterFaults {
     network.refresh();
   }
 
-  #handle(fault: { readonly hits: number }, undo: () => Promise<void>): ActiveFault {
+  #activeFault(fault: { readonly hits: number }, undo: () => Promise<void>): ActiveFault {
     let healed: Promise<void> | undefined;
     const heal = async (): Promise<void> => {
       if (this.#isClosed) return;

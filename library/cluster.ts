@@ -113,7 +113,7 @@ export class Cluster extends DashboardClient {
 async function closeAll({ closers, time }: Pick<Parts, 'closers' | 'time'>): Promise<void> {
   const errors: unknown[] = [];
   for (let closer = closers.pop(); closer; closer = closers.pop()) {
-    await (time ? time.during(closer()) : closer()).catch((error: unknown) => errors.push(error));
+    await (time ? time.advanceUntil(closer()) : closer()).catch((error: unknown) => errors.push(error));
   }
   if (errors.length > 0) throw errors[0];
 }
@@ -174,7 +174,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const targets = new Map<string, Member>();
     const faults = new ClusterFaults({ cluster, network: wiring.network, members: targets, time });
     const starting = startMembers(options, { cluster, targets, worldOf, closers, machine });
-    const members = await (time?.during(starting) ?? starting);
+    const members = await (time?.advanceUntil(starting) ?? starting);
     let kubeconfigPath: string | undefined;
     if (options.api) {
       const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');

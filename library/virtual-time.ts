@@ -19,7 +19,7 @@ export class VirtualTime {
   /** For waits. Time moves while one of its timers is pending. */
   readonly waitClock: Clock;
   readonly #source: ManualClock;
-  #waits = 0;
+  #pendingWaits = 0;
   #isRunning = false;
   #draining: Promise<void> | undefined;
 
@@ -46,16 +46,16 @@ export class VirtualTime {
     this.waitClock = {
       ...this.clock,
       after: (ms, run) => this.#waitTimer(ms, run),
-      sleep: (ms, signal) => this.during(source.sleep(ms, signal)),
+      sleep: (ms, signal) => this.advanceUntil(source.sleep(ms, signal)),
     };
   }
 
   /** Moves time until `work` settles. */
-  during<T>(work: Promise<T>): Promise<T> {
-    this.#waits += 1;
+  advanceUntil<T>(work: Promise<T>): Promise<T> {
+    this.#pendingWaits += 1;
     this.#wake();
     return work.finally(() => {
-      this.#waits -= 1;
+      this.#pendingWaits -= 1;
     });
   }
 
@@ -76,7 +76,8 @@ export class VirtualTime {
    * not depend on how much real time the program spent since the last one.
    */
   clientPorts(bus: Bus): { bus: Bus; clock: Clock } {
-    const request: Bus['request'] = (...args) => this.during(this.#drain().then(() => bus.request(...args)));
+    const request: Bus['request'] = (...args) =>
+      this.advanceUntil(this.#drain().then(() => bus.request(...args)));
     const get = (target: Bus, key: keyof Bus): unknown => {
       const member = key === 'request' ? request : target[key];
       return typeof member === 'function' ? member.bind(target) : member;
@@ -102,7 +103,7 @@ export class VirtualTime {
 
   #waitTimer(ms: number, run: () => void): Timer {
     let release: () => void;
-    void this.during(
+    void this.advanceUntil(
       new Promise<void>((resolve) => {
         release = resolve;
       }),
@@ -139,7 +140,7 @@ export class VirtualTime {
       for (;;) {
         await settled();
         const nextMs = this.#source.untilNextMs;
-        if (nextMs === undefined || (nextMs > 0 && this.#waits === 0)) return;
+        if (nextMs === undefined || (nextMs > 0 && this.#pendingWaits === 0)) return;
         this.#source.step();
       }
     } finally {

@@ -24,7 +24,7 @@ export class AwaitedBus implements Bus {
   private isClosed = false;
   private readonly listeners = new Set<(status: BusStatus) => void>();
   /** The subscriptions to create once connected. */
-  private readonly waiting = new Set<(bus: Bus) => void>();
+  private readonly pendingSubscriptions = new Set<(bus: Bus) => void>();
 
   /** The caller must handle a rejection of the pending connection. */
   constructor(pending: Promise<Bus>, clock: Clock) {
@@ -80,14 +80,14 @@ export class AwaitedBus implements Bus {
     const begin = (bus: Bus) => {
       subscription = bus.subscribe(subject, onMessage, options);
     };
-    this.waiting.add(begin);
+    this.pendingSubscriptions.add(begin);
     return {
       unsubscribe: () => {
-        this.waiting.delete(begin);
+        this.pendingSubscriptions.delete(begin);
         subscription?.unsubscribe();
       },
       drain: async () => {
-        this.waiting.delete(begin);
+        this.pendingSubscriptions.delete(begin);
         await subscription?.drain();
       },
     };
@@ -113,7 +113,7 @@ export class AwaitedBus implements Bus {
 
   async close(): Promise<void> {
     this.isClosed = true;
-    this.waiting.clear();
+    this.pendingSubscriptions.clear();
     await this.bus?.close();
   }
 
@@ -127,8 +127,8 @@ export class AwaitedBus implements Bus {
       for (const listener of [...this.listeners]) listener(status);
     };
     bus.onStatus(notify);
-    for (const begin of this.waiting) begin(bus);
-    this.waiting.clear();
+    for (const begin of this.pendingSubscriptions) begin(bus);
+    this.pendingSubscriptions.clear();
     notify(bus.status);
   }
 }

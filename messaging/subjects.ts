@@ -117,7 +117,7 @@ function hostedSubjects(root: string, plural: string) {
     ping: `${root}.beat.kind.${plural}`,
     hostBeat: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}`,
     hostBeats: `${root}.beat.kind.${plural}.*`,
-    hostHere: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}.here`,
+    hostPresence: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}.here`,
   };
 }
 
@@ -163,7 +163,7 @@ export function subjectsOf(cluster: string) {
     hostBeat: (host: string) => `${root}.beat.host.${toToken(host)}`,
     hostBeats: `${root}.beat.host.*`,
     /** A host replies on this subject for as long as it is connected. */
-    hostHere: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
+    hostPresence: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
     /** For a kind that users' services host. Its shards are numbered `k0`, `k1`, … */
     hosted: (plural: string) => hostedSubjects(root, plural),
     hostMetrics: (host: string) => `${root}.metrics.host.${toToken(host)}`,

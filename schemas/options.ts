@@ -21,8 +21,8 @@ export const optional = (read: Rule, fallback?: unknown): Field => ({ read, fall
 export const required = (read: Rule): Field => ({ read, isRequired: true, isNullable: true });
 
 /** An object with only these fields. `nameOf` gives the name in the input for a key of the result. */
-export function closedObject<T>(known: Fields, nameOf = (key: string) => key): Read<T> {
-  const names = Object.keys(known).map(nameOf);
+export function closedObject<T>(knownFields: Fields, nameOf = (key: string) => key): Read<T> {
+  const names = Object.keys(knownFields).map(nameOf);
   return (value, path, findings) => {
     const result: Record<string, unknown> = {};
     if (!isPlainObject(value)) {
@@ -32,7 +32,7 @@ export function closedObject<T>(known: Fields, nameOf = (key: string) => key): R
     for (const name of Object.keys(value)) {
       if (!names.includes(name)) findings.unsupportedField(path, name, names);
     }
-    for (const [key, { read, isRequired, isNullable, fallback }] of Object.entries(known)) {
+    for (const [key, { read, isRequired, isNullable, fallback }] of Object.entries(knownFields)) {
       const name = nameOf(key);
       const given = isNullable ? (value[name] ?? fallback) : value[name];
       if (given !== undefined) result[key] = read(given, child(path, name), findings);
@@ -44,8 +44,8 @@ export function closedObject<T>(known: Fields, nameOf = (key: string) => key): R
 
 /** An options argument: every field is optional, and a field that is undefined counts as absent. */
 export function fields<T>(rules: Record<keyof T, Rule>): Rule {
-  const known = Object.entries<Rule>(rules).map(([name, read]) => [name, { read }]);
-  const read = closedObject(Object.fromEntries(known));
+  const knownFields = Object.entries<Rule>(rules).map(([name, read]) => [name, { read }]);
+  const read = closedObject(Object.fromEntries(knownFields));
   return (value, path, findings) => {
     if (!isPlainObject(value)) return read(value, path, findings);
     const defined = Object.entries(value).filter(([, given]) => given !== undefined);

@@ -48,7 +48,7 @@ const END: Token = { type: 'end', text: '' };
 
 class SelectorParser {
   private readonly tokens: readonly Token[];
-  private at = 0;
+  private position = 0;
 
   constructor(tokens: readonly Token[]) {
     this.tokens = tokens;
@@ -83,7 +83,7 @@ class SelectorParser {
       return { key: key.text, operator: absent ? '!' : 'exists', values: [] };
     }
     const operator = this.operator();
-    const values = operator === 'in' || operator === 'notin' ? this.set() : [this.exact()];
+    const values = operator === 'in' || operator === 'notin' ? this.valueList() : [this.singleValue()];
     return { key: key.text, operator, values };
   }
 
@@ -97,30 +97,30 @@ class SelectorParser {
   }
 
   /** Parses `(a,b)`. An empty position is the empty value. */
-  private set(): string[] {
+  private valueList(): string[] {
     const open = this.next();
     if (open.text !== '(') this.expected(open, "'('", ' ');
     if (this.peek().text === ')') {
       this.next();
       return [];
     }
-    const values = [this.member()];
+    const values = [this.listValue()];
     for (;;) {
       const token = this.next();
       if (token.text === ')') return [...new Set(values)];
       if (token.text !== ',') this.expected(token, "',' or ')'", ', ');
-      values.push(this.member());
+      values.push(this.listValue());
     }
   }
 
-  private member(): string {
+  private listValue(): string {
     const token = this.peek();
     if (token.text === ',' || token.text === ')') return '';
     if (token.type !== 'word') this.expected(token, "',', ')' or identifier", ', ');
     return this.next().text;
   }
 
-  private exact(): string {
+  private singleValue(): string {
     const token = this.peek();
     if (token.type === 'end' || token.text === ',') return '';
     if (token.type !== 'word') this.expected(token, 'identifier', ', ');
@@ -128,12 +128,12 @@ class SelectorParser {
   }
 
   private peek(): Token {
-    return this.tokens[this.at] ?? END;
+    return this.tokens[this.position] ?? END;
   }
 
   private next(): Token {
     const token = this.peek();
-    this.at += 1;
+    this.position += 1;
     return token;
   }
 

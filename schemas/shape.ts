@@ -83,12 +83,14 @@ export class StructShape<A> extends Shape<A> {
   readonly optional: Fields;
 
   constructor(name: string, required: Fields, optional: Fields) {
-    const known = new Map([...Object.entries(required), ...Object.entries(optional)]);
+    const shapeByField = new Map([...Object.entries(required), ...Object.entries(optional)]);
     for (const [field, unsupported] of Object.entries(UNSUPPORTED_FIELDS[name] ?? {})) {
-      if (known.has(field)) known.set(field, withWarning(known.get(field)!, unsupported));
+      if (shapeByField.has(field))
+        shapeByField.set(field, withWarning(shapeByField.get(field)!, unsupported));
     }
-    const needed = Object.entries(required);
-    const read: Read<A> = (value, path, findings) => readStruct(value, path, findings, known, needed) as A;
+    const requiredFields = Object.entries(required);
+    const read: Read<A> = (value, path, findings) =>
+      readStruct(value, path, findings, shapeByField, requiredFields) as A;
     super(name, read, () => ({}) as A);
     this.required = required;
     this.optional = optional;
@@ -176,8 +178,8 @@ function readStruct(
   value: unknown,
   path: string,
   findings: Findings,
-  known: ReadonlyMap<string, AnyShape>,
-  needed: readonly [string, AnyShape][],
+  shapeByField: ReadonlyMap<string, AnyShape>,
+  requiredFields: readonly [string, AnyShape][],
 ): Record<string, unknown> {
   const result: Record<string, unknown> = {};
   if (!isPlainObject(value)) {
@@ -188,7 +190,7 @@ function readStruct(
     const given = value[key];
     // An undefined field is absent, since JSON serialization drops it.
     if (given === undefined) continue;
-    const shape = known.get(key);
+    const shape = shapeByField.get(key);
     if (shape === undefined) {
       findings.unknownField(child(path, key));
       if (key !== '__proto__') result[key] = given;
@@ -196,7 +198,7 @@ function readStruct(
       result[key] = shape.read(given, child(path, key), findings);
     }
   }
-  for (const [key, shape] of needed) {
+  for (const [key, shape] of requiredFields) {
     if (result[key] === undefined) result[key] = readMissing(shape, child(path, key), findings);
     else if (result[key] === '' && shape instanceof ScalarShape && shape.format !== 'may-be-empty') {
       findings.required(child(path, key));

@@ -38,7 +38,7 @@ export function withoutZeroValues<T>(value: T, type: GoType): T {
  * false`.
  */
 export function keepStoredZeroValues(stored: unknown, decoded: unknown, type: GoType): void {
-  keep(stored, decoded, rulesOf(type));
+  restoreStoredZeros(stored, decoded, rulesOf(type));
 }
 
 function drop(value: unknown, rules: Rules): void {
@@ -58,17 +58,17 @@ function canonical(value: unknown, rules: Rules | undefined): unknown {
   return Object.fromEntries(kept.map((name) => [name, canonical(value[name], rules.get(name)?.fields)]));
 }
 
-function keep(stored: unknown, value: unknown, rules: Rules): void {
+function restoreStoredZeros(stored: unknown, value: unknown, rules: Rules): void {
   if (Array.isArray(stored) && Array.isArray(value)) {
     value.forEach((item, index) => {
-      if ((stored[index]?.name ?? '') === (item.name ?? '')) keep(stored[index], item, rules);
+      if ((stored[index]?.name ?? '') === (item.name ?? '')) restoreStoredZeros(stored[index], item, rules);
     });
   }
   if (!isPlainObject(stored) || !isPlainObject(value)) return;
   for (const [name, rule] of rules) {
     if (stored[name] === value[name]) continue;
     if (!isZero(stored[name], rule) || !isZero(value[name], rule)) {
-      if (rule.fields) keep(stored[name], value[name], rule.fields);
+      if (rule.fields) restoreStoredZeros(stored[name], value[name], rule.fields);
     } else if (stored[name] === undefined) delete value[name];
     else value[name] = stored[name];
   }
@@ -97,8 +97,8 @@ function rulesOf({ apiVersion, kind, codec }: GoType): Rules {
 function compile(shape: AnyShape, message: string, messages: Messages | undefined): Rules | undefined {
   if (shape instanceof ListShape) return compile(shape.items, message, messages);
   if (!(shape instanceof StructShape) || !messages?.has(message)) return undefined;
-  const known = compiled.get(shape);
-  if (known) return known;
+  const cached = compiled.get(shape);
+  if (cached) return cached;
   const rules = new Map<string, Rule>();
   for (const { name, type, many, isPointer, keepsEmpty } of fieldsOf(message, messages)) {
     const field = shape.optional[name] ?? shape.required[name];

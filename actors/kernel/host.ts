@@ -76,8 +76,8 @@ export class Host implements ActivationHost, DeadlinesHost {
 
   /** Resolves when the host holds its shards and serves. Pass `opened` if the caller has already opened the buckets. */
   static async start(options: HostOptions, opened?: OpenBuckets): Promise<Host> {
-    const { buckets, settled } = opened ?? (await openBuckets(options));
-    const limits = { ...KERNEL_LIMITS, ...options.limits, shards: settled.shards };
+    const { buckets, settings } = opened ?? (await openBuckets(options));
+    const limits = { ...KERNEL_LIMITS, ...options.limits, shards: settings.shards };
     const host = new Host({ ...options, limits }, buckets);
     try {
       await host.open(options);
@@ -117,13 +117,13 @@ export class Host implements ActivationHost, DeadlinesHost {
     const { subjects, view, router, notes } = this;
     const reads = readableVersions(options.definitions);
     const heartbeatFields = { reads, holds: () => this.shards.all, since: () => this.leases.since };
-    const onLapsed = () => this.shards?.dropAll();
+    const onLeasesLapsed = () => this.shards?.dropAll();
     this.hosts = new HostMembership({
       ...shared,
       ...heartbeatFields,
       bus,
       subjects,
-      onLapsed,
+      onLeasesLapsed,
       onReplaced: () => this.stopAsReplaced(),
     });
     const { hosts, hostedKind } = this;
@@ -133,7 +133,7 @@ export class Host implements ActivationHost, DeadlinesHost {
       hosts: this.hosts,
       leases: this.leases,
       capableHosts: (serving) => this.versions.capableHosts(serving, (one) => hosts.readableVersionsOf(one)),
-      onTake: (shard, finished) => this.ownership.begin(shard, finished),
+      onAcquire: (shard, finished) => this.ownership.begin(shard, finished),
       onRelease: (shard) => this.ownership.drain(shard),
       isIdle: (shard) => this.catalog.isIdle(shard),
       onDrop: (shard) => this.ownership.end(shard),
@@ -163,24 +163,24 @@ export class Host implements ActivationHost, DeadlinesHost {
     const parts = { world, limits, view, catalog, deadlines, signal: this.stopped };
     return new ShardOwnership({
       ...parts,
-      keeps: (id) => this.keeps(id),
+      hasLease: (id) => this.hasLease(id),
       listen: (shard) => this.mailboxListener.listen(shard),
       reconcile: (key) => this.dispatcher.enqueue(key),
       nextId: () => this.nextId(),
     });
   }
 
-  private runs({ plural }: ActorId): boolean {
+  private runsKind({ plural }: ActorId): boolean {
     return this.hostedKind ? plural === this.hostedKind : !this.registry.get(plural)?.isHosted;
   }
 
   owns(id: ActorId): boolean {
-    return this.runs(id) && this.shards.holds(shardOf(id, this.limits.shards));
+    return this.runsKind(id) && this.shards.holds(shardOf(id, this.limits.shards));
   }
 
   /** True if new work may start for the actor on this host. False during a handover of its shard. */
   accepts(id: ActorId): boolean {
-    return this.runs(id) && this.shards.accepts(shardOf(id, this.limits.shards));
+    return this.runsKind(id) && this.shards.accepts(shardOf(id, this.limits.shards));
   }
 
   mustResumeEffects(id: ActorId): boolean {
@@ -200,13 +200,13 @@ export class Host implements ActivationHost, DeadlinesHost {
   }
 
   /** True while this host has the lease of the actor's shard, even if it could not renew it and may not act for now. */
-  keeps(id: ActorId): boolean {
-    return this.runs(id) && this.shards.has(shardOf(id, this.limits.shards));
+  hasLease(id: ActorId): boolean {
+    return this.runsKind(id) && this.shards.has(shardOf(id, this.limits.shards));
   }
 
   /** False if the host has missed its own heartbeats: it was paused or disconnected, and its state may be stale. */
   get isHeard(): boolean {
-    return this.hosts.fresh;
+    return this.hosts.hasRecentHeartbeat;
   }
 
   /** Aborted with a `SETUP` error when a newer process with the same name is running. This host has then stopped. */
@@ -319,9 +319,9 @@ export class Host implements ActivationHost, DeadlinesHost {
   /** Passes a change on to the activation and the deadline index, since another host may have written it. */
   private onViewChange({ key, revision, now }: Change): void {
     const id = idOfKey(key);
-    const isOurs = this.hostedKind ? this.runs(id) : !isCustomPlural(id.plural);
+    const isOurs = this.hostedKind ? this.runsKind(id) : !isCustomPlural(id.plural);
     if (now && isOurs && this.versions.observe(id.plural, now.record)) this.shards.scheduleBalance();
-    if (!this.keeps(id)) return;
+    if (!this.hasLease(id)) return;
     this.catalog.find(key)?.observeRevision(revision);
     if (!now || this.catalog.definition(id.plural)) this.deadlines.set(key, now?.record, revision);
   }

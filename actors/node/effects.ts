@@ -86,18 +86,18 @@ function* candidates(
     else abandoned.push({ cidr, node: owner.node });
   }
   yield* own;
-  yield* spread(free, scope);
+  yield* inHashedOrder(free, scope);
   if (abandoned.length === 0) return;
   const pods = usedByPods(scope);
   const empty = abandoned.filter(({ cidr, node }) => !pods.has(cidr) && !pods.has(node));
-  yield* spread(
+  yield* inHashedOrder(
     empty.map(({ cidr }) => cidr),
     scope,
   );
 }
 
 /** Hosts compete for the first free CIDR, so each lost attempt widens the window that the next one is picked from. */
-function* spread(ranges: string[], { uid }: EffectScope): Iterable<string> {
+function* inHashedOrder(ranges: string[], { uid }: EffectScope): Iterable<string> {
   for (let lost = 0; ranges.length > 0; lost += 1) {
     const ahead = Math.min(2 ** Math.max(0, lost - 2), ranges.length);
     yield* ranges.splice(hashOf(`${uid}/${lost}`) % ahead, 1);

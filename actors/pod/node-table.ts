@@ -90,8 +90,8 @@ export class NodeTable implements SchedulerSnapshot {
   }
 
   /** The pods that are on a node. */
-  on(node: string): Iterable<PlacedPod> {
-    return this.placed.on(node);
+  podsOn(node: string): Iterable<PlacedPod> {
+    return this.placed.podsOn(node);
   }
 
   count(set: PodSet): ReadonlyMap<string, number> {
@@ -136,10 +136,10 @@ export class NodeTable implements SchedulerSnapshot {
   ): () => void {
     const key = keyOf({ plural: 'pods', ...pod });
     if (this.isSuperseded(key, podInfo, fence)) return () => {};
-    const { uid, namespace, labels, isEnding, priority, requests, replicaOwner } = podInfo;
+    const { uid, namespace, labels, isTerminating, priority, requests, replicaOwner } = podInfo;
     const rules = this.placed.internRules(podInfo.rules);
     const boundAt = Number.POSITIVE_INFINITY;
-    const own = { key, uid, namespace, labels, isEnding, priority, requests, rules, node, replicaOwner };
+    const own = { key, uid, namespace, labels, isTerminating, priority, requests, rules, node, replicaOwner };
     const expected: PlacedPod = { startTime: '', boundAt, standing: 'bound', ...own };
     this.assumed.set(key, fence);
     this.placed.set(key, expected);
@@ -165,7 +165,7 @@ export class NodeTable implements SchedulerSnapshot {
 
   /** Omits a pod that already counts as placed on the node, because its offer is in flight. */
   nominated(node: string): readonly NominatedPod[] {
-    const all = this.nominations.on(node);
+    const all = this.nominations.onNode(node);
     return all.length === 0 ? all : all.filter(({ key }) => this.placed.get(key)?.node !== node);
   }
 
@@ -242,7 +242,7 @@ export class NodeTable implements SchedulerSnapshot {
     this.placed.set(key, after);
     if (before && before.node !== after?.node) this.emitTrigger({ help: 'room', node: before.node });
     // A pod of higher priority may have taken the resources freed for a nominated pod.
-    if (after && after.boundAt === revision && this.nominations.on(after.node).length > 0)
+    if (after && after.boundAt === revision && this.nominations.onNode(after.node).length > 0)
       this.emitTrigger({ help: 'room', node: after.node });
     if (!before || !after || !isSameForPodRules(before, after)) this.emitTrigger({ help: 'pods' });
   }
@@ -272,11 +272,11 @@ function isSameForScheduling(before: Candidate, after: Candidate): boolean {
 
 /** True when the pod has not changed in any way that affects other pods' affinity or spread rules. */
 function isSameForPodRules(before: PlacedPod, after: PlacedPod): boolean {
-  const { uid, node, isEnding, standing, labels } = before;
+  const { uid, node, isTerminating, standing, labels } = before;
   return (
     uid === after.uid &&
     node === after.node &&
-    isEnding === after.isEnding &&
+    isTerminating === after.isTerminating &&
     standing === after.standing &&
     sameJson(labels, after.labels)
   );
@@ -307,7 +307,7 @@ function toPlacedPod(
     startTime,
     replicaOwner: replicaOwnerOf(pod.metadata),
     rules,
-    isEnding: deletionTimestamp !== undefined,
+    isTerminating: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,
     requests: podRequestsOf(pod),
   };

@@ -31,7 +31,7 @@ export class Nominations {
     return this.byKey.values();
   }
 
-  on(node: string): readonly NominatedPod[] {
+  onNode(node: string): readonly NominatedPod[] {
     return (this.byNode.size > 0 && this.byNode.get(node)) || NONE;
   }
 
@@ -55,7 +55,7 @@ export class Nominations {
   private set(key: string, pod: NominatedPod | undefined): void {
     const before = this.byKey.get(key);
     if (before) {
-      const rest = this.on(before.node).filter((one) => one !== before);
+      const rest = this.onNode(before.node).filter((one) => one !== before);
       if (rest.length > 0) this.byNode.set(before.node, rest);
       else this.byNode.delete(before.node);
       this.byKey.delete(key);
@@ -64,6 +64,6 @@ export class Nominations {
     const isSame = before?.uid === pod.uid && before.node === pod.node;
     const next = isSame ? { ...pod, since: Math.min(before.since, pod.since) } : pod;
     this.byKey.set(key, next);
-    this.byNode.set(pod.node, [...this.on(pod.node), next]);
+    this.byNode.set(pod.node, [...this.onNode(pod.node), next]);
   }
 }

@@ -73,7 +73,7 @@ function storedDecision({ scheduledAt = 0, decision }: Partial<PodContext>): Sch
 
 function withVictims(verdict: NodeVerdict, pod: PodInfo, table: NodeTable, budgets: Budget[]): NodeVerdict {
   const node = table.node(verdict.name);
-  const podsOnNode = [...table.on(verdict.name)].filter(({ uid }) => uid !== pod.uid);
+  const podsOnNode = [...table.podsOn(verdict.name)].filter(({ uid }) => uid !== pod.uid);
   const found = node && victimsOn(pod, table, node, podsOnNode, budgets);
   const names = found?.victims.map(({ key }) => {
     const { namespace, name } = idOfKey(key);

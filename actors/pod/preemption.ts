@@ -50,7 +50,7 @@ export function planPreemption(
 export function retainedNomination(pod: PodInfo, table: NodeTable): PreemptionPlan {
   const victims = remainingVictims(pod, table);
   if (!victims) return {};
-  const isWaiting = victims.some(({ isEnding }) => isEnding);
+  const isWaiting = victims.some(({ isTerminating }) => isTerminating);
   return { nominated: pod.nominated, victims, ...(isWaiting && { words: VICTIM_TERMINATING }) };
 }
 
@@ -64,7 +64,7 @@ export function confirmedVictims(pod: PodInfo, table: NodeTable, attempts: numbe
   const ahead = nominatedAheadOf(pod, table, own.node, table.nominated(own.node));
   // A pod ahead with an invalid nomination may move to another node, leaving the resources freed for it here unused.
   if (attempts <= MAX_WAIT_ATTEMPTS && !ahead.every((other) => isNominationValid(other, table))) return [];
-  return (remainingVictims(pod, table) ?? []).filter(({ isEnding }) => !isEnding);
+  return (remainingVictims(pod, table) ?? []).filter(({ isTerminating }) => !isTerminating);
 }
 
 export function disruptionBudgetsIn(view: View): Budget[] {
@@ -75,7 +75,7 @@ export function disruptionBudgetsIn(view: View): Budget[] {
       namespaces: [object.metadata.namespace ?? ''],
       namespaceSelector: undefined,
       selectors: [compileLabelSelector(selector)],
-      livingOnly: true,
+      excludeTerminating: true,
     });
     return { pods, allowed: disruptionsAllowed };
   });

@@ -30,9 +30,10 @@ const conditionsIn = ({ status }: KubeObject): readonly Condition[] =>
 /** Rejects a status update that changes anything other than external conditions. */
 export function checkPodStatus(before: KubeObject, after: KubeObject): void {
   const { conditions: _is, ...rest } = (after.status ?? {}) as ReportedStatus;
-  const { conditions: _was, ...known } = (before.status ?? {}) as ReportedStatus;
-  for (const field of new Set([...Object.keys(rest), ...Object.keys(known)])) {
-    if (!sameJson(rest[field], known[field])) throw forbidden(`status.${field}`, 'only the node may set it');
+  const { conditions: _was, ...previous } = (before.status ?? {}) as ReportedStatus;
+  for (const field of new Set([...Object.keys(rest), ...Object.keys(previous)])) {
+    if (!sameJson(rest[field], previous[field]))
+      throw forbidden(`status.${field}`, 'only the node may set it');
   }
   const types = new Set<string>();
   for (const [index, condition] of conditionsIn(after).entries()) {
@@ -50,12 +51,16 @@ export function checkPodStatus(before: KubeObject, after: KubeObject): void {
 const forbidden = (path: string, why: string) => new TroupeError('INVALID', `${path}: Forbidden: ${why}`);
 
 /** Returns the external conditions in a status that a user wrote, and fills in a missing `lastTransitionTime`. */
-export function externalConditions(object: KubeObject, known: readonly Condition[], at: number): Condition[] {
+export function externalConditions(
+  object: KubeObject,
+  previous: readonly Condition[],
+  at: number,
+): Condition[] {
   return conditionsIn(object)
     .filter((condition) => isExternal(condition, object))
     .map((condition) => {
       if (condition.lastTransitionTime) return condition;
-      const before = known.find(({ type }) => type === condition.type);
+      const before = previous.find(({ type }) => type === condition.type);
       const since = before?.status === condition.status ? before.lastTransitionTime : undefined;
       return { ...condition, lastTransitionTime: since ?? timestamp(at) };
     });
@@ -68,13 +73,13 @@ export function externalConditions(object: KubeObject, known: readonly Condition
 export function podReadyCondition(
   object: Pod,
   reported: ReportedStatus | undefined,
-  foreign: readonly Condition[],
+  external: readonly Condition[],
 ): Condition | undefined {
   const ready = findCondition(reported?.conditions, 'Ready');
   const { readinessGates = [] } = object.spec ?? {};
   if (ready?.status !== 'True' || readinessGates.length === 0) return ready;
   const sentences = readinessGates.flatMap(({ conditionType }) => {
-    const gate = findCondition(foreign, conditionType);
+    const gate = findCondition(external, conditionType);
     const name = `pod readiness gate "${conditionType}"`;
     if (!gate) return [`corresponding condition of ${name} does not exist.`];
     return gate.status === 'True' ? [] : [`the status of ${name} is not "True", but ${gate.status}`];
@@ -85,10 +90,10 @@ export function podReadyCondition(
 }
 
 /** Keeps the `lastTransitionTime` of unchanged conditions, since a restarted agent reports them with new times. */
-export function keepTransitionTimes(status: ReportedStatus, known: readonly Condition[]): ReportedStatus {
+export function keepTransitionTimes(status: ReportedStatus, previous: readonly Condition[]): ReportedStatus {
   if (!status.conditions) return status;
   const conditions = status.conditions.map((condition) => {
-    const before = known.find(({ type }) => type === condition.type);
+    const before = previous.find(({ type }) => type === condition.type);
     const isSame = before?.status === condition.status && before.lastTransitionTime !== undefined;
     return isSame ? { ...condition, lastTransitionTime: before.lastTransitionTime } : condition;
   });

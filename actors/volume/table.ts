@@ -108,7 +108,7 @@ export class StorageTable {
   /** Names of volumes, grouped by the key of the claim that they refer to. */
   private readonly volumesByClaim = new GroupIndex();
   /** Keys of pending claims, grouped by class. */
-  private readonly waiting = new GroupIndex();
+  private readonly pendingByClass = new GroupIndex();
   /** Keys of all claims, grouped by the volume that they name. */
   private readonly claimsByVolume = new GroupIndex();
   /** Keys of pending claims, grouped by the snapshot or claim that is their data source. */
@@ -166,12 +166,12 @@ export class StorageTable {
     return [...this.volumesByClaim.of(claim)].map((name) => this.volumes.get(name)!.object);
   }
 
-  waitingIn(storageClass: string): Iterable<string> {
-    return this.waiting.of(storageClass);
+  pendingClaimsIn(storageClass: string): Iterable<string> {
+    return this.pendingByClass.of(storageClass);
   }
 
-  allWaiting(): Iterable<string> {
-    return this.waiting.all();
+  allPendingClaims(): Iterable<string> {
+    return this.pendingByClass.all();
   }
 
   /** Returns the claims whose `volumeName` is this volume, whether bound, lost or pending. */
@@ -194,7 +194,7 @@ export class StorageTable {
       (key) => this.claims.get(key)?.provisioningNode !== undefined,
     );
     const hasPod = this.usersOf(claim).some(({ node }) => node !== undefined);
-    return hasPod || isCopied || this.snapshots.isBeingTaken(claim);
+    return hasPod || isCopied || this.snapshots.isBeingSnapshotted(claim);
   }
 
   /** Yields the names of the volumes that are attached to this node. */
@@ -262,7 +262,7 @@ export class StorageTable {
     }
     const { storageClassName, volumeName } = record?.object.spec ?? {};
     const isWaiting = record?.actor.value === 'pending';
-    this.waiting.put(key, isWaiting ? (storageClassName ?? NO_CLASS) : undefined);
+    this.pendingByClass.put(key, isWaiting ? (storageClassName ?? NO_CLASS) : undefined);
     this.claimsByVolume.put(key, volumeName);
     const isPending = record?.object.status?.phase === 'Pending';
     this.claimsBySource.put(key, isPending ? dataSourceKey(record.object) : undefined);

@@ -16,7 +16,7 @@ import { budgetSelector } from '../pod/disruption/observe.ts';
 export interface Adoptable {
   readonly labels: Readonly<Record<string, string>>;
   /** Terminating or finished. */
-  readonly isLeaving: boolean;
+  readonly isInactive: boolean;
 }
 
 export class Adoption {
@@ -26,7 +26,7 @@ export class Adoption {
 
   constructor(kind: Kind, summary: (entry: ViewEntry) => Adoptable) {
     this.summary = summary;
-    const filter = summarize((entry) => !controllerOf(entry.record.object) && !summary(entry).isLeaving);
+    const filter = summarize((entry) => !controllerOf(entry.record.object) && !summary(entry).isInactive);
     this.orphans = { kind, selector: budgetSelector, filter };
   }
 
@@ -40,7 +40,8 @@ export class Adoption {
     mayAdopt: (orphan: ViewEntry) => boolean = () => true,
   ): DependentsOutdated | undefined {
     const selector = budgetSelector(scope.context.object);
-    const shouldRelease = ({ isLeaving, labels }: Adoptable) => !isLeaving && !matches(selector, labels);
+    const shouldRelease = ({ isInactive: isLeaving, labels }: Adoptable) =>
+      !isLeaving && !matches(selector, labels);
     const reference = controlledBy(scope.context.object);
     const change = (entry: ViewEntry, isAdopted: boolean) => {
       const others = (entry.record.object.metadata.ownerReferences ?? []).filter(

@@ -99,9 +99,9 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
     const [word, ...rest] = args.slice(0, args.length - (options.dashed?.length ?? 0));
     if (word === undefined) return writeManifests(session, args, options, 'create');
     if (options.filename) throw new UsageError(`Unexpected args: [${args.join(' ')}]`, 'create');
-    const { make, names } = findGenerator(word, rest);
+    const { generate, names } = findGenerator(word, rest);
     if (names.length !== 1) throw new UsageError(`exactly one NAME is required, got ${names.length}`);
-    await createGenerated(session, await make(names[0]!, options, session.io, session), options);
+    await createGenerated(session, await generate(names[0]!, options, session.io, session), options);
     return 0;
   },
 };
@@ -109,25 +109,25 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
 function findGenerator(
   word: string,
   rest: readonly string[],
-): { make: ObjectGenerator; names: readonly string[] } {
-  if (['configmap', 'configmaps', 'cm'].includes(word)) return { make: generateConfigMap, names: rest };
+): { generate: ObjectGenerator; names: readonly string[] } {
+  if (['configmap', 'configmaps', 'cm'].includes(word)) return { generate: generateConfigMap, names: rest };
   if (['deployment', 'deployments', 'deploy'].includes(word))
-    return { make: async (name, options) => generateDeployment(name, options), names: rest };
+    return { generate: async (name, options) => generateDeployment(name, options), names: rest };
   if (['job', 'jobs'].includes(word))
-    return { make: (name, options, _io, session) => generateJob(name, options, session), names: rest };
+    return { generate: (name, options, _io, session) => generateJob(name, options, session), names: rest };
   if (['cronjob', 'cronjobs', 'cj'].includes(word))
-    return { make: async (name, options) => generateCronJob(name, options), names: rest };
+    return { generate: async (name, options) => generateCronJob(name, options), names: rest };
   if (['service', 'services', 'svc'].includes(word)) {
     const [type = '', ...names] = rest;
     if (type === '')
       throw new UsageError('a service must be clusterip, nodeport, loadbalancer or externalname', 'create');
-    return { make: async (name, options) => generateService(type, name, options), names };
+    return { generate: async (name, options) => generateService(type, name, options), names };
   }
   if (word !== 'secret' && word !== 'secrets') {
     throw new UsageError(`Unexpected args: [${[word, ...rest].join(' ')}]`, 'create');
   }
   const [kind = '', ...names] = rest;
-  const make = Object.hasOwn(SECRETS, kind) ? SECRETS[kind] : undefined;
-  if (!make) throw new UsageError('a secret must be generic, tls or docker-registry', 'create');
-  return { make, names };
+  const generate = Object.hasOwn(SECRETS, kind) ? SECRETS[kind] : undefined;
+  if (!generate) throw new UsageError('a secret must be generic, tls or docker-registry', 'create');
+  return { generate, names };
 }

@@ -117,7 +117,10 @@ async function describeOne(
   object: KubeObject,
   options: DescribeOptions,
 ): Promise<string> {
-  const page = new DescribeWriter({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
+  const page = new DescribeWriter({
+    nowMs: session.clock.now(),
+    utcOffsetMinutes: session.io.utcOffsetMinutes,
+  });
   const showEvents = String(options.showEvents ?? 'true') !== 'false' && kind.plural !== 'events';
   const events = showEvents ? await eventsOf(client, object) : undefined;
   await describeByKind(page, client, kind, object, events);

@@ -74,7 +74,7 @@ async function drain(session: Session, names: string[], options: DrainOptions): 
     dryRun,
     graceSeconds,
     timeoutMs,
-    byEviction: options.disableEviction !== true,
+    useEvictionApi: options.disableEviction !== true,
   });
   const pending: string[] = [];
   const failures: string[] = [];
@@ -107,7 +107,7 @@ async function drainNode(
   const criteria = { fieldSelector: `spec.nodeName=${node}`, labelSelector: options.podSelector };
   const pods = (await client.list('pods', criteria)).items as Pod[];
   const {
-    evictable: leaving,
+    evictable: podsToEvict,
     warnings,
     errors,
   } = selectPodsToDrain(pods, {
@@ -118,7 +118,7 @@ async function drainNode(
   if (errors.length > 0) return [...errors];
   if (warnings !== '') session.warn(`Warning: ${warnings}`);
   try {
-    return await evictor.evictAll(leaving);
+    return await evictor.evictAll(podsToEvict);
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN', 'INTERNAL', 'INVALID')) throw error;
     return [error.message];

@@ -37,7 +37,7 @@ export const command: CommandDefinition<EventsOptions> = {
     const about = await parseForFlag(session, options.for);
     const selectors = [options.fieldSelector, about.selector, typeSelector(options.types)].filter(Boolean);
     const fieldSelector = selectors.length > 0 ? selectors.join(',') : undefined;
-    const allNamespaces = options.allNamespaces || about.isOfCluster;
+    const allNamespaces = options.allNamespaces || about.isClusterScoped;
     return getObjects(session, [{ kind: resolveKindName('events'), names: [] }], {
       ...options,
       fieldSelector,
@@ -51,7 +51,7 @@ export const command: CommandDefinition<EventsOptions> = {
 async function parseForFlag(
   session: Session,
   text: string | undefined,
-): Promise<{ selector?: string; isOfCluster?: boolean }> {
+): Promise<{ selector?: string; isClusterScoped?: boolean }> {
   if (text === undefined) return {};
   const [word = '', name = '', ...more] = text.split('/');
   if (word === '' || name === '' || more.length > 0) {
@@ -60,7 +60,7 @@ async function parseForFlag(
   const kind = resolveKindName(word, await kindsFor(session, [word]));
   return {
     selector: `involvedObject.kind=${kind.kind},involvedObject.name=${name}`,
-    isOfCluster: !kind.namespaced,
+    isClusterScoped: !kind.namespaced,
   };
 }
 

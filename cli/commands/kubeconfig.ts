@@ -65,8 +65,8 @@ export const command: CommandDefinition<KubeconfigFlags> = {
     const problem = usageProblem(session, action, name, flags);
     if (problem) throw new UsageError(problem, 'kubeconfig');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const beside = globals.contextFile && dirname(globals.contextFile);
-    const directory = flags.directory ?? beside ?? defaultStateDirectory(cluster, io.env);
+    const contextDirectory = globals.contextFile && dirname(globals.contextFile);
+    const directory = flags.directory ?? contextDirectory ?? defaultStateDirectory(cluster, io.env);
     if (action === 'create') return createCredential(session, directory, name!, flags);
     if (action === '') {
       const { path, text } = adminKubeconfig(directory);

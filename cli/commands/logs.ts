@@ -90,7 +90,7 @@ async function print(
   try {
     const options = { ...logOptions, container, signal: io.signal };
     for await (const bytes of client.logs(`${namespace}/${name}`, options)) {
-      io.stdout.write(prefix ? prefix.take(bytes) : bytes);
+      io.stdout.write(prefix ? prefix.prefixLines(bytes) : bytes);
       await io.stdout.drained();
     }
   } catch (error) {

@@ -101,7 +101,7 @@ async function listen(
         });
       });
       listeners.push(listener);
-      session.print(`Forwarding from ${listener.shown} -> ${remote}`);
+      session.print(`Forwarding from ${listener.displayAddress} -> ${remote}`);
     } catch (error) {
       failures.push(`unable to create listener: Error ${(error as Error).message}`);
     }

@@ -145,7 +145,10 @@ const history: Step = async (session, client, path, options) => {
   if (revision > 0 && revisions.length === 0) throw new UsageError('unable to find the specified revision');
   if (options.output) for (const { object } of revisions) printResult(session, options, object, '');
   else if (revision > 0) {
-    const page = new DescribeWriter({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
+    const page = new DescribeWriter({
+      nowMs: session.clock.now(),
+      utcOffsetMinutes: session.io.utcOffsetMinutes,
+    });
     describeTemplate(page, revisions[0]!.template);
     session.print(`${name} with revision #${revision}\n${page}`);
   } else session.print(`${name} \n${historyText(revisions)}`);

@@ -121,7 +121,7 @@ export const command: CommandDefinition<UpFlags> = {
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
     const context = contextFileFlag(up, defaultStateDirectory(DEFAULT_CLUSTER, env));
-    const word = up.already ? 'is already up' : 'is up';
+    const word = up.wasAlreadyUp ? 'is already up' : 'is up';
     session.print(`cluster "${up.plan.cluster}" ${word}: ${up.paths.directory}`);
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
@@ -129,7 +129,7 @@ export const command: CommandDefinition<UpFlags> = {
     logWarnings(progress, [...up.warnings, ...tracing.warnings]);
     if (wasRunning && tracing.exporter)
       progress.log('OTEL_* variables apply only to new processes: to change them, run "troupe stop" first');
-    if (up.already) return 0;
+    if (up.wasAlreadyUp) return 0;
     const locationFlag = flags.directory
       ? ` --directory ${directory}`
       : cluster !== DEFAULT_CLUSTER

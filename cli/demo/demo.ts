@@ -64,9 +64,9 @@ export async function demo(options: DemoOptions): Promise<number> {
     if (!isKept) await cleanUp(directory, options);
   }
   if (isKept) return 0;
-  const left = await waitUntilRestored(before, directory, clock);
+  const remaining = await waitUntilRestored(before, directory, clock);
   const seconds = ((clock.monotonic() - startedAt) / 1_000).toFixed(1);
-  return report(left, directory, `${seconds} s`, print);
+  return report(remaining, directory, `${seconds} s`, print);
 }
 
 async function startDemoCluster(directory: string, options: DemoOptions): Promise<StartedCluster> {
@@ -118,15 +118,15 @@ async function waitUntilRestored(
 ): Promise<Difference[]> {
   const until = clock.monotonic() + SETTLE_MS;
   for (;;) {
-    const left = diffMachineState(before, await machineState(realProbe(), directory));
-    if (left.length === 0 || clock.monotonic() >= until) return left;
+    const remaining = diffMachineState(before, await machineState(realProbe(), directory));
+    if (remaining.length === 0 || clock.monotonic() >= until) return remaining;
     await clock.sleep(POLL_MS);
   }
 }
 
 /** A difference with a Troupe name fails the demo. Any other is attributed to another program and only reported. */
 function report(
-  left: readonly Difference[],
+  remaining: readonly Difference[],
   directory: string,
   took: string,
   print: (line: string) => void,
@@ -134,9 +134,9 @@ function report(
   const { bridge } = nodeResourceNames(directory);
   const isOurs = ({ what, name }: Difference) =>
     what === 'ip_forward' || name.includes(bridge) || name.includes(directory) || name.includes('CNI-');
-  const ours = left.filter(isOurs);
+  const ours = remaining.filter(isOurs);
   const describeDifference = ({ what, name, change }: Difference) => `  ${what} ${change}: ${name}`;
-  for (const difference of left.filter((one) => !isOurs(one))) {
+  for (const difference of remaining.filter((one) => !isOurs(one))) {
     print(`changed by another program during the demo:${describeDifference(difference)}`);
   }
   if (ours.length === 0) {
@@ -150,14 +150,14 @@ function report(
   return 1;
 }
 
-function printKeptHints({ paths: place }: StartedCluster, { command, print }: DemoOptions): void {
-  const context = `--context-file ${place.context}`;
+function printKeptHints({ paths: directoryPaths }: StartedCluster, { command, print }: DemoOptions): void {
+  const context = `--context-file ${directoryPaths.context}`;
   print('The cluster is still running. Try:');
   print(`  ${command} ${context} get pods -o wide`);
   print(`  ${command} ${context} logs nginx-pod`);
   print(`  ${command} ${context} facts`);
   print('Remove it with:');
-  print(`  ${command} down --directory ${place.directory}`);
+  print(`  ${command} down --directory ${directoryPaths.directory}`);
 }
 
 function temporaryDirectory(): string {

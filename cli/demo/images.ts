@@ -46,8 +46,8 @@ export interface MirrorOptions {
 export async function startMirror(options: MirrorOptions): Promise<Record<string, string>> {
   const { directory, clock, progress, signal } = options;
   const paths = statePaths(directory);
-  const { pid, release } = spawnRole('demo', ['--serve-images'], paths);
-  release();
+  const { pid, unref } = spawnRole('demo', ['--serve-images'], paths);
+  unref();
   const step = progress.step('serving images built from Debian’s packages');
   try {
     const until = clock.monotonic() + SERVED_WITHIN_MS;

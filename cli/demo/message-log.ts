@@ -27,7 +27,7 @@ export interface PodMessageLogOptions {
 export class PodMessageLog {
   readonly lines: MessageSummary[] = [];
   /** Number of messages unrelated to the pod, such as heartbeats. */
-  others = 0;
+  unrelatedCount = 0;
   readonly #options: PodMessageLogOptions;
   readonly #startedMs: number;
   readonly #stop: () => void;
@@ -46,7 +46,7 @@ export class PodMessageLog {
 
   #record(message: Message): void {
     const line = summarizeMessage(message, this.#options);
-    if (!line) this.others += 1;
+    if (!line) this.unrelatedCount += 1;
     else if (this.lines.length < MAX_LINES) {
       this.lines.push({ ...line, atMs: this.#options.clock.monotonic() - this.#startedMs });
     }

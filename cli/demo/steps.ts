@@ -78,7 +78,7 @@ async function runPod(client: Client, messageLog: PodMessageLog, options: DemoSt
   print(`Messages about the pod on ${options.isSimulated ? 'the in-memory bus' : 'NATS'}:`);
   for (const line of formatMessageLog(messageLog.lines)) print(line);
   const hint = options.isSimulated ? '' : ` nats sub 'troupe.${client.cluster}.>' shows all.`;
-  print(`  and ${messageLog.others} other messages, such as heartbeats.${hint}`);
+  print(`  and ${messageLog.unrelatedCount} other messages, such as heartbeats.${hint}`);
   print('');
 }
 

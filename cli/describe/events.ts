@@ -10,7 +10,7 @@ export function describeEvents(page: DescribeWriter, events: readonly Event[] | 
     page.field(0, 'Events', '<none>');
     return;
   }
-  const { nowMs } = page.setting;
+  const { nowMs } = page.timeSettings;
   page.line(0, 'Events:\n  Type\tReason\tAge\tFrom\tMessage');
   page.line(1, '----\t------\t----\t----\t-------');
   const sorted = [...events].sort(byLastSeen);

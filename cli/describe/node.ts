@@ -102,7 +102,7 @@ function describePods(
     const memory = `${withPercent(requests, 'memory')}\t${withPercent(limits, 'memory')}`;
     page.line(
       1,
-      `${namespace}\t${name}\t\t${cpu}\t${memory}\t${ageOf(creationTimestamp, page.setting.nowMs)}`,
+      `${namespace}\t${name}\t\t${cpu}\t${memory}\t${ageOf(creationTimestamp, page.timeSettings.nowMs)}`,
     );
   }
   page.line(0, 'Allocated resources:\n  (Total limits may be over 100 percent, i.e., overcommitted.)');

@@ -54,7 +54,11 @@ function describeHead(page: DescribeWriter, { metadata, spec, status = {} }: Pod
   page.annotations(metadata.annotations);
   const isTerminal = isTerminalPhase(status.phase);
   if (metadata.deletionTimestamp && !isTerminal) {
-    page.field(0, 'Status', `Terminating (lasts ${ageOf(metadata.deletionTimestamp, page.setting.nowMs)})`);
+    page.field(
+      0,
+      'Status',
+      `Terminating (lasts ${ageOf(metadata.deletionTimestamp, page.timeSettings.nowMs)})`,
+    );
     page.field(0, 'Termination Grace Period', `${metadata.deletionGracePeriodSeconds ?? 0}s`);
   } else page.field(0, 'Status', status.phase ?? '');
   if (status.reason) page.field(0, 'Reason', status.reason);

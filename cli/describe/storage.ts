@@ -126,9 +126,9 @@ function finalizersOf({ metadata }: KubeObject): string {
   return `[${(metadata.finalizers ?? []).join(' ')}]`;
 }
 
-function statusOf({ setting }: DescribeWriter, { metadata, status }: KubeObject): string {
+function statusOf({ timeSettings }: DescribeWriter, { metadata, status }: KubeObject): string {
   const since = metadata.deletionTimestamp;
-  return since ? `Terminating (lasts ${ageOf(since, setting.nowMs)})` : String(status?.phase ?? '');
+  return since ? `Terminating (lasts ${ageOf(since, timeSettings.nowMs)})` : String(status?.phase ?? '');
 }
 
 function describeAffinity(page: DescribeWriter, required: NodeSelector | undefined): void {

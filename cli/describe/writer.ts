@@ -6,15 +6,15 @@ import { longTime } from '../print/time.ts';
 
 export interface TimeSettings {
   readonly nowMs: number;
-  readonly zoneMinutes: (ms: number) => number;
+  readonly utcOffsetMinutes: (ms: number) => number;
 }
 
 export class DescribeWriter {
-  readonly setting: TimeSettings;
+  readonly timeSettings: TimeSettings;
   readonly #lines: string[] = [];
 
-  constructor(setting: TimeSettings) {
-    this.setting = setting;
+  constructor(timeSettings: TimeSettings) {
+    this.timeSettings = timeSettings;
   }
 
   /** Adds a line, indented by two spaces per level. Cells are separated by tabs. */
@@ -29,7 +29,7 @@ export class DescribeWriter {
 
   /** Formats a timestamp as `kubectl describe` does. */
   time(time: string | undefined): string {
-    return longTime(time, this.setting.zoneMinutes);
+    return longTime(time, this.timeSettings.utcOffsetMinutes);
   }
 
   /** Adds a map such as labels, one pair per line, or `<none>` if it is empty. */

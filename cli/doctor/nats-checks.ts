@@ -79,7 +79,7 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
     const { world, nats } = await connectWithContext({
       ...own,
       syncAlways,
-      asksServers: true,
+      useSystemAccount: true,
       natsDirectory,
       withinMs: CONNECT_MS,
     });

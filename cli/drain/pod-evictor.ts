@@ -14,7 +14,7 @@ export interface PodEvictorOptions {
   /** 0 means no timeout. */
   readonly timeoutMs: number;
   /** If false, pods are deleted directly, which bypasses PodDisruptionBudgets. */
-  readonly byEviction: boolean;
+  readonly useEvictionApi: boolean;
 }
 
 const RETRY_MS = 5_000;
@@ -50,14 +50,14 @@ export class PodEvictor {
 
   /** Resolves to false if the timeout expires before the pod is deleted. */
   private async evictPod(pod: Pod, signal: AbortSignal): Promise<boolean> {
-    const { session, dryRun, byEviction } = this.options;
+    const { session, dryRun, useEvictionApi } = this.options;
     const { name, namespace } = pod.metadata;
     while (!signal.aborted) {
-      const line = `${byEviction ? 'evicting' : 'deleting'} pod ${namespace}/${name}`;
+      const line = `${useEvictionApi ? 'evicting' : 'deleting'} pod ${namespace}/${name}`;
       session.print(markDryRun(line, dryRun));
       try {
         if (await this.requestEviction(pod)) break;
-        if (!dryRun) session.print(`pod/${name} ${byEviction ? 'evicted' : 'deleted'}`);
+        if (!dryRun) session.print(`pod/${name} ${useEvictionApi ? 'evicted' : 'deleted'}`);
         return true;
       } catch (error) {
         if (!hasCode(error, 'TOO_MANY_REQUESTS')) throw error;
@@ -69,20 +69,20 @@ export class PodEvictor {
     }
     if (dryRun) return true;
     if (signal.aborted || !(await this.waitForDeletion(pod, signal))) return false;
-    session.print(`pod/${name} ${byEviction ? 'evicted' : 'deleted'}`);
+    session.print(`pod/${name} ${useEvictionApi ? 'evicted' : 'deleted'}`);
     return true;
   }
 
   /** Resolves to false if the pod no longer exists. */
   private async requestEviction({ metadata }: Pod): Promise<boolean> {
-    const { client, dryRun, graceSeconds: gracePeriodSeconds, byEviction } = this.options;
+    const { client, dryRun, graceSeconds: gracePeriodSeconds, useEvictionApi } = this.options;
     const path = `${metadata.namespace}/${metadata.name}`;
     const options = {
       preconditions: { uid: metadata.uid! },
       ...(gracePeriodSeconds === undefined ? {} : { gracePeriodSeconds }),
     };
     try {
-      if (byEviction) await client.evict(path, { ...options, dryRun });
+      if (useEvictionApi) await client.evict(path, { ...options, dryRun });
       else if (!dryRun) await client.delete('pods', path, options);
       return true;
     } catch (error) {

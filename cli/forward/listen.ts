@@ -4,7 +4,7 @@ import { createServer, isIP, type Socket } from 'node:net';
 export interface PortListener {
   readonly port: number;
   /** The address for display, such as `127.0.0.1:8080` or `[::1]:8080`. */
-  readonly shown: string;
+  readonly displayAddress: string;
   close(): Promise<void>;
 }
 
@@ -34,7 +34,7 @@ export function listenAt(
       const bound = (server.address() as { port: number }).port;
       resolve({
         port: bound,
-        shown: shown(bound),
+        displayAddress: shown(bound),
         close: () =>
           new Promise((closed) => {
             server.close(() => closed());

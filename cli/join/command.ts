@@ -75,7 +75,7 @@ export async function runJoinCommand(
     plan,
   });
   for (const warning of tracingSettings(io.env).warnings) session.warn(`WARNING: ${warning}`);
-  const how = started.again ? 'has rejoined' : 'has joined';
+  const how = started.isRejoin ? 'has rejoined' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
   session.print(`It runs in the background; troupe stop --directory ${directory} stops it.`);
   return 0;

@@ -4,27 +4,27 @@ const NEWLINE = 10;
 
 export class LinePrefixer {
   readonly #prefix: Buffer;
-  #rest: Buffer = Buffer.alloc(0);
+  #partialLine: Buffer = Buffer.alloc(0);
 
   constructor(text: string) {
     this.#prefix = Buffer.from(text);
   }
 
-  take(bytes: Uint8Array): Buffer {
-    const all = Buffer.concat([this.#rest, bytes]);
+  prefixLines(bytes: Uint8Array): Buffer {
+    const all = Buffer.concat([this.#partialLine, bytes]);
     const end = all.lastIndexOf(NEWLINE) + 1;
-    this.#rest = all.subarray(end);
-    return this.#lines(all.subarray(0, end));
+    this.#partialLine = all.subarray(end);
+    return this.#addPrefixes(all.subarray(0, end));
   }
 
   /** Returns the remaining partial line, terminated with a newline. */
   end(): Buffer {
-    const rest = this.#rest;
-    this.#rest = Buffer.alloc(0);
+    const rest = this.#partialLine;
+    this.#partialLine = Buffer.alloc(0);
     return rest.length === 0 ? rest : Buffer.concat([this.#prefix, rest, Buffer.of(NEWLINE)]);
   }
 
-  #lines(lines: Buffer): Buffer {
+  #addPrefixes(lines: Buffer): Buffer {
     const pieces: Buffer[] = [];
     for (let from = 0; from < lines.length; ) {
       const to = lines.indexOf(NEWLINE, from) + 1;

@@ -11,10 +11,10 @@ type AddressField = 'saddr' | 'daddr';
 
 /** For each hook, the directions that pods need, and the impact if they are dropped. */
 const HOOK_REQUIREMENTS: Readonly<
-  Record<string, { readonly ends: readonly AddressField[]; readonly lost: string }>
+  Record<string, { readonly addressFields: readonly AddressField[]; readonly impact: string }>
 > = {
-  forward: { ends: ['saddr', 'daddr'], lost: 'pods and Services may be unreachable' },
-  input: { ends: ['saddr'], lost: 'pods may be unable to reach cluster DNS' },
+  forward: { addressFields: ['saddr', 'daddr'], impact: 'pods and Services may be unreachable' },
+  input: { addressFields: ['saddr'], impact: 'pods may be unable to reach cluster DNS' },
 };
 
 interface Rule {
@@ -55,8 +55,8 @@ export async function firewallChecks(
 }
 
 function checkChain({ table, name, hook, rules }: DropPolicyChain, podNetwork: string): Check | undefined {
-  const { ends, lost } = HOOK_REQUIREMENTS[hook]!;
-  const lacking = ends.filter((end) => !accepts(rules, name, end, podNetwork));
+  const { addressFields, impact } = HOOK_REQUIREMENTS[hook]!;
+  const lacking = addressFields.filter((end) => !accepts(rules, name, end, podNetwork));
   if (lacking.length === 0) return undefined;
   const isUfw = rules.some(({ chain }) => chain.startsWith('ufw-'));
   const fixes = lacking.map((end) => {
@@ -67,7 +67,7 @@ function checkChain({ table, name, hook, rules }: DropPolicyChain, podNetwork: s
   });
   const directions = lacking.map((end) => (end === 'saddr' ? 'from' : 'to')).join(' and ');
   const traffic = `all traffic ${directions} ${podNetwork}`;
-  const found = `${table} ${name} has a drop policy, and no rule accepts ${traffic}: ${lost}`;
+  const found = `${table} ${name} has a drop policy, and no rule accepts ${traffic}: ${impact}`;
   return warning('firewall', found, fixes.join(' && '));
 }
 
@@ -76,9 +76,10 @@ function accepts(rules: readonly Rule[], first: string, wanted: AddressField, po
   const reached = new Set([first]);
   // The iteration also visits chains that are added to the set during the loop.
   for (const name of reached) {
-    for (const { chain, target, asks } of rules) {
+    for (const { chain, target, asks: condition } of rules) {
       if (chain !== name || target === undefined) continue;
-      const isAll = asks === undefined || (asks?.end === wanted && contains(asks.range, podNetwork));
+      const isAll =
+        condition === undefined || (condition?.end === wanted && contains(condition.range, podNetwork));
       if (target !== 'accept') reached.add(target);
       else if (isAll) return true;
     }

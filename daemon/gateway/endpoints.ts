@@ -24,7 +24,7 @@ export interface GatewayEndpointOptions {
   readonly address: string;
   readonly port: number;
   /** The reconcile interval. Default: 15,000. */
-  readonly lookMs?: number;
+  readonly checkIntervalMs?: number;
   /** Probes another gateway. Default: a TCP connection attempt. */
   readonly isThere?: (gateway: Address) => Promise<boolean>;
 }
@@ -51,7 +51,7 @@ export function publishGatewayEndpoint(options: GatewayEndpointOptions): () => P
 }
 
 async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: AbortSignal): Promise<void> {
-  const { client, clock, trace, address, port, lookMs = RECONCILE_MS } = options;
+  const { client, clock, trace, address, port, checkIntervalMs = RECONCILE_MS } = options;
   const { isThere: isPresent = (other) => acceptsConnection(clock, other) } = options;
   const { address: ip } = await lookup(address);
   const own = { ip, port };
@@ -69,7 +69,7 @@ async function reconcileUntilAborted(options: GatewayEndpointOptions, signal: Ab
       const fields = { message: String(error) };
       trace.log('warn', 'the Endpoints of the Kubernetes API are not up to date', fields);
     }
-    await clock.sleep(lookMs, signal);
+    await clock.sleep(checkIntervalMs, signal);
   }
   await updateEndpoints(client, (now) => without(now, own));
 }

@@ -39,7 +39,7 @@ export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'>
 export interface JoinResult {
   readonly cluster: string;
   /** True if the machine had joined before and reused its credential. */
-  readonly again: boolean;
+  readonly isRejoin: boolean;
 }
 
 /** Errors: those of joining; `TIMEOUT`, with the end of the logs, if the process does not become ready. */
@@ -58,15 +58,15 @@ export async function startJoined(options: StartJoinedOptions): Promise<JoinResu
   }
   if (previous) checkSameRuntime(directory, options.plan, previous);
   else checkNamesAreFree(directory, { joined: { role } });
-  const again = previous !== undefined && (await hasValidCredential(options));
+  const isRejoin = previous !== undefined && (await hasValidCredential(options));
   const paths = statePaths(directory);
-  if (again) {
+  if (isRejoin) {
     options.log(`${role} "${name}" has already joined: starting with its saved credential and settings`);
     writePlan(paths, { ...previous, ...options.plan });
   } else await joinWithToken(options);
   for (const warning of await joinPreflight(paths, options.clock)) options.log(`WARNING: ${warning}`);
   await startAndWait(options, paths);
-  return { cluster: readPlan(paths)!.cluster, again };
+  return { cluster: readPlan(paths)!.cluster, isRejoin };
 }
 
 /**
@@ -134,7 +134,7 @@ async function joinWithToken(options: StartJoinedOptions): Promise<void> {
 async function startAndWait(options: StartJoinedOptions, paths: StateDirectory): Promise<void> {
   const { role, name, clock, signal, withinMs } = options;
   const supervisor = spawnRole('up', [SUPERVISE], paths);
-  supervisor.release();
+  supervisor.unref();
   const until = clock.monotonic() + withinMs;
   const context = (await loadContext(paths.context))!;
   const shouldGiveUp = () =>

@@ -17,8 +17,8 @@ export interface CertificateWithKey {
   readonly key: string;
 }
 
-export function newAuthority(name: string, now: number, lifeMs: number): Promise<CertificateWithKey> {
-  return issue({ usage: 'authority', name, now, lifeMs });
+export function newAuthority(name: string, now: number, validForMs: number): Promise<CertificateWithKey> {
+  return issue({ usage: 'authority', name, now, validForMs });
 }
 
 /** An authority whose key is derived from the secret and the name, so every host with the secret gets the same key. */
@@ -26,9 +26,9 @@ export function derivedAuthority(
   secret: string,
   name: string,
   now: number,
-  lifeMs: number,
+  validForMs: number,
 ): Promise<CertificateWithKey> {
-  return issue({ usage: 'authority', name, now, lifeMs }, undefined, deriveKeys(secret, name));
+  return issue({ usage: 'authority', name, now, validForMs }, undefined, deriveKeys(secret, name));
 }
 
 /** A client's user name and groups. */
@@ -42,9 +42,9 @@ export function newClientCertificate(
   authority: CertificateWithKey,
   { name, groups }: Subject,
   now: number,
-  lifeMs: number,
+  validForMs: number,
 ): Promise<CertificateWithKey> {
-  return issue({ usage: 'client', name, groups, now, lifeMs }, authority);
+  return issue({ usage: 'client', name, groups, now, validForMs }, authority);
 }
 
 /** Valid for a server at these IP addresses and DNS names. */
@@ -52,9 +52,9 @@ export function newServerCertificate(
   authority: CertificateWithKey,
   hosts: readonly string[],
   now: number,
-  lifeMs: number,
+  validForMs: number,
 ): Promise<CertificateWithKey> {
-  return issue({ usage: 'server', name: hosts[0]!, hosts, now, lifeMs }, authority);
+  return issue({ usage: 'server', name: hosts[0]!, hosts, now, validForMs }, authority);
 }
 
 /** True if the authority signed the certificate, it covers the names, and it stays valid for more than `spareMs`. */

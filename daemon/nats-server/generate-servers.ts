@@ -40,7 +40,7 @@ export async function generateServerFiles(options: ServerFilesOptions): Promise<
     const fix = 'choose another --directory, or remove this one if no server uses the keys';
     throw new TroupeError('SETUP', `${keys.directory} already contains cluster keys: ${fix}`);
   }
-  const { texts: trust } = await prepareTrust(keys, cluster, []);
+  const { trustConfig: trust } = await prepareTrust(keys, cluster, []);
   const installed = serverPaths(installDirectory);
   const shared = {
     name: `troupe-${cluster}`,

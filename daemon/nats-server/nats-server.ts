@@ -207,17 +207,17 @@ class PrivateServer implements NatsServer {
       return { credentials };
     }
     if (trust === 'issued') {
-      const { texts, tls } = readIssued(this.#paths, this.#host);
+      const { trustConfig, tls } = readIssued(this.#paths, this.#host);
       this.credentials = { ca: tls?.ca };
-      return { trust: texts, tls };
+      return { trust: trustConfig, tls };
     }
     const { cluster, members } = trust;
-    const { texts, admin } = await prepareTrust(this.#paths, cluster, members);
+    const { trustConfig, admin } = await prepareTrust(this.#paths, cluster, members);
     const tls = isLoopback(this.#host)
       ? undefined
       : await prepareTls(this.#paths, cluster, [this.#host], this.#clock.now());
     this.credentials = { creds: admin, ca: tls?.ca };
-    return { trust: texts, tls };
+    return { trust: trustConfig, tls };
   }
 
   /**

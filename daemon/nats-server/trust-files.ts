@@ -69,7 +69,7 @@ export function systemCreds(directory: string): string | undefined {
 }
 
 export interface PreparedTrust {
-  readonly texts: TrustConfig;
+  readonly trustConfig: TrustConfig;
   /** Path of the administrator's credentials. */
   readonly admin: string;
 }
@@ -82,8 +82,12 @@ export async function prepareTrust(
 ): Promise<PreparedTrust> {
   mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
   const seeds = loadOrCreateSeeds(paths);
-  const texts = await buildTrustConfig(seeds, cluster, await storedRevocations([paths], seeds, cluster));
-  moveStore(paths, texts.account);
+  const trustConfig = await buildTrustConfig(
+    seeds,
+    cluster,
+    await storedRevocations([paths], seeds, cluster),
+  );
+  moveStore(paths, trustConfig.account);
   const admin = paths.creds('admin');
   await writeCreds(admin, (publicKey) =>
     userJwt(seeds, { name: 'admin', publicKey, permissions: undefined }),
@@ -94,7 +98,7 @@ export async function prepareTrust(
     const permissions = permissionsOf(member, cluster);
     await writeCreds(paths.creds(name), (publicKey) => userJwt(seeds, { name, publicKey, permissions }));
   }
-  return { texts, admin };
+  return { trustConfig, admin };
 }
 
 /** Collects the revocations that the servers have stored. The newest account JWT wins, so it must include them. */
@@ -171,8 +175,8 @@ export async function prepareTls(
   const isNew = !before || !isCertificateUsable(before.certificate, authority, names, now, RENEW_BEFORE_MS);
   if (isNew) {
     // A server without the CA key cannot renew its certificate, so it gets a long-lived one.
-    const lifeMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
-    writeCertificateAndKey(paths, await newServerCertificate(authority, names, now, lifeMs));
+    const validForMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
+    writeCertificateAndKey(paths, await newServerCertificate(authority, names, now, validForMs));
   }
   if (keys !== paths) writePrivate(paths.authority, authority.certificate);
   return { certificate, key, authority: paths.authority, ca: authority.certificate, isNew };
@@ -214,7 +218,7 @@ export async function issueTrust(
   const signer = serverPaths(keys);
   const seeds = loadOrCreateSeeds(signer);
   const serverDirectories = servers.map(({ directory }) => serverPaths(directory));
-  const texts = await buildTrustConfig(
+  const trustConfig = await buildTrustConfig(
     seeds,
     cluster,
     await storedRevocations(serverDirectories, seeds, cluster),
@@ -222,7 +226,7 @@ export async function issueTrust(
   for (const { directory, host } of servers) {
     const paths = serverPaths(directory);
     prepareDirectory(paths);
-    writePrivate(paths.issued, `${JSON.stringify(texts, null, 2)}\n`);
+    writePrivate(paths.issued, `${JSON.stringify(trustConfig, null, 2)}\n`);
     if (!isLoopback(host)) await prepareTls(paths, cluster, [host], now, signer);
   }
 }
@@ -231,13 +235,13 @@ export async function issueTrust(
 export function readIssued(
   paths: ServerPaths,
   host: string,
-): { texts: TrustConfig; tls: TlsFiles | undefined } {
+): { trustConfig: TrustConfig; tls: TlsFiles | undefined } {
   const { issued, certificate, key, authority } = paths;
   try {
-    const texts = JSON.parse(readFileSync(issued, 'utf8')) as TrustConfig;
-    if (isLoopback(host)) return { texts, tls: undefined };
+    const trustConfig = JSON.parse(readFileSync(issued, 'utf8')) as TrustConfig;
+    if (isLoopback(host)) return { trustConfig, tls: undefined };
     const ca = readFileSync(authority, 'utf8');
-    return { texts, tls: { certificate, key, authority, ca, isNew: false } };
+    return { trustConfig, tls: { certificate, key, authority, ca, isNew: false } };
   } catch (cause) {
     throw new TroupeError('SETUP', `${paths.directory} contains no server credentials`, { cause });
   }

@@ -32,7 +32,7 @@ export interface CertificateRequest {
   /** A server's IP addresses and DNS names. */
   readonly hosts?: readonly string[];
   readonly now: number;
-  readonly lifeMs: number;
+  readonly validForMs: number;
 }
 
 /** Returns PEM. `issuer` is the authority's certificate; without it the result is self-signed. */
@@ -42,7 +42,7 @@ export async function signCertificate(
   issuerKey: KeyObject,
   issuer?: string,
 ): Promise<string> {
-  const { name, groups = [], now, lifeMs } = request;
+  const { name, groups = [], now, validForMs } = request;
   const text = (value: string) => [{ utf8String: value.slice(0, MAX_NAME_LENGTH) }];
   const spki = (key: KeyObject) => key.export({ type: 'spki', format: 'der' });
   const subject = new Name([...groups.map((group) => ({ O: text(group) })), { CN: text(name) }]);
@@ -51,7 +51,7 @@ export async function signCertificate(
     subject,
     issuer: issuer === undefined ? subject : new X509Certificate(issuer).subjectName,
     notBefore: new Date(now - CLOCK_SKEW_MS),
-    notAfter: new Date(now + lifeMs),
+    notAfter: new Date(now + validForMs),
     publicKey: spki(subjectKey),
     signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, ALGORITHM, false, ['sign']),
     signingAlgorithm: ALGORITHM,

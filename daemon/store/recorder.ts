@@ -27,10 +27,10 @@ export class CheckpointRecorder {
   readonly #stop = new AbortController();
   readonly #saving: Promise<void>;
   /** Revisions that may not be synced yet, oldest first. */
-  readonly #recent: { readonly atMs: number; readonly revision: number }[] = [];
+  readonly #unsynced: { readonly atMs: number; readonly revision: number }[] = [];
   #index: Index | undefined;
   #syncedRevision = 0;
-  #saved = '';
+  #savedRevisions = '';
   #lastFailure = '';
 
   constructor(store: PrivateStore, server: NatsServer, log: (line: string) => void) {
@@ -106,15 +106,15 @@ export class CheckpointRecorder {
     const { directory, cluster, clock } = this.#store;
     const { keys, revision, clusterRecord } = this.#index;
     const atMs = clock.monotonic();
-    this.#recent.push({ atMs, revision });
-    while (this.#recent[0]!.atMs <= atMs - SYNCED_AFTER_MS)
-      this.#syncedRevision = this.#recent.shift()!.revision;
+    this.#unsynced.push({ atMs, revision });
+    while (this.#unsynced[0]!.atMs <= atMs - SYNCED_AFTER_MS)
+      this.#syncedRevision = this.#unsynced.shift()!.revision;
     const syncedRevision = isClean || this.#server.syncAlways ? revision : this.#syncedRevision;
     const state = `${revision} ${syncedRevision}`;
-    if (state === this.#saved) return;
+    if (state === this.#savedRevisions) return;
     try {
       await writeCheckpoint(directory, { cluster, revision, syncedRevision, clusterRecord, keys: [...keys] });
-      this.#saved = state;
+      this.#savedRevisions = state;
       this.#lastFailure = '';
     } catch (error) {
       this.#report(error as Error);

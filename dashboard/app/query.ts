@@ -24,7 +24,7 @@ class Loader<T> {
   readonly stop = new AbortController();
   result: Result<T> & { readonly url?: string } = {};
   readonly #onResult: () => void;
-  #wanted: string | undefined;
+  #nextUrl: string | undefined;
   #isBusy = false;
 
   constructor(onResult: () => void) {
@@ -32,19 +32,19 @@ class Loader<T> {
   }
 
   async load(wanted: string): Promise<void> {
-    this.#wanted = wanted;
+    this.#nextUrl = wanted;
     if (this.#isBusy) return;
     this.#isBusy = true;
-    while (this.#wanted && !this.stop.signal.aborted) {
-      const url: string = this.#wanted;
+    while (this.#nextUrl && !this.stop.signal.aborted) {
+      const url: string = this.#nextUrl;
       const startedMs = performance.now();
-      this.#wanted = undefined;
+      this.#nextUrl = undefined;
       try {
         this.result = { url, data: await (await request(url, this.stop.signal)).json() };
       } catch (error) {
         const problem = problemOf(error);
         this.result = isOutage(problem) ? { ...this.result, problem } : { url, problem };
-        if (isOutage(problem)) this.#wanted ??= url;
+        if (isOutage(problem)) this.#nextUrl ??= url;
       }
       this.#onResult();
       // Waiting as long as the request took halves the load on a busy cluster.

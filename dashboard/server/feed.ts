@@ -59,12 +59,12 @@ export class Feed {
     while (!signal.aborted) {
       if (!this.#isDirty) await new Promise<void>((resolve) => (this.#wake = resolve));
       if (signal.aborted) return;
-      yield this.#take();
+      yield this.#takeUpdate();
       await this.#sleep(BATCH_MS);
     }
   }
 
-  #take(): Update {
+  #takeUpdate(): Update {
     const pending = [...this.#pending];
     this.#pending = new Map();
     this.#isDirty = false;
@@ -81,7 +81,7 @@ export class Feed {
     };
   }
 
-  #changed(): void {
+  #markDirty(): void {
     this.#isDirty = true;
     this.#wake();
   }
@@ -95,7 +95,7 @@ export class Feed {
     for (let round = 0; !this.#signal.aborted; round += 1) {
       const timeout = setTimeout(() => {
         this.#problem ??= { code: 'TIMEOUT', message: `no response for ${UNRESPONSIVE_MS / 1_000} s` };
-        this.#changed();
+        this.#markDirty();
       }, UNRESPONSIVE_MS).unref();
       try {
         this.#kinds = await this.#client.kinds.refresh();
@@ -108,7 +108,7 @@ export class Feed {
           for (const watch of this.#watches.values()) this.#fail(watch, error);
       }
       clearTimeout(timeout);
-      this.#changed();
+      this.#markDirty();
       await this.#sleep(PROBE_MS);
     }
   }
@@ -163,7 +163,7 @@ export class Feed {
       } else if (!watch.isListed) {
         for (const key of stale) this.#set(watch, key, undefined);
         Object.assign(watch, { isListed: true, problem: undefined });
-        this.#changed();
+        this.#markDirty();
       }
     }
   }
@@ -173,7 +173,7 @@ export class Feed {
     if (item) keys.add(key);
     else keys.delete(key);
     this.#pending.set(key, item);
-    if (isListed) this.#changed();
+    if (isListed) this.#markDirty();
   }
 
   /** During an outage the last known objects stay on the page. */
@@ -181,7 +181,7 @@ export class Feed {
     watch.problem = problemOf(error);
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) watch.stop.abort();
     else this.#removeWatch(watch);
-    this.#changed();
+    this.#markDirty();
   }
 
   #removeWatch(watch: KindWatch): void {

@@ -26,7 +26,7 @@ export async function deleteObject(
   const object = await sendDelete(client, id, deletion);
   // A client that receives an object instead of a Status waits until that object is removed.
   if (object.metadata.deletionTimestamp && deletion.options.dryRun === undefined && isTerminating(object)) {
-    return { value: representationFor(request, kind).one(object) };
+    return { value: representationFor(request, kind).object(object) };
   }
   const [group = ''] = kind.apiVersion.includes('/') ? kind.apiVersion.split('/') : [];
   const details = { name: id.name, group, kind: id.plural, uid: object.metadata.uid };

@@ -19,7 +19,7 @@ export async function handleObjectRequest(
   const { limits } = world;
   const { client, method, query } = request;
   const target = await resolveApiPath(params, client.kinds);
-  if (target.part !== '') return handleSubresource(client, request, target);
+  if (target.subresource !== '') return handleSubresource(client, request, target);
   if (target.id.name !== '') {
     if (method === 'GET') return getObject(client, request, target);
     if (method === 'PUT') return replaceObject(client, request, target);

@@ -18,7 +18,7 @@ export async function patchObject(
 ): Promise<JsonResponse> {
   const type = mediaTypeOf(request);
   const patch = await request.body();
-  const options = { ...writeOptions(request), subresource: target.part || undefined };
+  const options = { ...writeOptions(request), subresource: target.subresource || undefined };
   if (type === APPLY) {
     const fieldManager = request.query.get('fieldManager') ?? '';
     const owned = { ...options, fieldManager, serverSide: true, force: booleanParam(request.query, 'force') };

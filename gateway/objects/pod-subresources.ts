@@ -33,10 +33,10 @@ export async function handlePodSubresource(
   request: GatewayRequest,
   target: Target,
 ): Promise<JsonResponse> {
-  const { id, part } = target;
+  const { id, subresource } = target;
   const write = (body: unknown) =>
-    client.raw.ask('patch', id, { body, options: { ...writeOptions(request), subresource: part } });
-  switch (`${request.method} ${part}`) {
+    client.raw.ask('patch', id, { body, options: { ...writeOptions(request), subresource: subresource } });
+  switch (`${request.method} ${subresource}`) {
     case 'POST binding':
       await write(await request.body());
       return BOUND;
@@ -54,6 +54,6 @@ export async function handlePodSubresource(
       return writeResultResponse(request, target, await write({ metadata, spec: { ephemeralContainers } }));
     }
     default:
-      throw new TroupeError('UNSUPPORTED', `${request.method} is not supported on pods/${part}`);
+      throw new TroupeError('UNSUPPORTED', `${request.method} is not supported on pods/${subresource}`);
   }
 }

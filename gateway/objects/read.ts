@@ -25,7 +25,7 @@ export async function getObject(
   const { value, warnings } = await raw.ask('get', id, {
     options: resourceVersion === 0 ? { resourceVersion } : undefined,
   });
-  return { value: representationFor(request, kind).one(value as KubeObject), warnings };
+  return { value: representationFor(request, kind).object(value as KubeObject), warnings };
 }
 
 export async function listObjects(
@@ -40,7 +40,7 @@ export async function listObjects(
     return { value: representation.list(list), warnings };
   }
   const { metadata, pages, warnings } = await client.raw.listBatches(id, options, request.signal);
-  const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(representation.one)) : page));
+  const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(representation.object)) : page));
   return {
     value: undefined,
     json: withItems(encode(representation.list({ metadata, items: [] })), arrays),

@@ -16,7 +16,7 @@ export interface ListContent {
 export interface Representation {
   /** Objects are returned unchanged, so a host's bytes can be forwarded. */
   readonly isPlain?: boolean;
-  one(object: KubeObject): unknown;
+  object(object: KubeObject): unknown;
   list(list: ListContent): unknown;
   /** Formats a watch event. Must be called in event order. */
   event(event: WatchEvent): unknown;
@@ -36,18 +36,18 @@ export function representationFor(request: GatewayRequest, kind: Kind): Represen
 function withManagedFields(representation: Representation, kind: Kind): Representation {
   const managed = (object: KubeObject) => withImpliedManager(object, kind);
   return {
-    one: (object) => representation.one(managed(object)),
+    object: (object) => representation.object(managed(object)),
     list: ({ metadata, items }) => representation.list({ metadata, items: items.map(managed) }),
     event: (event) => representation.event({ ...event, object: managed(event.object) }),
   };
 }
 
 const METADATA: Representation = {
-  one: ({ metadata }) => ({ ...META, kind: 'PartialObjectMetadata', metadata }),
+  object: ({ metadata }) => ({ ...META, kind: 'PartialObjectMetadata', metadata }),
   list: ({ metadata, items }) => {
-    return { ...META, kind: 'PartialObjectMetadataList', metadata, items: items.map(METADATA.one) };
+    return { ...META, kind: 'PartialObjectMetadataList', metadata, items: items.map(METADATA.object) };
   },
-  event: ({ type, object }) => ({ type, object: METADATA.one(object) }),
+  event: ({ type, object }) => ({ type, object: METADATA.object(object) }),
 };
 
 function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Representation {
@@ -56,7 +56,7 @@ function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Repr
     tableOf(kind, objects, { nowMs: clock.now(), includeObject });
   let isFirst = true;
   return {
-    one: (object) => toTable([object]),
+    object: (object) => toTable([object]),
     list: ({ metadata, items }) => ({ ...toTable(items), metadata }),
     event({ type, object }) {
       const { columnDefinitions, ...table } = toTable([object]);
@@ -71,7 +71,7 @@ function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Repr
 
 function plainRepresentation({ kind, apiVersion }: Kind): Representation {
   return {
-    one: (object) => object,
+    object: (object) => object,
     list: ({ metadata, items }) => ({ kind: `${kind}List`, apiVersion, metadata, items }),
     event: ({ type, object }) => ({ type, object }),
   };

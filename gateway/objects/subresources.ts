@@ -20,19 +20,23 @@ export function handleSubresource(
   target: Target,
 ): Promise<JsonResponse> {
   const { method } = request;
-  const { part, id } = target;
-  if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(part))
+  const { subresource, id } = target;
+  if (id.plural === 'pods' && POD_SPEC_SUBRESOURCES.includes(subresource))
     return handlePodSubresource(client, request, target);
   // A status request returns the whole object, so without this check a rule for `*/status` would expose Secrets.
-  if (part === 'status' && !hasStatusSubresource(target.kind)) throw resourceNotFound();
-  if (part === 'status' && method === 'GET') return getObject(client, request, target);
-  if (part === 'status' && method === 'PATCH') return patchObject(client, request, target);
-  if (part === 'status' && method === 'PUT') return replaceStatus(client, request, target);
-  if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, request, target);
-  const resource = `${id.plural}/${part}`;
+  if (subresource === 'status' && !hasStatusSubresource(target.kind)) throw resourceNotFound();
+  if (subresource === 'status' && method === 'GET') return getObject(client, request, target);
+  if (subresource === 'status' && method === 'PATCH') return patchObject(client, request, target);
+  if (subresource === 'status' && method === 'PUT') return replaceStatus(client, request, target);
+  if (subresource === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method))
+    return scale(client, request, target);
+  const resource = `${id.plural}/${subresource}`;
   if (resource === 'pods/eviction' && method === 'POST') return evict(client, request, target);
   if (resource === 'serviceaccounts/token' && method === 'POST') return token(client, request, target);
-  if (['status', 'scale'].includes(part) || ['pods/eviction', 'serviceaccounts/token'].includes(resource)) {
+  if (
+    ['status', 'scale'].includes(subresource) ||
+    ['pods/eviction', 'serviceaccounts/token'].includes(resource)
+  ) {
     throw new TroupeError('UNSUPPORTED', `${method} is not supported on ${resource}`);
   }
   throw resourceNotFound();

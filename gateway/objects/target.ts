@@ -11,7 +11,7 @@ export interface Target {
   /** An empty name means a collection. An empty namespace means all namespaces. */
   readonly id: ActorId;
   /** The subresource, such as `status`, `scale` or `eviction`; empty for the object itself. */
-  readonly part: string;
+  readonly subresource: string;
 }
 
 /** The path parameters that the router extracted. */
@@ -30,7 +30,7 @@ export async function resolveApiPath(params: PathParams, kinds: Discovery): Prom
   const kind = BUILT_IN.at(groupVersion, plural) ?? (await kinds.refresh()).at(groupVersion, plural);
   if (!kind || (namespace !== '' && !kind.namespaced)) throw resourceNotFound();
   if (kind.namespaced && namespace === '' && name !== '') throw resourceNotFound();
-  return { kind, id: { plural: kind.plural, namespace, name }, part };
+  return { kind, id: { plural: kind.plural, namespace, name }, subresource: part };
 }
 
 /** Uses kube-apiserver's wording, because kubectl prints the server's message. */

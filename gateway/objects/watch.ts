@@ -41,7 +41,7 @@ export async function watchObjects(
   const { resourceVersion } = start;
   return {
     type: 'application/json;stream=watch',
-    async live(stream) {
+    async writeBody(stream) {
       const stopped = new AbortController();
       const stop = () => stopped.abort();
       const timer = clock.after(durationMs, stop);

@@ -111,7 +111,7 @@ export function writeResultResponse(
   const defaultStatus = headers[HEADER.result] === 'created' ? 201 : 200;
   return {
     status: status ?? defaultStatus,
-    value: representationFor(request, kind).one(value as KubeObject),
+    value: representationFor(request, kind).object(value as KubeObject),
     warnings,
   };
 }

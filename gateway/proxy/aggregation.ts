@@ -99,7 +99,7 @@ export class Aggregation {
     user: UserInfo,
     signal: AbortSignal,
   ): Promise<Upstream> {
-    const { service, caBundle, insecureSkipTLSVerify: isUnverified } = spec!;
+    const { service, caBundle, insecureSkipTLSVerify: skipTlsVerify } = spec!;
     const { namespace } = service!;
     const { pod, host, port } = await serviceBackend(
       this.world,
@@ -108,7 +108,7 @@ export class Aggregation {
     );
     const to = pod ? await connectToPod(this.world, `${namespace}/${pod}`, port, signal) : { host, port };
     const name = `${service!.name}.${namespace}.svc`;
-    const tls = { name, caBundle, isUnverified, client: this.certificate };
+    const tls = { name, caBundle, skipTlsVerify, client: this.certificate };
     return { target: { to, tls }, path, headers: { host: name, ...headersOf(user) } };
   }
 }

@@ -14,7 +14,7 @@ export function withProxies(world: ProxyWorld, aggregation: Aggregation, local: 
   return async (request) => {
     const { path, user, client } = request;
     const proxyTo = (upstream: Upstream): GatewayResponse => ({
-      own: (response) => forward(upstream, response, request.signal),
+      writeRaw: (response) => forward(upstream, response, request.signal),
     });
     if (PROXY_PATH.test(path))
       return proxyTo(await proxyUpstream({ ...world, client }, path, request.signal));

@@ -30,7 +30,7 @@ export async function proxyUpstream(world: ProxyWorld, path: string, signal: Abo
   if (!backend.pod) throw noEndpoints(name);
   const to = await connectToPod(world, `${namespace}/${backend.pod}`, backend.port, signal);
   // As in Kubernetes, a pod's certificate is not verified, because there is no CA for it.
-  const tls = scheme === 'https' ? { name, isUnverified: true } : undefined;
+  const tls = scheme === 'https' ? { name, skipTlsVerify: true } : undefined;
   return { target: { to, tls }, path: rest, prefix, headers: { 'x-forwarded-uri': path } };
 }
 

@@ -10,7 +10,7 @@ export const STREAM_LIMITS = {
   /**
    * The time for a client to disconnect after it receives the exit status, before the gateway closes the connection.
    */
-  partingMs: 10_000,
+  clientCloseMs: 10_000,
   /**
    * The maximum size of a WebSocket message. The same as in Kubernetes, because some clients send a file as one
    * message.

@@ -1,5 +1,5 @@
 // An exec or attach client over SPDY, with one stream for each input and output and one for the exit status. After it
-// sends the status, the gateway waits up to `partingMs` for the client to disconnect.
+// sends the status, the gateway waits up to `clientCloseMs` for the client to disconnect.
 import type { Clock } from '../../messaging/ports.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
@@ -11,17 +11,17 @@ export class SpdyCommandClient implements CommandClient {
   readonly connection: SpdyConnection;
   private readonly clock: Clock;
   private readonly streams = new Map<string, SpdyStream>();
-  private readonly types: readonly string[];
-  private onComplete!: () => void;
-  private readonly complete = new Promise<void>((resolve) => {
-    this.onComplete = resolve;
+  private readonly streamTypes: readonly string[];
+  private onAllStreamsOpen!: () => void;
+  private readonly allStreamsOpen = new Promise<void>((resolve) => {
+    this.onAllStreamsOpen = resolve;
   });
 
   constructor({ socket, head }: Upgrade, requested: CommandStreams, clock: Clock) {
     this.clock = clock;
     const { stdin, stdout, stderr, tty } = requested;
     const types = { error: true, stdin, stdout, stderr, resize: tty };
-    this.types = Object.entries(types).flatMap(([type, isWanted]) => (isWanted ? [type] : []));
+    this.streamTypes = Object.entries(types).flatMap(([type, isWanted]) => (isWanted ? [type] : []));
     this.connection = new SpdyConnection(socket, head, (stream, headers) =>
       this.accept(stream, headers.streamtype ?? ''),
     );
@@ -31,9 +31,9 @@ export class SpdyCommandClient implements CommandClient {
   async opened(): Promise<boolean> {
     const waiting = new AbortController();
     const timeout = this.clock.sleep(STREAM_LIMITS.streamsMs, waiting.signal);
-    await Promise.race([this.complete, this.connection.closed, timeout]);
+    await Promise.race([this.allStreamsOpen, this.connection.closed, timeout]);
     waiting.abort();
-    const isComplete = this.streams.size === this.types.length;
+    const isComplete = this.streams.size === this.streamTypes.length;
     if (!isComplete) this.connection.close();
     return isComplete;
   }
@@ -57,20 +57,23 @@ export class SpdyCommandClient implements CommandClient {
       void stream.end();
     }
     const waiting = new AbortController();
-    await Promise.race([this.connection.closed, this.clock.sleep(STREAM_LIMITS.partingMs, waiting.signal)]);
+    await Promise.race([
+      this.connection.closed,
+      this.clock.sleep(STREAM_LIMITS.clientCloseMs, waiting.signal),
+    ]);
     waiting.abort();
     this.connection.close();
   }
 
   private accept(stream: SpdyStream, type: string): void {
-    if (!this.types.includes(type) || this.streams.has(type)) {
+    if (!this.streamTypes.includes(type) || this.streams.has(type)) {
       stream.reset();
       return;
     }
     this.streams.set(type, stream);
     // A reset of any stream means that the client is disconnecting. It must not be forwarded as the end of stdin.
     stream.signal.addEventListener('abort', () => this.connection.close());
-    if (this.streams.size === this.types.length) this.onComplete();
+    if (this.streams.size === this.streamTypes.length) this.onAllStreamsOpen();
   }
 }
 

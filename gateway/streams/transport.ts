@@ -31,16 +31,16 @@ export function negotiateTransport(request: IncomingMessage, verb: string): Stre
   const { headers } = request;
   const upgrade = (headers.upgrade ?? '').toLowerCase();
   const carrier = upgrade === 'websocket' ? 'websocket' : upgrade === 'spdy/3.1' ? 'spdy' : undefined;
-  const known = SUBPROTOCOLS[verb];
-  if (!carrier || !known) throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
+  const supported = SUBPROTOCOLS[verb];
+  if (!carrier || !supported) throw new TroupeError('BAD_REQUEST', 'Upgrade request required');
   checkOrigin(request);
   const names = headers[carrier === 'spdy' ? 'x-stream-protocol-version' : 'sec-websocket-protocol'];
   const offered = String(names ?? '')
     .split(',')
     .map((name) => name.trim());
-  const protocol = known[carrier].find((name) => offered.includes(name));
+  const protocol = supported[carrier].find((name) => offered.includes(name));
   if (protocol !== undefined) return { carrier, protocol };
-  const [theirs, ours] = [offered, known[carrier]].map((names) => `[${names.join(' ')}]`);
+  const [theirs, ours] = [offered, supported[carrier]].map((names) => `[${names.join(' ')}]`);
   throw new TroupeError('BAD_REQUEST', `unable to upgrade: the client offers ${theirs}, the server ${ours}`);
 }
 

@@ -9,7 +9,7 @@ const WEB_SOCKETS = {
   noServer: true,
   clientTracking: false,
   maxPayload: STREAM_LIMITS.messageBytes,
-  closeTimeout: STREAM_LIMITS.partingMs,
+  closeTimeout: STREAM_LIMITS.clientCloseMs,
 };
 
 export class Upgrade {

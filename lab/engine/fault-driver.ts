@@ -19,7 +19,7 @@ export class FaultDriver {
   }
 
   /** Resolves when the fault is healed. `onEnd` is called just before healing starts. */
-  async hold(
+  async injectFor(
     durationMs: number,
     inject: () => Heal | Promise<Heal | undefined>,
     onEnd?: () => void,

@@ -27,7 +27,7 @@ export class Monitor {
   readonly #gaps = new Map<Check, Map<string, number>>();
   readonly #unsubscribe: (() => void)[];
   #timer: Timer | undefined;
-  #isDue = false;
+  #isEvaluationQueued = false;
   #isStopped = false;
   #recoveryStartMs = 0;
 
@@ -68,15 +68,15 @@ export class Monitor {
   }
 
   #schedule(delayMs: number): void {
-    if (this.#isDue || this.#isStopped || !Number.isFinite(delayMs)) return;
-    this.#isDue = delayMs === 0;
+    if (this.#isEvaluationQueued || this.#isStopped || !Number.isFinite(delayMs)) return;
+    this.#isEvaluationQueued = delayMs === 0;
     this.#timer?.cancel();
     this.#timer = this.#options.world.clock.after(delayMs, () => this.#evaluate());
   }
 
   #evaluate(): void {
     if (this.#isStopped) return;
-    this.#isDue = false;
+    this.#isEvaluationQueued = false;
     try {
       const state = this.#options.state();
       this.#recorder.sample(state, this.#options.world.objects);

@@ -37,8 +37,8 @@ export function planSchedule({ steps, durationMs }: Scenario, random: Random): P
     if (hasRandom(step) || (first && 'target' in first && first.target.state)) return 0;
     return random.fork(`at ${step.id}${suffix}`).below(Math.max(0, windowMs - lengthOf(step)));
   };
-  const plan = (step: Step, windowMs: number, suffix: string, isDrawn: boolean): Plan => {
-    const atMs = step.atMs ?? (isDrawn ? drawStartTime(step, windowMs, suffix) : 0);
+  const plan = (step: Step, windowMs: number, suffix: string, hasRandomStart: boolean): Plan => {
+    const atMs = step.atMs ?? (hasRandomStart ? drawStartTime(step, windowMs, suffix) : 0);
     if (!('steps' in step)) return { id: step.id + suffix, atMs, step };
     const leftMs = windowMs - atMs;
     if (step.type === 'random') {

@@ -103,17 +103,17 @@ export class Scheduler {
     const { world, signal, onError } = this.#options;
     const { state } = fault.target;
     const count = fault.count !== 'all' ? fault.count : state ? MAX_STATE_TARGETS : Number.POSITIVE_INFINITY;
-    const held = new Map<string, Promise<void>>();
+    const faultsByTarget = new Map<string, Promise<void>>();
     while (!signal.aborted) {
       for (const target of candidateTargets(fault, world, progress.random)) {
-        if (held.size < count && !held.has(target.name))
-          held.set(target.name, this.#runFault(fault, progress, target).catch(onError));
+        if (faultsByTarget.size < count && !faultsByTarget.has(target.name))
+          faultsByTarget.set(target.name, this.#runFault(fault, progress, target).catch(onError));
       }
-      if (state === undefined || held.size >= count) break;
+      if (state === undefined || faultsByTarget.size >= count) break;
       await this.#nextMatch(fault);
       await this.#driver.sleep(progress.random.next() * STATE_WINDOW_MS);
     }
-    await Promise.all(held.values());
+    await Promise.all(faultsByTarget.values());
   }
 
   #nextMatch({ target }: TargetedFault): Promise<void> {
@@ -136,7 +136,7 @@ export class Scheduler {
     const leftMs = Math.max(0, this.#options.durationMs - this.#options.elapsedMs());
     const injection = { target, durationMs: Math.min(durationOf(fault), leftMs), random, hit };
     const endSpan = this.#startSpan(progress, target);
-    return this.#driver.hold(durationOf(fault), () => this.#inject(fault, injection), endSpan);
+    return this.#driver.injectFor(durationOf(fault), () => this.#inject(fault, injection), endSpan);
   }
 
   async #inject(fault: FaultStep, injection: Injection): Promise<Heal | undefined> {

@@ -12,19 +12,19 @@ type OpenSpan<T> = { startMs: number; endMs: number } & T;
 export class TimelineRecorder {
   readonly #pods = new Map<string, { pod: string; node?: string; spans: OpenSpan<{ state: PodState }>[] }>();
   readonly #services = new Map<string, { service: string; spans: OpenSpan<{ available: boolean }>[] }>();
-  #open: OpenSpan<unknown>[] = [];
-  #spans = 0;
+  #openSpans: OpenSpan<unknown>[] = [];
+  #spanCount = 0;
 
   get timeline(): RunTimeline {
-    const isTruncated = this.#spans > MAX_SPANS;
+    const isTruncated = this.#spanCount > MAX_SPANS;
     return { pods: [...this.#pods.values()], services: [...this.#services.values()], isTruncated };
   }
 
   sample(cluster: ClusterState, objects: ObjectIndex): void {
     const now = Math.round(cluster.timeMs);
-    for (const span of this.#open) span.endMs = now;
-    this.#open = [];
-    if (this.#spans > MAX_SPANS) return;
+    for (const span of this.#openSpans) span.endMs = now;
+    this.#openSpans = [];
+    if (this.#spanCount > MAX_SPANS) return;
     for (const pod of objects.list<Pod>('Pod')) {
       const row = this.#pods.get(pod.metadata.uid!) ?? { pod: pathOf(pod), spans: [] };
       this.#pods.set(pod.metadata.uid!, row);
@@ -45,9 +45,9 @@ export class TimelineRecorder {
   #extend<T extends OpenSpan<unknown>>(spans: T[], field: keyof T, next: T): void {
     if (spans.at(-1)?.[field] !== next[field]) {
       spans.push(next);
-      this.#spans += 1;
+      this.#spanCount += 1;
     }
-    this.#open.push(spans.at(-1)!);
+    this.#openSpans.push(spans.at(-1)!);
   }
 }
 

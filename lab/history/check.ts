@@ -16,7 +16,7 @@ export function checkHistory(history: History): Finding[] {
   const evidence = new Evidence(history);
   const deletions = new Deletions(evidence);
   return [
-    ...evidence.forks,
+    ...evidence.forkedVersions,
     ...checkWrites(evidence),
     ...deletions.check(),
     ...checkCounters(evidence),

@@ -18,8 +18,8 @@ export class Recorder implements History {
   readonly watches: Watch[] = [];
   readonly #clock: Clock;
   readonly #namespace: string;
-  #ids = 0;
-  #ticks = 0;
+  #lastId = 0;
+  #lastTick = 0;
 
   constructor(clock: Clock, namespace: string) {
     this.#clock = clock;
@@ -28,7 +28,7 @@ export class Recorder implements History {
 
   /** Reserves the ID of a later request. */
   nextId(): number {
-    return ++this.#ids;
+    return ++this.#lastId;
   }
 
   async request(
@@ -39,7 +39,7 @@ export class Recorder implements History {
   ): Promise<Operation> {
     const { id = this.nextId(), base, ifWriter, isFinal } = options;
     const address = { ...target, namespace: this.#namespace };
-    const [start, startMs] = [++this.#ticks, this.#clock.monotonic()];
+    const [start, startMs] = [++this.#lastTick, this.#clock.monotonic()];
     const reply = await client
       .request(verb, address, stampedBody({ id, verb, base, ifWriter }, address))
       .then((value) => successOf(verb, value), failureOf);
@@ -52,7 +52,7 @@ export class Recorder implements History {
       ifWriter,
       isFinal,
     };
-    const operation = { ...request, startMs, start, end: ++this.#ticks, ...reply };
+    const operation = { ...request, startMs, start, end: ++this.#lastTick, ...reply };
     this.operations.push(operation);
     return operation;
   }
@@ -73,7 +73,7 @@ export class Recorder implements History {
           type,
           revision: Number(object.metadata.resourceVersion),
           object: type === 'BOOKMARK' ? undefined : versionOf(object),
-          tick: ++this.#ticks,
+          tick: ++this.#lastTick,
           atMs: this.#clock.monotonic(),
         });
       }

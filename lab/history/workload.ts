@@ -34,8 +34,8 @@ export class Workload {
   readonly #options: WorkloadOptions;
   readonly #recorder: Recorder;
   readonly #callers: Callers;
-  readonly #calling = sharedAbortController();
-  readonly #watching = sharedAbortController();
+  readonly #stopCallers = sharedAbortController();
+  readonly #stopWatchers = sharedAbortController();
   /** The operation in flight for each busy caller. A busy caller skips rounds. */
   readonly #busy = new Map<string, Promise<void>>();
   readonly #errors: unknown[] = [];
@@ -51,61 +51,61 @@ export class Workload {
     const { clients } = this.#options;
     for (const target of [...HOT_KEYS, CONTESTED, GATE]) {
       const create = () => this.#recorder.request(clients[0]!, 'create', target);
-      const last = await this.#repeat(create, (one) => hasSucceeded(one) || one.status === 409);
+      const last = await this.#retry(create, (one) => hasSucceeded(one) || one.status === 409);
       if (!hasSucceeded(last) && last.status !== 409)
         throw new TroupeError('UNAVAILABLE', `cannot create ${keyOf(target)}: ${last.message}`);
     }
     for (const client of clients) {
-      for (const { plural } of HOT_KEYS) void this.#guard(this.#watch(client, plural));
+      for (const { plural } of HOT_KEYS) void this.#collectError(this.#watch(client, plural));
     }
-    void this.#guard(this.#runRounds());
+    void this.#collectError(this.#runRounds());
   }
 
   /** Call it after the faults are healed. Every client writes and lists once more, and the watches catch up. */
   async finish(): Promise<History> {
     const { clients, clock, intervalMs } = this.#options;
-    this.#calling.abort();
+    this.#stopCallers.abort();
     await Promise.all(this.#busy.values());
     // Wait for late duplicates of the last requests.
-    await clock.sleep(intervalMs, this.#watching.signal);
-    await Promise.all(HOT_KEYS.map((target) => this.#audit(target, clients)));
+    await clock.sleep(intervalMs, this.#stopWatchers.signal);
+    await Promise.all(HOT_KEYS.map((target) => this.#verify(target, clients)));
     this.stop();
     if (this.#errors.length > 0) throw this.#errors[0];
     return this.#recorder;
   }
 
   stop(): void {
-    this.#calling.abort();
-    this.#watching.abort();
+    this.#stopCallers.abort();
+    this.#stopWatchers.abort();
   }
 
   async #runRounds(): Promise<void> {
     const { clock, random, callers, intervalMs } = this.#options;
-    const { signal } = this.#calling;
+    const { signal } = this.#stopCallers;
     for (let round = random.below(HOT_KEYS.length); ; round += 1) {
       await clock.sleep(intervalMs * (0.5 + random.next()), signal);
       if (signal.aborted) return;
       const hot = HOT_KEYS[round % HOT_KEYS.length]!;
-      this.#call(`reader of ${hot.plural}`, () => this.#callers.read(hot));
+      this.#runCaller(`reader of ${hot.plural}`, () => this.#callers.read(hot));
       for (let index = 0; index < callers; index += 1)
-        this.#call(`writer ${index} of ${hot.plural}`, () => this.#callers.write(hot));
+        this.#runCaller(`writer ${index} of ${hot.plural}`, () => this.#callers.write(hot));
       for (const [index, name] of RECREATED.entries())
-        this.#call(`creator ${index}`, () => this.#callers.recreate(name));
+        this.#runCaller(`creator ${index}`, () => this.#callers.recreate(name));
       for (const rival of ['first', 'second'])
-        this.#call(`${rival} rival`, () => this.#callers.compareAndSet(CONTESTED));
-      this.#call('refused', () => this.#callers.failPrecondition());
+        this.#runCaller(`${rival} rival`, () => this.#callers.compareAndSet(CONTESTED));
+      this.#runCaller('refused', () => this.#callers.failPrecondition());
     }
   }
 
-  #call(caller: string, work: () => Promise<void>): void {
+  #runCaller(caller: string, work: () => Promise<void>): void {
     if (this.#busy.has(caller)) return;
-    const done = this.#guard(work()).then(() => void this.#busy.delete(caller));
+    const done = this.#collectError(work()).then(() => void this.#busy.delete(caller));
     this.#busy.set(caller, done);
   }
 
   async #watch(client: ApiClient, plural: string): Promise<void> {
     const { clock, random } = this.#options;
-    const { signal } = this.#watching;
+    const { signal } = this.#stopWatchers;
     let watch: Watch | undefined;
     while (!signal.aborted) {
       if (!watch || watch.isExpired) {
@@ -121,11 +121,11 @@ export class Workload {
     }
   }
 
-  async #audit(target: Target, clients: readonly ApiClient[]): Promise<void> {
+  async #verify(target: Target, clients: readonly ApiClient[]): Promise<void> {
     const { plural } = target;
     const verb = plural === COUNTERS ? 'ask' : 'merge-patch';
     const final = (client: ApiClient, ...request: [Operation['verb'], Target]) =>
-      this.#repeat(() => this.#recorder.request(client, ...request, { isFinal: true }), hasSucceeded);
+      this.#retry(() => this.#recorder.request(client, ...request, { isFinal: true }), hasSucceeded);
     let revision = 0;
     for (const client of clients) {
       if (client.sendsEvents || verb !== 'ask')
@@ -134,23 +134,23 @@ export class Workload {
     }
     const isBehind = (watch: Watch): boolean =>
       watch.list.plural === plural && !watch.isExpired && positionOf(watch) < revision;
-    await this.#repeat(
+    await this.#retry(
       async () => this.#recorder.watches.some(isBehind),
       (isWaiting) => !isWaiting,
     );
   }
 
   /** Retries until the result is good or the timeout expires, and resolves to the last result. */
-  async #repeat<T>(attempt: () => Promise<T>, isGood: (result: T) => boolean): Promise<T> {
+  async #retry<T>(attempt: () => Promise<T>, isGood: (result: T) => boolean): Promise<T> {
     const { clock } = this.#options;
-    const { signal } = this.#watching;
+    const { signal } = this.#stopWatchers;
     for (const deadline = clock.monotonic() + RETRY_TIMEOUT_MS; ; await clock.sleep(RETRY_MS, signal)) {
       const result = await attempt();
       if (isGood(result) || signal.aborted || clock.monotonic() > deadline) return result;
     }
   }
 
-  #guard(work: Promise<void>): Promise<void> {
+  #collectError(work: Promise<void>): Promise<void> {
     return work.catch((error: unknown) => void this.#errors.push(error));
   }
 }

@@ -35,10 +35,10 @@ export async function createLab(
 }
 
 async function writeLabPlan(options: Omit<LabPlanOptions, 'taken' | 'box'>): Promise<LabPlan> {
-  const { capacity: box } = await readMachineInfo();
+  const { capacity: systemCapacity } = await readMachineInfo();
   const routes = routedCidrs(await ipv4Routes());
-  const taken = (cidr: string) => routes.some((other) => overlaps(other, cidr));
-  const plan = labPlan({ ...options, box, taken });
+  const isRouted = (cidr: string) => routes.some((other) => overlaps(other, cidr));
+  const plan = labPlan({ ...options, box: systemCapacity, taken: isRouted });
   if ((await listNetworkNamespaces()).includes(namespaceOf(plan.name, SWITCH))) {
     const hint = `remove it with troupe lab down --name ${plan.name}, or choose another --name`;
     throw new TroupeError('SETUP', `lab "${plan.name}" already exists on this machine: ${hint}`);

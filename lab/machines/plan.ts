@@ -77,15 +77,18 @@ export function labPlan(options: LabPlanOptions): LabPlan {
   const { name, cluster, directory } = options;
   const segments = segmentsFor(options);
   const machines: MachinePlan[] = [];
-  const add = (part: MachineRole, count: number) => {
+  const add = (machineRole: MachineRole, count: number) => {
     for (let index = 1; index <= count; index += 1) {
       const sharedMachine = options.isShared ? machines.find((one) => one.name === `n${index}`) : undefined;
       if (sharedMachine)
         machines[machines.indexOf(sharedMachine)] = {
           ...sharedMachine,
-          parts: [part, ...sharedMachine.parts],
+          parts: [machineRole, ...sharedMachine.parts],
         };
-      else machines.push(machineOf(part, index, part === 'node' ? segments : segments.slice(0, 1)));
+      else
+        machines.push(
+          machineOf(machineRole, index, machineRole === 'node' ? segments : segments.slice(0, 1)),
+        );
     }
   };
   add('node', options.nodes);
@@ -97,22 +100,22 @@ export function labPlan(options: LabPlanOptions): LabPlan {
 }
 
 /** Divides the system's CPU and memory evenly among the nodes. */
-function capacityOf({ box, claims, nodes }: LabPlanOptions): LabCapacity {
-  const memoryBytes = Math.floor(box.memoryBytes / nodes / MEBIBYTE) * MEBIBYTE;
-  return { cpuMillis: Math.floor(box.cpuMillis / nodes), memoryBytes, ...claims };
+function capacityOf({ box: systemCapacity, claims: capacityOverride, nodes }: LabPlanOptions): LabCapacity {
+  const memoryBytes = Math.floor(systemCapacity.memoryBytes / nodes / MEBIBYTE) * MEBIBYTE;
+  return { cpuMillis: Math.floor(systemCapacity.cpuMillis / nodes), memoryBytes, ...capacityOverride };
 }
 
-function machineOf(part: MachineRole, index: number, segments: readonly string[]): MachinePlan {
+function machineOf(machineRole: MachineRole, index: number, segments: readonly string[]): MachinePlan {
   const segment = (index - 1) % segments.length;
-  const address = addressIn(segments[segment]!, FIRST_ADDRESS[part] + index - 1);
-  return { name: `${NAME_PREFIX[part]}${index}`, parts: [part], segment, address };
+  const address = addressIn(segments[segment]!, FIRST_ADDRESS[machineRole] + index - 1);
+  return { name: `${NAME_PREFIX[machineRole]}${index}`, parts: [machineRole], segment, address };
 }
 
-function segmentsFor({ segments, taken }: LabPlanOptions): string[] {
+function segmentsFor({ segments, taken: isRouted }: LabPlanOptions): string[] {
   const found: string[] = [];
   for (let third = FIRST_SEGMENT; third < 256 && found.length < segments; third += 1) {
     const cidr = `192.168.${third}.0/24`;
-    if (!taken(cidr)) found.push(cidr);
+    if (!isRouted(cidr)) found.push(cidr);
   }
   if (found.length === segments) return found;
   throw new TroupeError('SETUP', 'this machine has routes for all of 192.168.77.0 to 192.168.255.0');
@@ -170,7 +173,7 @@ export function uplinkName(lab: string): string {
 
 /** Derives a MAC address from an IP address, so that rules can match frames by sender. */
 export function macOf(address: string): string {
-  const bytes = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
+  const bytes = address.split('.').map((machineRole) => Number(machineRole).toString(16).padStart(2, '0'));
   return ['0a', '4c', ...bytes].join(':');
 }
 

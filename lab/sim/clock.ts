@@ -13,7 +13,7 @@ export class ProcessClock implements Clock {
   private deferred: (() => void)[] | undefined;
   private readonly sleepers = new WeakMap<AbortSignal, Set<() => void>>();
   private isStopped = false;
-  private live = 0;
+  private pendingTimers = 0;
 
   constructor(timeline: Timeline) {
     this.timeline = timeline;
@@ -25,7 +25,7 @@ export class ProcessClock implements Clock {
 
   /** The number of pending timers, including deferred ones. */
   get armed(): number {
-    return this.live;
+    return this.pendingTimers;
   }
 
   now(): number {
@@ -38,9 +38,9 @@ export class ProcessClock implements Clock {
 
   after(ms: number, run: () => void): Timer {
     let open = true;
-    this.live += 1;
+    this.pendingTimers += 1;
     const cancel = (): void => {
-      if (open) this.live -= 1;
+      if (open) this.pendingTimers -= 1;
       open = false;
       timer.cancel();
     };

@@ -24,7 +24,7 @@ export interface SimClusterOptions {
   readonly seed: Seed;
   readonly shards: number;
   /** Timers of the same instant run in a random order. */
-  readonly drawnTies?: boolean;
+  readonly randomTimerOrder?: boolean;
   /** The trace keeps its events, not only its hash. */
   readonly keepsEvents?: boolean;
   /** The trace names the states of these kinds as their machines do, whatever version is stored. */
@@ -41,14 +41,14 @@ export class SimCluster {
   readonly network: MemoryNetwork;
   readonly objects = new ObjectIndex();
   readonly #rules: NetworkRules;
-  readonly #versioned: readonly ActorDefinition[];
-  readonly #starts = new Map<string, number>();
+  readonly #versionedDefinitions: readonly ActorDefinition[];
+  readonly #startCounts = new Map<string, number>();
 
-  constructor({ seed, shards, drawnTies, keepsEvents = false, definitions = [] }: SimClusterOptions) {
-    this.#versioned = definitions.filter(({ upgrades }) => upgrades);
+  constructor({ seed, shards, randomTimerOrder, keepsEvents = false, definitions = [] }: SimClusterOptions) {
+    this.#versionedDefinitions = definitions.filter(({ upgrades }) => upgrades);
     this.shards = shards;
     this.random = seededRandom(seed);
-    this.timeline = new Timeline(drawnTies ? this.random.fork('ties') : undefined);
+    this.timeline = new Timeline(randomTimerOrder ? this.random.fork('ties') : undefined);
     this.clock = new ProcessClock(this.timeline);
     this.trace = new SimTrace(this.timeline, keepsEvents);
     this.#rules = new NetworkRules(this.trace);
@@ -71,15 +71,15 @@ export class SimCluster {
     await this.network.store('(lab)').bucket(objects);
     this.network.buckets.get(objects)!.observe('>', {
       onEntry: (entry) =>
-        this.committed(entry, entry.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined),
-      onGone: () => this.timeline.fail(new Error('the bucket of objects was deleted')),
+        this.onCommit(entry, entry.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined),
+      onBucketClosed: () => this.timeline.fail(new Error('the bucket of objects was deleted')),
     });
   }
 
   newProcess(name: string, options: Partial<ProcessOptions> = {}): SimProcess {
     const { network, timeline } = this;
-    this.#starts.set(name, (this.#starts.get(name) ?? 0) + 1);
-    const random = this.random.fork(`process ${name} ${this.#starts.get(name)}`);
+    this.#startCounts.set(name, (this.#startCounts.get(name) ?? 0) + 1);
+    const random = this.random.fork(`process ${name} ${this.#startCounts.get(name)}`);
     return new SimProcess({ name, network, timeline, random, ...options });
   }
 
@@ -98,10 +98,10 @@ export class SimCluster {
   }
 
   /** Called at the moment an entry is stored. `record` is undefined for a deletion. */
-  protected committed(entry: Entry, record: ActorRecord | undefined): void {
+  protected onCommit(entry: Entry, record: ActorRecord | undefined): void {
     const { key } = entry;
     const object = (record ?? this.objects.at(key))?.object;
-    const definition = this.#versioned.find(({ kind }) => key.startsWith(`${kind.plural}.`));
+    const definition = this.#versionedDefinitions.find(({ kind }) => key.startsWith(`${kind.plural}.`));
     this.trace.commit(
       entry,
       record && inNewestVersion(record, definition, key),

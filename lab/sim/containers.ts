@@ -30,7 +30,7 @@ export class SimContainers {
   readonly pullFaults = new Set<(node: string, reference: string) => boolean>();
   readonly isolations = new Set<(node: string) => boolean>();
   /** The behaviours that no pulled image has matched. */
-  readonly unused: Set<ImageBehavior>;
+  readonly unusedImages: Set<ImageBehavior>;
   readonly #objects: ObjectIndex;
   readonly #images: readonly ImageBehavior[];
   readonly #random: Random;
@@ -44,8 +44,8 @@ export class SimContainers {
     this.#objects = objects;
     this.#images = images;
     this.#random = random;
-    this.unused = new Set(images);
-    objects.onChange(() => this.changed());
+    this.unusedImages = new Set(images);
+    objects.onChange(() => this.notifyChange());
   }
 
   /** The options that connect the runtime of a node. */
@@ -53,17 +53,17 @@ export class SimContainers {
     return {
       describeImage: (reference) => {
         const behavior = this.#images.find(({ image }) => matchesImage(image, reference));
-        if (behavior) this.unused.delete(behavior);
+        if (behavior) this.unusedImages.delete(behavior);
         return {
           pullMs: behavior?.pullTimeMs,
           pullError: () =>
-            [...this.pullFaults].some((hits) => hits(node().name, reference)) ? 'other' : undefined,
+            [...this.pullFaults].some((affects) => affects(node().name, reference)) ? 'other' : undefined,
           run: (config) => this.#create(node(), config, reference, behavior ?? {}),
         };
       },
       onEvent: (event) => {
         if (event.type === 'started') this.#start(node(), event.id);
-        else if (event.type === 'exited' && this.running.delete(event.id)) this.changed();
+        else if (event.type === 'exited' && this.running.delete(event.id)) this.notifyChange();
       },
     };
   }
@@ -89,7 +89,7 @@ export class SimContainers {
     return () => this.#listeners.delete(listener);
   }
 
-  changed(): void {
+  notifyChange(): void {
     this.#list = undefined;
     this.#available.clear();
     for (const listener of this.#listeners) listener();
@@ -119,7 +119,7 @@ export class SimContainers {
     const instance = { identity, node, behavior, hasStarted: !behavior.startTimeMs };
     this.#created.set(config, instance);
     const passesProbe = (): boolean =>
-      ![...this.probeFaults].some((hits) => hits(identity)) && this.#isHealthy(instance);
+      ![...this.probeFaults].some((affects) => affects(identity)) && this.#isHealthy(instance);
     const hooks = [spec?.lifecycle?.postStart, spec?.lifecycle?.preStop].map((hook) =>
       hook?.exec?.command?.join(),
     );
@@ -136,11 +136,11 @@ export class SimContainers {
     if (!container) return;
     const instance = this.#created.get(container.definition.config)!;
     this.running.set(id, instance);
-    this.changed();
+    this.notifyChange();
     if (instance.hasStarted) return;
     node.clock.after(instance.behavior.startTimeMs!, () => {
       instance.hasStarted = true;
-      this.changed();
+      this.notifyChange();
     });
   }
 
@@ -153,7 +153,7 @@ export class SimContainers {
   }
 
   #isServing(instance: Instance): boolean {
-    return this.#isHealthy(instance) && ![...this.isolations].some((hits) => hits(instance.node.name));
+    return this.#isHealthy(instance) && ![...this.isolations].some((affects) => affects(instance.node.name));
   }
 
   /** Backends outside the cluster are assumed to serve. */

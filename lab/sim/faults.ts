@@ -55,11 +55,11 @@ function hitMachine(world: SimWorld, fault: WorldFault, injection: Injection): U
   hit(name);
   const withIsolation = (undo: Undo): Undo => {
     const reconnect = addWithUndo(world.runtimes.isolations, (other) => other === name);
-    world.runtimes.changed();
+    world.runtimes.notifyChange();
     return () => {
       undo();
       reconnect();
-      world.runtimes.changed();
+      world.runtimes.notifyChange();
     };
   };
   switch (fault.type) {

@@ -40,7 +40,7 @@ export class SimHost extends Member {
 
   protected boot(process: SimProcess): void {
     const { world } = process;
-    const restart = (reason: unknown): void => this.exited(process, reason);
+    const restart = (reason: unknown): void => this.onExit(process, reason);
     startHost({ world, cluster: CLUSTER, name: this.machine, ...this.settings }).then((running) => {
       if (this.process !== process) return;
       this.running = running;

@@ -65,7 +65,7 @@ export abstract class Member {
   }
 
   /** Restarts a process that has exited by itself, as a supervisor would. */
-  protected exited(process: SimProcess, reason: unknown): void {
+  protected onExit(process: SimProcess, reason: unknown): void {
     if (this.process !== process) return;
     this.exitReason = reason;
     process.world.trace.log('warn', 'exited', { message: String(reason) });

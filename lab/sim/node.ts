@@ -38,10 +38,10 @@ export interface SimNodeOptions {
 
 class FillableFiles extends MemoryFiles {
   /** The number of active `disk-full` faults. */
-  fills = 0;
+  activeFaults = 0;
 
   override async write(path: string, content: Uint8Array): Promise<void> {
-    if (this.fills > 0) throw Object.assign(new Error(`ENOSPC: ${NO_SPACE}`), { code: 'ENOSPC' });
+    if (this.activeFaults > 0) throw Object.assign(new Error(`ENOSPC: ${NO_SPACE}`), { code: 'ENOSPC' });
     await super.write(path, content);
   }
 }
@@ -54,8 +54,8 @@ export class SimNode extends Member {
   readonly runtime: SimulatedRuntime;
   protected readonly volumes = new MemoryVolumes();
   protected readonly podRoutes = new MemoryPodRoutes();
-  protected readonly packets: MemoryPacketRules;
-  protected names: MemoryDnsSockets | undefined;
+  protected readonly packetRules: MemoryPacketRules;
+  protected dnsSockets: MemoryDnsSockets | undefined;
   protected podCIDR = '';
   readonly #files = new FillableFiles();
   readonly #cluster: SimCluster;
@@ -71,7 +71,12 @@ export class SimNode extends Member {
     this.clock = clock;
     this.#cluster = cluster;
     this.#agent = agent;
-    this.packets = new MemoryPacketRules({ clock, random, addresses: [address], podNetwork: POD_NETWORK });
+    this.packetRules = new MemoryPacketRules({
+      clock,
+      random,
+      addresses: [address],
+      podNetwork: POD_NETWORK,
+    });
     this.runtime = new SimulatedRuntime({
       ...runtime,
       clock,
@@ -79,7 +84,7 @@ export class SimNode extends Member {
       podCIDR: '10.244.0.0/24',
       latencyMs: LATENCY_MS,
       fault: (call) =>
-        this.#files.fills > 0 && NEEDS_DISK.includes(call)
+        this.#files.activeFaults > 0 && NEEDS_DISK.includes(call)
           ? simulatedError('diskFull', call, NO_SPACE)
           : undefined,
     });
@@ -111,9 +116,9 @@ export class SimNode extends Member {
   }
 
   fillDisk(): () => void {
-    this.#files.fills += 1;
+    this.#files.activeFaults += 1;
     return () => {
-      this.#files.fills -= 1;
+      this.#files.activeFaults -= 1;
     };
   }
 
@@ -130,8 +135,8 @@ export class SimNode extends Member {
     const { name: node, address, runtime, volumes } = this;
     const { world } = process;
     runtime.revive();
-    this.names = new MemoryDnsSockets(process.clock);
-    const machine = { runtime, volumes, files: this.#files, names: this.names };
+    this.dnsSockets = new MemoryDnsSockets(process.clock);
+    const machine = { runtime, volumes, files: this.#files, names: this.dnsSockets };
     const drivers = simulatedDrivers({ world, node, address, machine });
     startAgent({
       ...drivers,
@@ -146,19 +151,19 @@ export class SimNode extends Member {
       storage: process.wrapExternal(drivers.storage),
       prober: process.wrapExternal(drivers.prober),
       routes: process.wrapExternal(this.podRoutes),
-      packets: process.wrapExternal(this.packets),
-      levels: { read: async () => this.#levels() },
+      packets: process.wrapExternal(this.packetRules),
+      levels: { read: async () => this.#resourceLevels() },
       onPodCIDR: (cidr) => {
         this.podCIDR = cidr;
         runtime.usePodCIDR(cidr);
       },
       ...this.#agent,
-    }).catch((error) => this.exited(process, error));
+    }).catch((error) => this.onExit(process, error));
   }
 
-  #levels(): Levels {
+  #resourceLevels(): Levels {
     return {
-      'nodefs.available': { capacity: DISK_BYTES, available: this.#files.fills > 0 ? 0 : DISK_BYTES },
+      'nodefs.available': { capacity: DISK_BYTES, available: this.#files.activeFaults > 0 ? 0 : DISK_BYTES },
     };
   }
 }

@@ -48,7 +48,7 @@ export class SimProcess {
   readonly world: World;
   alive = true;
   private readonly options: ProcessOptions;
-  private open = 0;
+  private openSubscriptions = 0;
 
   constructor(options: ProcessOptions) {
     const { name, network, timeline, random } = options;
@@ -67,7 +67,7 @@ export class SimProcess {
 
   /** The number of open subscriptions. */
   get subscriptions(): number {
-    return this.open;
+    return this.openSubscriptions;
   }
 
   pause(): void {
@@ -140,16 +140,16 @@ export class SimProcess {
   private wrapBus(bus: Bus): Bus {
     const opened = (given: Subscription, stop: () => void) => {
       let isOpen = true;
-      this.open += 1;
+      this.openSubscriptions += 1;
       return {
         unsubscribe: () => {
-          if (isOpen) this.open -= 1;
+          if (isOpen) this.openSubscriptions -= 1;
           isOpen = false;
           stop();
         },
         drain: async () => {
           await this.settleWhenRunning(given.drain());
-          if (isOpen) this.open -= 1;
+          if (isOpen) this.openSubscriptions -= 1;
           isOpen = false;
           stop();
         },

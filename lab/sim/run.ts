@@ -86,7 +86,7 @@ export async function execute(
     requires,
     ...hashes,
   };
-  const unused = violation ? [] : [...world.runtimes.unused];
+  const unused = violation ? [] : [...world.runtimes.unusedImages];
   const result: SimResult = {
     ...run,
     warnings: [

@@ -32,21 +32,21 @@ export class Timeline {
   /** The number of timers that have run. */
   steps = 0;
   readonly #heap = new Heap<PendingTimer>((a, b) => a.at < b.at || (a.at === b.at && a.rank < b.rank));
-  readonly #ties: Random | undefined;
-  #created = 0;
+  readonly #tieBreaker: Random | undefined;
+  #createdTimers = 0;
   #instants = 0;
   #stepsBeforeInstant = 0;
   #failure: Error | undefined;
 
   /** Timers that are due at the same instant run in an order drawn from `ties`, or else in order of creation. */
   constructor(ties?: Random) {
-    this.#ties = ties;
+    this.#tieBreaker = ties;
   }
 
   after(ms: number, run: () => void): Timer {
     const timer = new PendingTimer(
       this.elapsedMs + Math.max(0, ms),
-      this.#ties?.next() ?? this.#created++,
+      this.#tieBreaker?.next() ?? this.#createdTimers++,
       run,
     );
     this.#heap.push(timer);

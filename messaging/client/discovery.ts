@@ -11,7 +11,7 @@ const CACHE_MS = 5_000;
 
 export class Discovery {
   readonly #requester: Requester;
-  #known = { text: '[]', table: BUILT_IN, at: 0 };
+  #cache = { text: '[]', table: BUILT_IN, at: 0 };
 
   /** @internal */
   constructor(requester: Requester) {
@@ -23,17 +23,17 @@ export class Discovery {
     const items = await this.#fetch('');
     const text = JSON.stringify(items);
     const table =
-      text === this.#known.text
-        ? this.#known.table
+      text === this.#cache.text
+        ? this.#cache.table
         : new KindTable([...SERVED_KINDS, ...items.map(discoveredKind)]);
-    this.#known = { text, table, at: this.#requester.clock.monotonic() };
+    this.#cache = { text, table, at: this.#requester.clock.monotonic() };
     return table;
   }
 
   /** Returns a table that satisfies `has`, refreshing it if necessary. Built-in kinds need no request. */
   async tableWith(has: (table: KindTable) => unknown): Promise<KindTable> {
     if (has(BUILT_IN)) return BUILT_IN;
-    const { table, at } = this.#known;
+    const { table, at } = this.#cache;
     return this.#requester.clock.monotonic() - at < CACHE_MS && has(table) ? table : this.refresh();
   }
 

@@ -10,7 +10,7 @@ import type { Fact } from './types.ts';
 export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable {
   readonly #subscription: Subscription;
   readonly #onClose: (stream: FactStream) => void;
-  readonly #unread = new BoundedQueue<Fact>(CLIENT_LIMITS.factsWaiting, CLIENT_LIMITS.factsWaitingBytes);
+  readonly #unread = new BoundedQueue<Fact>(CLIENT_LIMITS.maxUnreadFacts, CLIENT_LIMITS.maxUnreadFactBytes);
   #failure: TroupeError | undefined;
   #closed = false;
   #wake: (() => void) | undefined;

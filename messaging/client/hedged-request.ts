@@ -6,7 +6,7 @@ import { CLIENT_LIMITS } from './limits.ts';
 export interface HedgeOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
-  /** The delay before the second copy. It is multiplied by `againGrowth` for each further copy. */
+  /** The delay before the second copy. It is multiplied by `hedgeGrowth` for each further copy. */
   readonly hedgeMs: number;
 }
 
@@ -20,7 +20,7 @@ export function hedgedRequest<T>(send: (timeoutMs: number) => Promise<T>, option
     let next: Timer | undefined;
     const sendCopy = (hedgeMs: number) => {
       const timeoutMs = endsAt - clock.monotonic();
-      const sendNext = () => sendCopy(CLIENT_LIMITS.againGrowth * hedgeMs);
+      const sendNext = () => sendCopy(CLIENT_LIMITS.hedgeGrowth * hedgeMs);
       inFlight += 1;
       next = timeoutMs > hedgeMs ? clock.after(hedgeMs, sendNext) : undefined;
       send(timeoutMs).then(

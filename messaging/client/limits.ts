@@ -6,25 +6,25 @@ export const CLIENT_LIMITS = {
   /** The timeout of one attempt. The same message is then resent, because the host or the reply may be lost. */
   attemptMs: 5_000,
   /**
-   * The delay before an unanswered read is sent again in parallel. It is multiplied by `againGrowth` after each send.
+   * The delay before an unanswered read is sent again in parallel. It is multiplied by `hedgeGrowth` after each send.
    * This gives three sends within the 1.5 seconds for which NATS keeps routing requests to a lost server and its hosts.
    */
-  readAgainMs: 500,
+  readHedgeMs: 500,
   /** The same delay for all other requests. It is longer because they cost a busy cluster more. */
-  writeAgainMs: 1_500,
+  writeHedgeMs: 1_500,
   /** A write that was not applied is sent again only if this much time is left for the reply. */
   replyMs: 1_000,
-  againGrowth: 1.5,
+  hedgeGrowth: 1.5,
   /** The backoff after the first failed attempt. It doubles up to {@link CLIENT_LIMITS.longestPauseMs}. */
   firstPauseMs: 50,
   longestPauseMs: 2_000,
   /** Hosts send a bookmark every 5 s. A watch that is idle for this long has lost its host, and is reopened. */
   watchIdleMs: 15_000,
   /** How long a watch waits for a gap in its sequence to fill before it treats the missing event as lost. */
-  watchLateMs: 1_000,
+  watchGapMs: 1_000,
   /** The maximum number of unread facts. */
-  factsWaiting: 65_536,
-  factsWaitingBytes: 64 * 1024 * 1024,
+  maxUnreadFacts: 65_536,
+  maxUnreadFactBytes: 64 * 1024 * 1024,
   /** How often a list restarts after an expired snapshot before the error reaches the caller. */
   listAttempts: 5,
   /** The default timeout of `until`. */

@@ -125,7 +125,7 @@ async function sendWithRetries(
   // Events have no actor that could detect a duplicate, and their revisions come from another bucket.
   const isEvent = id.plural === 'events';
   const isSentOnce = isEvent && copies !== undefined;
-  const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readAgainMs : CLIENT_LIMITS.writeAgainMs;
+  const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readHedgeMs : CLIENT_LIMITS.writeHedgeMs;
   const startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
   let sent = 0;

@@ -77,7 +77,7 @@ export type CustomResource<T> = Resource<Stored<T>, ScalableRef<Stored<T>>>;
  */
 export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = ObjectRef<T>> {
   readonly #client: Client;
-  readonly #given: string | TypedKind<T, unknown>;
+  readonly #kindArgument: string | TypedKind<T, unknown>;
   readonly #kind: KindName;
   readonly #namespace: string | undefined;
 
@@ -85,7 +85,7 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
   constructor(client: Client, kind: string | TypedKind<T, unknown>, options: ResourceOptions = {}) {
     checkedOptions('resource', options, ['namespace']);
     this.#client = client;
-    this.#given = kind;
+    this.#kindArgument = kind;
     this.#kind = typeof kind === 'string' ? (findKind(kind) ?? undiscovered(kind)) : kind.kind;
     this.#namespace = options.namespace;
   }
@@ -96,16 +96,16 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
   }
 
   async create(object: Manifest<T>, options?: WriteOptions): Promise<T> {
-    return (await this.#client.create(await this.#complete(object), this.#strict(options))) as T;
+    return (await this.#client.create(await this.#withTypeMeta(object), this.#strict(options))) as T;
   }
 
   async apply(object: Manifest<T>, options?: WriteOptions): Promise<T> {
-    const [applied] = await this.#client.apply(await this.#complete(object), this.#strict(options));
+    const [applied] = await this.#client.apply(await this.#withTypeMeta(object), this.#strict(options));
     return applied!.object as T;
   }
 
   async replace(object: Manifest<T>, options?: WriteOptions): Promise<T> {
-    return (await this.#client.replace(await this.#complete(object), this.#strict(options))) as T;
+    return (await this.#client.replace(await this.#withTypeMeta(object), this.#strict(options))) as T;
   }
 
   async get(name: string, options?: Parameters<Client['get']>[2]): Promise<T> {
@@ -131,7 +131,8 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
 
   #ref(name: string): ObjectRef<AnyType> {
     const id = parseObjectId(this.#kind, this.#path(name));
-    if (typeof this.#given !== 'string') return new ActorRef(this.#client, this.#given.kind, id);
+    if (typeof this.#kindArgument !== 'string')
+      return new ActorRef(this.#client, this.#kindArgument.kind, id);
     if (id.plural === 'pods') return new PodRef(this.#client, id);
     const ref = new ScalableRef(this.#client, this.#kind, id);
     return WITH_ROLLOUT.includes(id.plural)
@@ -151,7 +152,7 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
     return { fieldValidation: 'Strict', ...this.#scoped(options) };
   }
 
-  async #complete(object: Manifest<T>): Promise<KubeObject> {
+  async #withTypeMeta(object: Manifest<T>): Promise<KubeObject> {
     const own = await this.#client.kinds.named(qualifiedKindName(this.#kind));
     const { apiVersion = own.apiVersion, kind = own.kind, ...fields } = object as KubeObject;
     if (apiVersion === own.apiVersion && kind === own.kind) return { apiVersion, kind, ...fields };

@@ -17,8 +17,8 @@ class Watch {
   readonly #id: ActorId;
   readonly #criteria: WatchCriteria;
   /** Objects seen and not deleted, by namespace and name. */
-  readonly #known = new Map<string, KubeObject>();
-  #after: string | undefined;
+  readonly #objects = new Map<string, KubeObject>();
+  #resumeAfter: string | undefined;
   /** During a relist: the names received so far. */
   #relisted: Set<string> | undefined;
   /** True until the bookmark that ends the initial events arrives. */
@@ -30,7 +30,7 @@ class Watch {
     this.#requester = requester;
     this.#id = id;
     this.#criteria = criteria;
-    this.#after = Number(criteria.resourceVersion) === 0 ? undefined : criteria.resourceVersion;
+    this.#resumeAfter = Number(criteria.resourceVersion) === 0 ? undefined : criteria.resourceVersion;
   }
 
   async *run(): AsyncGenerator<WatchEvent> {
@@ -48,7 +48,7 @@ class Watch {
       } catch (error) {
         if (this.#stopped) return;
         if (hasCode(error, 'GONE')) {
-          this.#after = undefined;
+          this.#resumeAfter = undefined;
           this.#relisted = new Set();
         } else if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
         else if (error.code !== 'TIMEOUT') {
@@ -66,11 +66,11 @@ class Watch {
   }
 
   #open(): AsyncGenerator<WatchEvent> {
-    if (this.#isSyncing && this.#known.size > 0) this.#interruptedSyncs += 1;
-    this.#isSyncing = this.#after === undefined;
-    if (this.#after === undefined && this.#known.size > 0) this.#relisted = new Set();
+    if (this.#isSyncing && this.#objects.size > 0) this.#interruptedSyncs += 1;
+    this.#isSyncing = this.#resumeAfter === undefined;
+    if (this.#resumeAfter === undefined && this.#objects.size > 0) this.#relisted = new Set();
     if (this.#isSyncing && this.#interruptedSyncs > 1) return this.#initialEventsFromList();
-    return watchStream(this.#requester, this.#id, { ...this.#criteria, resourceVersion: this.#after });
+    return watchStream(this.#requester, this.#id, { ...this.#criteria, resourceVersion: this.#resumeAfter });
   }
 
   /** The existing objects from a paged list, for collections that overflow the buffers of a stream. */
@@ -96,20 +96,21 @@ class Watch {
       if (this.#isSyncing && !isEnd)
         throw new TroupeError('TIMEOUT', 'the initial events of the watch were lost');
       this.#isSyncing = false;
-      this.#after = object.metadata.resourceVersion ?? this.#after;
+      this.#resumeAfter = object.metadata.resourceVersion ?? this.#resumeAfter;
       if (isEnd) yield* this.#deletedSinceLastSync();
       yield event;
       return;
     }
     // Initial events are not in revision order, so only the bookmark that ends them gives a revision to resume from.
-    if (this.#after !== undefined) this.#after = object.metadata.resourceVersion ?? this.#after;
+    if (this.#resumeAfter !== undefined)
+      this.#resumeAfter = object.metadata.resourceVersion ?? this.#resumeAfter;
     if (type === 'DELETED') {
-      if (this.#known.delete(name) || this.#relisted === undefined) yield event;
+      if (this.#objects.delete(name) || this.#relisted === undefined) yield event;
       return;
     }
-    const before = this.#known.get(name);
+    const before = this.#objects.get(name);
     this.#relisted?.add(name);
-    this.#known.set(name, object);
+    this.#objects.set(name, object);
     if (before === undefined) yield event;
     else if (before.metadata.uid !== object.metadata.uid) {
       yield { type: 'DELETED', object: before };
@@ -123,9 +124,9 @@ class Watch {
     const relisted = this.#relisted;
     this.#relisted = undefined;
     if (!relisted) return;
-    for (const [name, object] of this.#known) {
+    for (const [name, object] of this.#objects) {
       if (relisted.has(name)) continue;
-      this.#known.delete(name);
+      this.#objects.delete(name);
       yield { type: 'DELETED', object };
     }
   }

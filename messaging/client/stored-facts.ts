@@ -61,7 +61,7 @@ export class StoredFacts implements AsyncIterableIterator<Fact>, AsyncDisposable
         const next = found ? found.sequence + 1 : Math.max(cursor, end + 1);
         if (found?.sequence !== cursor) {
           const { state } = await this.#info();
-          if (state.first_seq > cursor || state.last_seq < cursor - 1) throw await this.#gone();
+          if (state.first_seq > cursor || state.last_seq < cursor - 1) throw await this.#goneError();
           end = state.last_seq;
         }
         cursor = next;
@@ -93,7 +93,7 @@ export class StoredFacts implements AsyncIterableIterator<Fact>, AsyncDisposable
       point.by === 'createdAt' &&
       point.value >= this.#requester.clock.now() - config.max_age / NANOS_PER_MS &&
       state.bytes < Number(config.max_bytes) / 2;
-    if (low === first && first > 1 && !isRetained) throw await this.#gone();
+    if (low === first && first > 1 && !isRetained) throw await this.#goneError();
     return low;
   }
 
@@ -106,7 +106,7 @@ export class StoredFacts implements AsyncIterableIterator<Fact>, AsyncDisposable
     );
   }
 
-  async #gone(): Promise<TroupeError> {
+  async #goneError(): Promise<TroupeError> {
     const oldest = (await this.#log.next(1))?.fact;
     const details = oldest && { oldestRevision: String(oldest.data.revision), oldestTime: oldest.time };
     const available = details

@@ -87,7 +87,7 @@ async function* decodedStream<T>(
       if (!order.hasGap) {
         gapTimer?.cancel();
         gapTimer = undefined;
-      } else gapTimer ??= clock.after(CLIENT_LIMITS.watchLateMs, () => timedOut.abort());
+      } else gapTimer ??= clock.after(CLIENT_LIMITS.watchGapMs, () => timedOut.abort());
     }
   } finally {
     firstReplyTimer.cancel();

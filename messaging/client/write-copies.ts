@@ -22,15 +22,15 @@ export class WriteCopies {
   private readonly ticket: Ticket;
   /** The caller gave the write its ID, so even a first copy has its outcome stored. */
   private readonly hasKey: boolean;
-  private since: number;
+  private sinceRevision: number;
   /** The number of copies that have been applied, or may still be. */
-  private open = 0;
+  private possiblyApplied = 0;
 
   constructor(session: Session, ticket: Ticket, hasKey: boolean) {
     this.session = session;
     this.ticket = ticket;
     this.hasKey = hasKey;
-    this.since = session.revision;
+    this.sinceRevision = session.revision;
   }
 
   /** Sends one copy. Resolves to its reply if that is valid for the whole request, and rejects otherwise. */
@@ -41,24 +41,27 @@ export class WriteCopies {
     headers: Headers,
     timeoutMs: number,
   ): Promise<Message> {
-    const isRetry = this.open > 0;
+    const isRetry = this.possiblyApplied > 0;
     const stamp = {
-      [HEADER.session]: stampHeader({ ...this.ticket.stamp(this.since, isRetry), hasKey: this.hasKey }),
+      [HEADER.session]: stampHeader({
+        ...this.ticket.stamp(this.sinceRevision, isRetry),
+        hasKey: this.hasKey,
+      }),
     };
-    this.open += 1;
+    this.possiblyApplied += 1;
     let reply: Message;
     try {
       reply = await bus.request(subject, data, { timeoutMs, headers: Object.assign({}, headers, stamp) });
     } catch (error) {
-      if (isNotApplied(asTroupeError(error))) this.open -= 1;
+      if (isNotApplied(asTroupeError(error))) this.possiblyApplied -= 1;
       throw error;
     }
     const error = errorIn(reply);
     if (error) return this.classifyError(reply, error, isRetry);
     // A first copy that changed nothing is not stored, so a second one could still change the object.
     const isStored = isRetry || this.hasKey || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
-    if (isStored || this.open === 1) return reply;
-    this.open -= 1;
+    if (isStored || this.possiblyApplied === 1) return reply;
+    this.possiblyApplied -= 1;
     throw new TroupeError('TIMEOUT', `${subject}: a copy of the request has not been answered`);
   }
 
@@ -66,7 +69,7 @@ export class WriteCopies {
   toCallerError(error: unknown): unknown {
     if (!(error instanceof TroupeError)) return error;
     if (isFinal(error)) return withoutFinal(error);
-    if (this.open > 0 && isNotApplied(error)) return unknownOutcome(error);
+    if (this.possiblyApplied > 0 && isNotApplied(error)) return unknownOutcome(error);
     // A stale stamp is not a rejection of the request: the caller's next attempt gets a new stamp.
     return staleStampRevision(error) === undefined ? error : new TroupeError('UNAVAILABLE', error.message);
   }
@@ -78,11 +81,11 @@ export class WriteCopies {
   private classifyError(reply: Message, error: TroupeError, isRetry: boolean): Message {
     if (isFinal(error) || wasApplied(error)) return reply;
     if (!isNotApplied(error)) return reply;
-    this.open -= 1;
+    this.possiblyApplied -= 1;
     const revision = staleStampRevision(error);
     if (revision !== undefined) this.session.revision = Math.max(this.session.revision, revision);
-    if (this.open === 0) {
-      this.since = this.session.revision;
+    if (this.possiblyApplied === 0) {
+      this.sinceRevision = this.session.revision;
       return reply;
     }
     const isRejection = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');

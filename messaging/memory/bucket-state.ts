@@ -7,7 +7,7 @@ import { SubjectTree, subjectMatches } from './subject-tree.ts';
 /** A live watch. It is notified of each new entry, and when the bucket is closed. */
 export interface Observer {
   onEntry(entry: Entry): void;
-  onGone(): void;
+  onBucketClosed(): void;
 }
 
 export class BucketState {
@@ -79,11 +79,12 @@ export class BucketState {
       ...(deletedBy && { deletedBy }),
     };
     this.#byRevision.set(revision, entry);
-    const kept = this.#byKey.get(key);
-    if (!kept) this.#byKey.set(key, [entry]);
+    const entriesOfKey = this.#byKey.get(key);
+    if (!entriesOfKey) this.#byKey.set(key, [entry]);
     else {
-      kept.push(entry);
-      if (kept.length > this.settings.history) this.#byRevision.delete(kept.shift()!.revision);
+      entriesOfKey.push(entry);
+      if (entriesOfKey.length > this.settings.history)
+        this.#byRevision.delete(entriesOfKey.shift()!.revision);
     }
     for (const observer of this.observers.match(key)) observer.onEntry(entry);
     return revision;
@@ -91,9 +92,10 @@ export class BucketState {
 
   trim(key: string, revision: number, nowMs: number): void {
     if (!canTrim(this.newest(key, nowMs), revision)) return;
-    const kept = this.#byKey.get(key)!;
-    while (kept[0] && kept[0].revision <= revision) this.#byRevision.delete(kept.shift()!.revision);
-    if (kept.length === 0) this.#byKey.delete(key);
+    const entriesOfKey = this.#byKey.get(key)!;
+    while (entriesOfKey[0] && entriesOfKey[0].revision <= revision)
+      this.#byRevision.delete(entriesOfKey.shift()!.revision);
+    if (entriesOfKey.length === 0) this.#byKey.delete(key);
   }
 
   usage(nowMs: number): BucketUsage {
@@ -108,8 +110,8 @@ export class BucketState {
   snapshot(filter: string, nowMs: number): Entry[] {
     this.#expire(nowMs);
     const found: Entry[] = [];
-    for (const [key, kept] of this.#byKey) {
-      const newest = kept.at(-1)!;
+    for (const [key, entriesOfKey] of this.#byKey) {
+      const newest = entriesOfKey.at(-1)!;
       if (newest.operation === 'put' && subjectMatches(filter, key)) found.push(newest);
     }
     return found.sort((a, b) => a.revision - b.revision);
@@ -152,7 +154,7 @@ export class BucketState {
 
   close(): void {
     this.open = false;
-    for (const observer of [...this.#allObservers]) observer.onGone();
+    for (const observer of [...this.#allObservers]) observer.onBucketClosed();
   }
 
   #expire(nowMs: number): void {
@@ -161,9 +163,9 @@ export class BucketState {
     for (const entry of this.#byRevision.values()) {
       if (entry.createdAt + maxAgeMs > nowMs) return;
       this.#byRevision.delete(entry.revision);
-      const kept = this.#byKey.get(entry.key)!;
-      kept.shift();
-      if (kept.length === 0) this.#byKey.delete(entry.key);
+      const entriesOfKey = this.#byKey.get(entry.key)!;
+      entriesOfKey.shift();
+      if (entriesOfKey.length === 0) this.#byKey.delete(entry.key);
     }
   }
 }

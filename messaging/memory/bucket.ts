@@ -35,7 +35,7 @@ export class MemoryBucket implements Bucket {
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
     return this.#read(key, (state, nowMs, isDeposed) => {
-      if (isDeposed && options?.confirmed) throw this.#unconfirmed();
+      if (isDeposed && options?.confirmed) throw this.#noQuorumError();
       return copyOf(isDeposed ? state.history(key, nowMs).at(-2) : state.newest(key, nowMs));
     });
   }
@@ -61,7 +61,7 @@ export class MemoryBucket implements Bucket {
 
   async lastRevision(): Promise<number> {
     return this.#read('', (state, _nowMs, isDeposed) => {
-      if (isDeposed) throw this.#unconfirmed();
+      if (isDeposed) throw this.#noQuorumError();
       return state.lastRevision;
     });
   }
@@ -117,7 +117,7 @@ export class MemoryBucket implements Bucket {
     throw new TroupeError('NOT_FOUND', `bucket "${this.name}" no longer exists on the server`);
   }
 
-  #unconfirmed(): TroupeError {
+  #noQuorumError(): TroupeError {
     return new TroupeError('UNAVAILABLE', `bucket "${this.name}": its leader is not confirmed by a quorum`);
   }
 

@@ -27,11 +27,11 @@ export class MemoryBus implements Bus {
   readonly #clock: Clock;
   readonly #statusListeners = new Set<(status: BusStatus) => void>();
   /** An unsubscribe function for each open subscription. */
-  readonly #open = new Set<() => void>();
+  readonly #subscriptions = new Set<() => void>();
   /** A reject function for each request in flight. */
-  readonly #waiting = new Set<(error: TroupeError) => void>();
+  readonly #pendingRequests = new Set<(error: TroupeError) => void>();
   readonly #inbox: string;
-  #inboxes = 0;
+  #inboxCount = 0;
   #closed = false;
 
   constructor(network: MemoryNetwork, client: Client) {
@@ -82,7 +82,7 @@ export class MemoryBus implements Bus {
     const reply = this.#newInbox();
     const interest = this.#interest(onMessage);
     this.#network.inboxes.set(reply, interest);
-    this.#waiting.add(onFailure);
+    this.#pendingRequests.add(onFailure);
     return {
       reply,
       send: () => {
@@ -93,7 +93,7 @@ export class MemoryBus implements Bus {
       close: () => {
         interest.open = false;
         this.#network.inboxes.delete(reply);
-        this.#waiting.delete(onFailure);
+        this.#pendingRequests.delete(onFailure);
       },
     };
   }
@@ -110,9 +110,9 @@ export class MemoryBus implements Bus {
     const stop = () => {
       interest.open = false;
       remove();
-      this.#open.delete(stop);
+      this.#subscriptions.delete(stop);
     };
-    this.#open.add(stop);
+    this.#subscriptions.add(stop);
     const drain = async () => {
       remove();
       await this.#network.passed(interest);
@@ -141,8 +141,8 @@ export class MemoryBus implements Bus {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    for (const stop of [...this.#open]) stop();
-    this.#failWaiting('the bus was closed before the response arrived');
+    for (const stop of [...this.#subscriptions]) stop();
+    this.#failPendingRequests('the bus was closed before the response arrived');
     this.#network.dismiss(this.#client);
     for (const listener of [...this.#statusListeners]) listener('closed');
     this.#statusListeners.clear();
@@ -162,7 +162,7 @@ export class MemoryBus implements Bus {
       interest.open = false;
       timer.cancel();
       network.inboxes.delete(reply);
-      this.#waiting.delete(fail);
+      this.#pendingRequests.delete(fail);
     };
     const fail = (error: TroupeError) => {
       end();
@@ -174,7 +174,7 @@ export class MemoryBus implements Bus {
     });
     const timer = this.#clock.after(timeoutMs, () => fail(timedOut(subject, timeoutMs)));
     network.inboxes.set(reply, interest);
-    this.#waiting.add(fail);
+    this.#pendingRequests.add(fail);
     if (network.send(this.#client, subject, data, headers, reply) === 0) fail(noResponders(subject));
   }
 
@@ -183,8 +183,8 @@ export class MemoryBus implements Bus {
   }
 
   #newInbox(): string {
-    this.#inboxes += 1;
-    return `${this.#inbox}.${this.#inboxes}`;
+    this.#inboxCount += 1;
+    return `${this.#inbox}.${this.#inboxCount}`;
   }
 
   #onConnectionChange(connected: boolean): void {
@@ -192,20 +192,20 @@ export class MemoryBus implements Bus {
       this.#onCrash();
       return;
     }
-    if (!connected) this.#failWaiting('the connection was lost before the response arrived');
+    if (!connected) this.#failPendingRequests('the connection was lost before the response arrived');
     const status = connected ? 'connected' : 'disconnected';
     for (const listener of [...this.#statusListeners]) listener(status);
   }
 
   /** Drops all state after a simulated crash, without notifying listeners. */
   #onCrash(): void {
-    for (const stop of [...this.#open]) stop();
-    this.#waiting.clear();
+    for (const stop of [...this.#subscriptions]) stop();
+    this.#pendingRequests.clear();
     this.#statusListeners.clear();
   }
 
-  #failWaiting(why: string): void {
-    for (const fail of [...this.#waiting]) fail(new TroupeError('TIMEOUT', why));
+  #failPendingRequests(why: string): void {
+    for (const fail of [...this.#pendingRequests]) fail(new TroupeError('TIMEOUT', why));
   }
 }
 

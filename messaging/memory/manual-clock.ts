@@ -17,7 +17,7 @@ export class ManualClock implements Clock {
   readonly #startMs: number;
   #elapsedMs = 0;
   #nextOrder = 0;
-  #live = 0;
+  #pendingTimers = 0;
   #activeRuns = 0;
   readonly #heap = new Heap<PendingTimer>(isDueBefore);
 
@@ -37,10 +37,10 @@ export class ManualClock implements Clock {
   after(ms: number, run: () => void): Timer {
     const timer: PendingTimer = { at: this.#elapsedMs + Math.max(0, ms), order: this.#nextOrder++, run };
     this.#heap.push(timer);
-    this.#live += 1;
+    this.#pendingTimers += 1;
     return {
       cancel: () => {
-        if (timer.run) this.#live -= 1;
+        if (timer.run) this.#pendingTimers -= 1;
         timer.run = undefined;
       },
     };
@@ -61,7 +61,7 @@ export class ManualClock implements Clock {
 
   /** The number of pending timers. */
   get armed(): number {
-    return this.#live;
+    return this.#pendingTimers;
   }
 
   /** Milliseconds until the next timer, or undefined if none is pending. */
@@ -123,7 +123,7 @@ export class ManualClock implements Clock {
     const timer = this.#heap.pop()!;
     const run = timer.run!;
     timer.run = undefined;
-    this.#live -= 1;
+    this.#pendingTimers -= 1;
     this.#elapsedMs = Math.max(this.#elapsedMs, timer.at);
     run();
   }

@@ -58,13 +58,13 @@ export class MemoryNetwork {
   /** Reply subjects of requests in flight. */
   readonly inboxes = new Map<string, Interest>();
   readonly buckets = new Map<string, BucketState>();
-  readonly #groups: Random;
+  readonly #queueGroupRandom: Random;
   readonly #trace: Trace | undefined;
   readonly #clients = new Set<Client>();
   readonly #deliveriesPerTurn: number;
   #queue: Delivery[] = [];
   #scheduled = false;
-  #inTurn = 0;
+  #deliveriesThisTurn = 0;
   #delivered = 0;
 
   constructor(options: MemoryNetworkOptions) {
@@ -75,7 +75,7 @@ export class MemoryNetwork {
     this.writeTimeoutMs = options.writeTimeoutMs ?? 2_000;
     this.#deliveriesPerTurn = options.deliveriesPerTurn ?? Number.POSITIVE_INFINITY;
     this.#trace = options.trace;
-    this.#groups = options.random.fork('groups');
+    this.#queueGroupRandom = options.random.fork('groups');
   }
 
   /** Returns a bus for the process named `client`. */
@@ -181,7 +181,7 @@ export class MemoryNetwork {
       else groups.set(to.queue, [to]);
     }
     for (const members of groups?.values() ?? []) {
-      deliverTo(members.length === 1 ? members[0]! : members[this.#groups.below(members.length)]!);
+      deliverTo(members.length === 1 ? members[0]! : members[this.#queueGroupRandom.below(members.length)]!);
     }
     return receivers;
   }
@@ -227,12 +227,12 @@ export class MemoryNetwork {
 
   #schedule(): void {
     this.#scheduled = true;
-    if (this.#inTurn < this.#deliveriesPerTurn) {
+    if (this.#deliveriesThisTurn < this.#deliveriesPerTurn) {
       // Cheaper than queueMicrotask, which creates an async resource.
       void Promise.resolve().then(() => this.#deliver());
       return;
     }
-    this.#inTurn = 0;
+    this.#deliveriesThisTurn = 0;
     this.clock.after(0, () => this.#deliver());
   }
 
@@ -245,7 +245,7 @@ export class MemoryNetwork {
       to.onTheWay -= 1;
       if (to.onTheWay === 0) to.onPassed?.();
     }
-    this.#inTurn += round.length;
+    this.#deliveriesThisTurn += round.length;
     this.#scheduled = false;
     if (this.#queue.length > 0) this.#schedule();
   }

@@ -31,10 +31,10 @@ export class MemoryStore implements Store {
     checkBucketName(name);
     checkOptions(name, options);
     await this.#requireConnection();
-    const known = this.#network.buckets.get(name);
-    if (known) checkSettings(name, known.settings, options);
+    const existing = this.#network.buckets.get(name);
+    if (existing) checkSettings(name, existing.settings, options);
     else if (options.create === false) throw missingBucket(name);
-    const settings = known?.settings ?? bucketSettings(options);
+    const settings = existing?.settings ?? bucketSettings(options);
     openState(this.#network, name, settings);
     return new MemoryBucket(this.#network, this.#client, name, settings, this.#closing.signal);
   }
@@ -48,13 +48,13 @@ export class MemoryStore implements Store {
 
   async durability(buckets?: readonly string[]): Promise<Durability> {
     await this.#requireConnection();
-    const known = this.#network.buckets;
-    const names = buckets ?? [...known.keys()];
-    const lost = names.filter((name) => !known.has(name));
+    const existing = this.#network.buckets;
+    const names = buckets ?? [...existing.keys()];
+    const lost = names.filter((name) => !existing.has(name));
     return {
       servers: [{ name: 'memory', version: 'memory', syncAlways: false }],
       buckets: names.flatMap((name) => {
-        const settings = known.get(name)?.settings;
+        const settings = existing.get(name)?.settings;
         return settings ? [{ name, replicas: settings.replicas, storage: settings.storage }] : [];
       }),
       replicas: 1,

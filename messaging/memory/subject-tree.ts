@@ -4,9 +4,9 @@
 interface Branch<T> {
   readonly children: Map<string, Branch<T>>;
   /** Values whose pattern ends exactly here. */
-  readonly here: Set<T>;
+  readonly exactValues: Set<T>;
   /** Values whose pattern ends here with `>`. */
-  readonly rest: Set<T>;
+  readonly wildcardValues: Set<T>;
 }
 
 /** The size limit of the cache, which is cleared when it is full. Reply subjects occur only once and would fill it. */
@@ -26,8 +26,8 @@ export class SubjectTree<T> {
   /** Adds a value, and returns an idempotent function that removes it. */
   add(pattern: string, value: T): () => void {
     const tokens = pattern.split('.');
-    const open = tokens.at(-1) === '>';
-    if (open) tokens.pop();
+    const hasTrailingWildcard = tokens.at(-1) === '>';
+    if (hasTrailingWildcard) tokens.pop();
     const path = [this.#root];
     for (const token of tokens) {
       const at = path.at(-1)!;
@@ -36,7 +36,7 @@ export class SubjectTree<T> {
       path.push(next);
     }
     const end = path.at(-1)!;
-    const values = open ? end.rest : end.here;
+    const values = hasTrailingWildcard ? end.wildcardValues : end.exactValues;
     values.add(value);
     this.#size += 1;
     this.#cache.clear();
@@ -50,8 +50,8 @@ export class SubjectTree<T> {
 
   /** Returns the values whose pattern matches. Values with the same pattern are in insertion order. */
   match(subject: string): readonly T[] {
-    const known = this.#cache.get(subject);
-    if (known) return known;
+    const cached = this.#cache.get(subject);
+    if (cached) return cached;
     const found = this.matchOnce(subject);
     if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     this.#cache.set(subject, found);
@@ -80,16 +80,16 @@ export function subjectMatches(pattern: string, subject: string): boolean {
 }
 
 function branch<T>(): Branch<T> {
-  return { children: new Map(), here: new Set(), rest: new Set() };
+  return { children: new Map(), exactValues: new Set(), wildcardValues: new Set() };
 }
 
 /** `start` is the offset of the next token. Most subjects leave the tree early, so they are not split up front. */
 function collect<T>(at: Branch<T>, subject: string, start: number, found: T[]): void {
   if (start > subject.length) {
-    for (const value of at.here) found.push(value);
+    for (const value of at.exactValues) found.push(value);
     return;
   }
-  if (at.rest.size > 0) for (const value of at.rest) found.push(value);
+  if (at.wildcardValues.size > 0) for (const value of at.wildcardValues) found.push(value);
   if (at.children.size === 0) return;
   const dot = subject.indexOf('.', start);
   const end = dot < 0 ? subject.length : dot;
@@ -103,7 +103,7 @@ function collect<T>(at: Branch<T>, subject: string, start: number, found: T[]): 
 function prune<T>(path: readonly Branch<T>[], tokens: readonly string[]): void {
   for (let depth = path.length - 1; depth > 0; depth -= 1) {
     const at = path[depth]!;
-    if (at.children.size > 0 || at.here.size > 0 || at.rest.size > 0) return;
+    if (at.children.size > 0 || at.exactValues.size > 0 || at.wildcardValues.size > 0) return;
     path[depth - 1]!.children.delete(tokens[depth - 1]!);
   }
 }

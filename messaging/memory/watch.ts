@@ -59,8 +59,8 @@ class Watch implements Observer {
   #startRevision = 0;
   /** True until `current` was yielded. */
   initial = true;
-  #lost = false;
-  #gone = false;
+  #needsReplay = false;
+  #isBucketClosed = false;
   #wake: (() => void) | undefined;
 
   constructor(input: WatchInput) {
@@ -99,8 +99,8 @@ class Watch implements Observer {
     for (;;) {
       if (this.ended) return false;
       if (!network.isConnected(client) && !(await this.connected())) return false;
-      if (this.#gone) throw this.#bucketLostError();
-      if (this.#lost) this.#replay();
+      if (this.#isBucketClosed) throw this.#bucketLostError();
+      if (this.#needsReplay) this.#replay();
       if (!wait || this.#next < this.#queue.length) return true;
       await this.#sleep();
     }
@@ -118,7 +118,7 @@ class Watch implements Observer {
     const hook = network.faults.onWatch;
     const fate: WatchFate = (hook ? hook.call(network.faults, client.name, name, entry.key) : 'ok') ?? 'ok';
     if (fate === 'break') {
-      this.#drop();
+      this.#dropQueue();
       return undefined;
     }
     const isRemoved =
@@ -139,17 +139,17 @@ class Watch implements Observer {
 
   onEntry(entry: Entry): void {
     // A consumer does not rewind when the bucket is rolled back.
-    if (this.#lost || entry.revision <= (this.#queue.at(-1)?.revision ?? this.#cursor)) return;
+    if (this.#needsReplay || entry.revision <= (this.#queue.at(-1)?.revision ?? this.#cursor)) return;
     if (this.#queue.length - this.#next >= MAX_WAITING) {
-      this.#drop();
+      this.#dropQueue();
       return;
     }
     this.#queue.push(entry);
     this.#wake?.();
   }
 
-  onGone(): void {
-    this.#gone = true;
+  onBucketClosed(): void {
+    this.#isBucketClosed = true;
     this.#wake?.();
   }
 
@@ -165,7 +165,7 @@ class Watch implements Observer {
       this.stop();
       return;
     }
-    if (!connected) this.#drop();
+    if (!connected) this.#dropQueue();
     this.#wake?.();
   };
 
@@ -173,17 +173,17 @@ class Watch implements Observer {
     this.#wake?.();
   };
 
-  #drop(): void {
+  #dropQueue(): void {
     this.#queue = [];
     this.#next = 0;
-    this.#lost = true;
+    this.#needsReplay = true;
     this.#wake?.();
   }
 
   #replay(): void {
     const state = this.#state;
     const nowMs = this.#input.network.clock.now();
-    this.#lost = false;
+    this.#needsReplay = false;
     this.#next = 0;
     if (this.initial && this.#input.options.fromRevision === undefined) {
       const before = state.snapshot(this.#filter, nowMs).filter((entry) => this.#isWanted(entry.revision));

@@ -183,11 +183,11 @@ export class NatsBucket implements Bucket {
     try {
       return await write();
     } catch (why) {
-      if (why !== 'nobody') throw unacknowledged(why, key, writeTimeoutMs);
+      if (why !== 'noResponders') throw unacknowledged(why, key, writeTimeoutMs);
     }
-    // `nobody` means no responders: the stream has no leader, JetStream is unavailable, or the bucket is missing.
+    // No responders: the stream has no leader, JetStream is unavailable, or the bucket is missing.
     const canResend = (why: unknown) =>
-      why === 'nobody' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
+      why === 'noResponders' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
     try {
       return await retryDuringFailover(link, READ_MS, canResend, async () => {
         await this.#input.ensureStream().catch(notSent);

@@ -40,12 +40,12 @@ export async function pushAccountClaims(
 async function pushClaims(link: Link, accountJwt: string): Promise<readonly string[]> {
   const names: string[] = [];
   let reason = 'no server responded';
-  const known = new Set(link.connection.info?.connect_urls).size || 1;
+  const serverCount = new Set(link.connection.info?.connect_urls).size || 1;
   await requestFromAll(link, { subject: UPDATE, body: accountJwt, withinMs: REPLY_TIMEOUT_MS }, (reply) => {
     const { server, data, error } = reply as UpdateReply;
     if (data?.code === 200) names.push(server?.name ?? '');
     else reason = error?.description ?? reason;
-    return names.length >= known;
+    return names.length >= serverCount;
   });
   if (names.length > 0) return names.sort();
   throw new TroupeError('UNAVAILABLE', `the NATS servers did not accept the revocation list: ${reason}`);

@@ -33,18 +33,20 @@ export function durabilityOf(input: DurabilityInput): Durability {
   });
   const onDisk = buckets.filter(({ storage }) => storage === 'file').map(({ replicas }) => replicas);
   const replicas = onDisk.length === 0 ? 1 : Math.min(...onDisk);
-  const away = [...new Set([...input.streams.values()].flatMap(unavailableReplicas))].sort();
+  const unavailable = [...new Set([...input.streams.values()].flatMap(unavailableReplicas))].sort();
   const syncAlways = allSyncAlways(servers);
   const warnings = [
     ...mixedWarnings(servers),
     ...versionsOf(servers).flatMap(versionWarnings),
     ...lost.map((name) => `Bucket "${name}" does not exist on the server.`),
     ...replicaWarnings(buckets, replicas, isClustered),
-    ...away.map((name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`),
+    ...unavailable.map(
+      (name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`,
+    ),
     ...syncWarnings(servers),
     ...systemWarnings(input.system, isClustered),
   ];
-  return { servers, buckets, replicas, away, syncAlways, warnings };
+  return { servers, buckets, replicas, away: unavailable, syncAlways, warnings };
 }
 
 function systemWarnings(system: SystemUser, isClustered: boolean): string[] {
@@ -108,9 +110,9 @@ function quotedNames(servers: readonly StoreServerInfo[]): string {
 }
 
 /** Describes the durability in one sentence, for users. */
-export function durabilityLine({ servers, replicas, away, syncAlways }: Durability): string {
+export function durabilityLine({ servers, replicas, away: unavailable, syncAlways }: Durability): string {
   const replication = replicas === 1 ? 'stored on one server' : `stored on ${replicas} servers`;
-  const missing = away.length === 0 ? '' : ` (${away.length} unavailable)`;
+  const missing = unavailable.length === 0 ? '' : ` (${unavailable.length} unavailable)`;
   const versions = versionsOf(servers).join(', ');
   return `each write is ${replication}${missing}, ${syncText(syncAlways, servers)} (nats-server ${versions})`;
 }

@@ -36,22 +36,22 @@ export interface ApiError {
 /** An error response from the JetStream API. */
 export class JetStreamError extends Error {
   override readonly name = 'JetStreamError';
-  readonly refusal: ApiError;
+  readonly apiError: ApiError;
 
-  constructor(refusal: ApiError) {
-    super(refusal.description ?? `JetStream error ${refusal.err_code ?? refusal.code}`);
-    this.refusal = refusal;
+  constructor(apiError: ApiError) {
+    super(apiError.description ?? `JetStream error ${apiError.err_code ?? apiError.code}`);
+    this.apiError = apiError;
   }
 }
 
 export function isJetStreamError(error: unknown, code: number): boolean {
-  return error instanceof JetStreamError && error.refusal.err_code === code;
+  return error instanceof JetStreamError && error.apiError.err_code === code;
 }
 
-/** True if the stream has no responders (`nobody`), or the responding server reports that it has no leader. */
+/** True if the stream has no responders, or the responding server reports that it has no leader. */
 export function isNoLeaderError(error: unknown): boolean {
   return (
-    error === 'nobody' ||
+    error === 'noResponders' ||
     hasCode(error, 'UNAVAILABLE') ||
     NO_LEADER_CODES.some((code) => isJetStreamError(error, code))
   );
@@ -62,8 +62,8 @@ const NO_LEADER_CODES = [JS_ERROR.clusterNotAvailable, JS_ERROR.clusterNotLeader
 /** Converts a JetStream error to a TroupeError for the user. Returns other errors unchanged. */
 export function fromJetStreamError(error: unknown, what: string): unknown {
   if (!(error instanceof JetStreamError)) return error;
-  const { refusal } = error;
-  switch (refusal.err_code) {
+  const { apiError } = error;
+  switch (apiError.err_code) {
     case JS_ERROR.notEnabled:
     case JS_ERROR.notEnabledForAccount:
       return new TroupeError('SETUP', `JetStream is not enabled on this NATS: ${error.message}`, {
@@ -72,7 +72,7 @@ export function fromJetStreamError(error: unknown, what: string): unknown {
     case JS_ERROR.messageTooLarge:
       return new TroupeError('TOO_LARGE', `${what}: ${error.message}`, { cause: error });
     default: {
-      const code = refusal.code >= 500 ? 'UNAVAILABLE' : 'INTERNAL';
+      const code = apiError.code >= 500 ? 'UNAVAILABLE' : 'INTERNAL';
       return new TroupeError(code, `${what}: ${error.message}`, { cause: error });
     }
   }

@@ -170,8 +170,7 @@ export class Link {
   }
 
   /**
-   * Sends a request and maps failures to the errors of the Bus: UNAVAILABLE, TIMEOUT or FORBIDDEN. The failure `nobody`
-   * means no responders.
+   * Sends a request and maps failures to the errors of the Bus: UNAVAILABLE, TIMEOUT or FORBIDDEN.
    */
   async request(
     subject: string,
@@ -187,12 +186,16 @@ export class Link {
   }
 
   /**
-   * Reconnects because the other servers have a quorum without the connected one. `isSure` is true if the connected
-   * server itself reports that it has no quorum.
+   * Reconnects because the other servers have a quorum without the connected one. `isConfirmed` is true if the
+   * connected server itself reports that it has no quorum.
    */
-  leaveIsolatedServer(isSure: boolean): void {
+  leaveIsolatedServer(isConfirmed: boolean): void {
     const now = this.clock.monotonic();
-    if (this.#status !== 'connected' || now < this.#nextSwitchAt || !(isSure || this.#pingMonitor.isOverdue))
+    if (
+      this.#status !== 'connected' ||
+      now < this.#nextSwitchAt ||
+      !(isConfirmed || this.#pingMonitor.isOverdue)
+    )
       return;
     this.#nextSwitchAt = now + MIN_SWITCH_INTERVAL_MS;
     this.#switchServer('has lost contact with its peers');
@@ -250,8 +253,9 @@ export class Link {
   }
 
   #reportServerCount(): void {
-    const known = this.connection.info?.connect_urls?.length;
-    if (known !== undefined && this.#status === 'connected') this.#peerMonitor.reportServerCount(known);
+    const serverCount = this.connection.info?.connect_urls?.length;
+    if (serverCount !== undefined && this.#status === 'connected')
+      this.#peerMonitor.reportServerCount(serverCount);
   }
 
   #onDisconnect(): void {
@@ -300,7 +304,7 @@ export function noResponders(subject: string): TroupeError {
 
 function requestFailure(subject: string, why: unknown, timeoutMs: number): unknown {
   switch (why as NoReply) {
-    case 'nobody':
+    case 'noResponders':
       return noResponders(subject);
     case 'timeout':
       return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);

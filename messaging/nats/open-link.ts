@@ -19,12 +19,12 @@ export async function openLink(options: NatsOptions): Promise<Link> {
   if (options.connection) return borrow(options.connection, options);
   const servers = addressesOf(options);
   const outage: Outage = { since: undefined };
-  const secure = authOptions(options);
+  const auth = authOptions(options);
   try {
     const connection = await connectOnce({
       servers,
       name: options.name,
-      ...secure,
+      ...auth,
       timeout:
         options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
       ...reconnectPolicy(options, outage),
@@ -35,7 +35,7 @@ export async function openLink(options: NatsOptions): Promise<Link> {
       ignoreAuthErrorAbort: true,
       noAsyncTraces: true,
     });
-    return new Link(connection, { ...options, inboxPrefix: secure.inboxPrefix }, outage, servers.length);
+    return new Link(connection, { ...options, inboxPrefix: auth.inboxPrefix }, outage, servers.length);
   } catch (error) {
     throw connectFailure(error, servers);
   }

@@ -47,23 +47,23 @@ export function addressesOf({ servers }: NatsOptions): string[] {
 }
 
 export function authOptions(options: NatsOptions): ConnectionOptions {
-  const secure = { tls: tlsOf(options), inboxPrefix: options.inboxPrefix };
+  const common = { tls: tlsOf(options), inboxPrefix: options.inboxPrefix };
   if (options.creds !== undefined) {
     const path = options.creds;
     const allowed = readCreds(read(path), path).inboxPrefix;
-    const inboxPrefix = secure.inboxPrefix ?? allowed;
+    const inboxPrefix = common.inboxPrefix ?? allowed;
     const authenticator = (nonce = '') => {
       const { jwt, publicKey: nkey, seed } = readCreds(read(path), path);
       return { jwt, nkey, sig: signNonce(privateKeyOf(seed), nonce) };
     };
-    return { ...secure, inboxPrefix, authenticator };
+    return { ...common, inboxPrefix, authenticator };
   }
-  if (options.nkey !== undefined) return { ...secure, authenticator: nkeyAuthenticator(options.nkey) };
+  if (options.nkey !== undefined) return { ...common, authenticator: nkeyAuthenticator(options.nkey) };
   const inUrls = [options.servers].flat().map((url) => parseServerUrl(url).login);
   const { token, user, pass } = [options, ...inUrls].find(hasIdentity) ?? {};
-  if (token !== undefined) return { ...secure, token };
-  if (user !== undefined) return { ...secure, user, pass };
-  return secure;
+  if (token !== undefined) return { ...common, token };
+  if (user !== undefined) return { ...common, user, pass };
+  return common;
 }
 
 function nkeyAuthenticator(path: string): ConnectionOptions['authenticator'] {

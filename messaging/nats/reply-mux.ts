@@ -9,10 +9,10 @@ import { secretToken } from './secret-token.ts';
 import { controlStatusOf, forbidden, toWire } from './wire.ts';
 
 /**
- * Why no reply arrived. With `nobody` (no responders) the request was certainly not delivered. Otherwise it may have
+ * Why no reply arrived. With `noResponders` the request was certainly not delivered. Otherwise it may have
  * been.
  */
-export type NoReply = 'nobody' | 'timeout' | 'disconnected' | 'closed' | 'denied';
+export type NoReply = 'noResponders' | 'timeout' | 'disconnected' | 'closed' | 'denied';
 
 interface PendingRequest {
   readonly subject: string;
@@ -129,7 +129,7 @@ export class ReplyMux {
     const one = this.#pending.get(id);
     if (!one || isStrayAck(message, one.subject, one.headers)) return;
     this.#pending.delete(id);
-    if (controlStatusOf(message) === 503) one.reject('nobody');
+    if (controlStatusOf(message) === 503) one.reject('noResponders');
     else one.resolve(message);
   }
 

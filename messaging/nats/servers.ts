@@ -65,8 +65,8 @@ async function collectReplies(link: Link): Promise<StoreServerInfo[]> {
   const found: StoreServerInfo[] = [];
   const request = { subject: JSZ_SUBJECT, body: encode({ config: true }), withinMs: QUERY_TIMEOUT_MS };
   await requestFromAll(link, request, (reply) => {
-    const facts = parseServerInfo(reply);
-    if (facts) found.push(facts);
+    const serverInfo = parseServerInfo(reply);
+    if (serverInfo) found.push(serverInfo);
     return found.length >= ((reply as JszReply).data?.meta_cluster?.cluster_size ?? 1);
   });
   return found;
@@ -107,13 +107,13 @@ async function probeServers(link: Link, options: NatsOptions): Promise<StoreServ
   const addresses = link.isClustered && !options.connection ? knownServerAddresses(link, options) : [];
   const others = await Promise.all(addresses.map((address) => probeServer(address, authOptions(options))));
   const own = { server: { name: info?.server_name, ver: info?.version } };
-  return [parseServerInfo(own), ...others].filter((facts) => facts !== undefined);
+  return [parseServerInfo(own), ...others].filter((serverInfo) => serverInfo !== undefined);
 }
 
-async function probeServer(server: string, secure: ConnectionOptions): Promise<StoreServerInfo | undefined> {
+async function probeServer(server: string, auth: ConnectionOptions): Promise<StoreServerInfo | undefined> {
   try {
     const options = {
-      ...secure,
+      ...auth,
       servers: [server],
       timeout: QUERY_TIMEOUT_MS,
       reconnect: false,

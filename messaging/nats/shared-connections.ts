@@ -11,8 +11,8 @@ export class SharedConnections<T extends { close(): Promise<unknown> }> {
 
   /** Resolves to undefined if the connection cannot be opened. */
   get(address: string): Promise<T | undefined> {
-    const known = this.#opened.get(address);
-    if (known) return known;
+    const existing = this.#opened.get(address);
+    if (existing) return existing;
     const opening: Promise<T | undefined> = this.#open(address).catch(() => {
       // The pool may have been closed in the meantime, and hold a newer connection to this address.
       if (this.#opened.get(address) === opening) this.#opened.delete(address);

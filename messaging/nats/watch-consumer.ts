@@ -40,7 +40,7 @@ export class WatchConsumer {
   readonly #consumer: string;
   readonly #inbox: string;
   readonly #pullSubject: string;
-  readonly #end: AbortSignal;
+  readonly #stopSignal: AbortSignal;
   readonly #buffered: (Entry | 'current')[] = [];
   #subscription: Subscription | undefined;
   #stopStatus: () => void = () => {};
@@ -59,7 +59,7 @@ export class WatchConsumer {
   #isCurrent = true;
   #lastRevision = 0;
   /** The newest revision received by this or an earlier consumer. */
-  #seen = 0;
+  #receivedRevision = 0;
   #isCheckingLeader = false;
   #leaderCheckedAt = 0;
   /** When the leader was first found to have newer entries than were received. */
@@ -68,7 +68,7 @@ export class WatchConsumer {
 
   constructor(input: StreamWatchInput, end: AbortSignal) {
     this.#input = input;
-    this.#end = end;
+    this.#stopSignal = end;
     this.#consumer = `troupe_${input.link.random.token(16)}`;
     this.#inbox = input.link.newInbox();
     this.#pullSubject = input.link.route(`$JS.API.CONSUMER.MSG.NEXT.${input.stream}.${this.#consumer}`);
@@ -80,12 +80,12 @@ export class WatchConsumer {
 
   async open(
     fromRevision: number | undefined,
-    known: { lastRevision: number; isCurrent: boolean; withinMs: number },
+    initial: { lastRevision: number; isCurrent: boolean; withinMs: number },
   ): Promise<void> {
     const { link, api, stream } = this.#input;
-    this.#lastRevision = known.lastRevision;
-    this.#isCurrent = known.isCurrent;
-    this.#seen = (fromRevision ?? 1) - 1;
+    this.#lastRevision = initial.lastRevision;
+    this.#isCurrent = initial.isCurrent;
+    this.#receivedRevision = (fromRevision ?? 1) - 1;
     const filter = this.#filter;
     const request = { stream_name: stream, config: this.#config(fromRevision, filter) };
     this.#subscription = link.connection.subscribe(this.#inbox, {
@@ -96,11 +96,11 @@ export class WatchConsumer {
       this.#denial = error;
       this.#finish();
     });
-    this.#end.addEventListener('abort', this.#onEnd);
+    this.#stopSignal.addEventListener('abort', this.#onEnd);
     let pending: number;
     try {
       const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}.${filter}`;
-      const created = await api.call(verb, request, known.withinMs);
+      const created = await api.call(verb, request, initial.withinMs);
       pending = (created as { num_pending?: number }).num_pending ?? 0;
     } catch (error) {
       this.close();
@@ -118,7 +118,7 @@ export class WatchConsumer {
     for (;;) {
       // Buffered events are yielded even after the consumer is lost, because they are in order and have no gaps.
       const event = this.#buffered.shift();
-      if (this.#end.aborted) return undefined;
+      if (this.#stopSignal.aborted) return undefined;
       if (event !== undefined) {
         if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
         if (event === 'current') return { type: 'current', revision: this.#lastRevision };
@@ -140,7 +140,7 @@ export class WatchConsumer {
     if (!this.#subscription) return;
     this.#subscription.unsubscribe();
     this.#subscription = undefined;
-    this.#end.removeEventListener('abort', this.#onEnd);
+    this.#stopSignal.removeEventListener('abort', this.#onEnd);
     const { link, stream } = this.#input;
     if (link.status !== 'connected') return;
     link.connection.publish(link.route(`$JS.API.CONSUMER.DELETE.${stream}.${this.#consumer}`), EMPTY);
@@ -212,7 +212,7 @@ export class WatchConsumer {
     const { revision } = position;
     if (revision > this.#lastRevision) this.#reachCurrent();
     this.#push(this.#entry(message, revision, position.createdAt));
-    this.#seen = Math.max(this.#seen, revision);
+    this.#receivedRevision = Math.max(this.#receivedRevision, revision);
     this.#behindSince = undefined;
     if (revision >= this.#lastRevision) this.#reachCurrent();
     else if (position.pending === 0) this.#onIdle();
@@ -241,7 +241,7 @@ export class WatchConsumer {
   /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */
   #onIdle(): void {
     if (this.#isCheckingLeader || this.#isEnded) return;
-    if (!this.#isCurrent && this.#seen >= this.#lastRevision) this.#reachCurrent();
+    if (!this.#isCurrent && this.#receivedRevision >= this.#lastRevision) this.#reachCurrent();
     const { clock, isClustered } = this.#input.link;
     const isDue = isClustered && clock.monotonic() - this.#leaderCheckedAt >= LEADER_CHECK_MS;
     if (!this.#isCurrent || this.#behindSince !== undefined || isDue) void this.#checkLeader();
@@ -258,7 +258,7 @@ export class WatchConsumer {
     try {
       const newest = (await api.message(stream, { last_by_subj: this.#filter }))?.seq ?? 0;
       if (this.#isEnded) return;
-      if (this.#seen >= newest) {
+      if (this.#receivedRevision >= newest) {
         this.#behindSince = undefined;
         this.#reachCurrent();
         return;

@@ -30,7 +30,7 @@ export class WatchCursor {
       this.#created = info.created;
       this.#startRevision = last;
     } else if (this.#created !== info.created) {
-      throw this.#replaced(info);
+      throw this.#recreatedError(info);
     }
     if (!this.#isCurrent && this.#input.options.fromRevision === undefined)
       return { fromRevision: undefined };
@@ -66,7 +66,7 @@ export class WatchCursor {
     return event;
   }
 
-  #replaced(info: StreamInfo): TroupeError {
+  #recreatedError(info: StreamInfo): TroupeError {
     const code = info.config.storage === 'memory' ? 'GONE' : 'NOT_FOUND';
     return new TroupeError(code, `bucket "${this.#input.name}" was lost by the server and re-created`);
   }

@@ -21,10 +21,10 @@ export function revisionIn(reply: Uint8Array, write: Write): number {
   throw new TroupeError('UNSURE', `${write.key}: the reply to the write is not a JetStream acknowledgement`);
 }
 
-/** Converts a {@link NoReply}, where `nobody` means no responders. Returns any other error unchanged. */
+/** Converts a {@link NoReply}. Returns any other error unchanged. */
 export function unacknowledged(why: unknown, key: string, timeoutMs: number): unknown {
   switch (why as NoReply) {
-    case 'nobody':
+    case 'noResponders':
       return new TroupeError('UNAVAILABLE', `${key}: JetStream is not responding`);
     case 'timeout':
       return new TroupeError('UNSURE', `${key}: the write was not acknowledged within ${timeoutMs} ms`);

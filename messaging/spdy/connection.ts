@@ -29,7 +29,7 @@ export class SpdyConnection {
   private readonly headersIn = new HeaderReader();
   private readonly headersOut = new HeaderWriter();
   private readonly streams = new Map<number, SpdyStream>();
-  private readonly drains = new Set<() => void>();
+  private readonly drainWaiters = new Set<() => void>();
   private readonly host: StreamHost;
   /** Streams and pings of a client have odd numbers, those of a server even ones. */
   private nextId = 1;
@@ -55,7 +55,7 @@ export class SpdyConnection {
       this.reason ??= error;
     });
     socket.on('end', () => socket.destroy());
-    socket.on('drain', () => this.drained());
+    socket.on('drain', () => this.onDrain());
     socket.on('data', (chunk: Buffer) => this.onData(chunk));
     if (head.length > 0) this.onData(head);
   }
@@ -86,7 +86,7 @@ export class SpdyConnection {
 
   private send(id: number, bytes: Uint8Array, isLast: boolean): Promise<void> {
     if (this.socket.destroyed || this.socket.write(dataFrame(id, bytes, isLast))) return Promise.resolve();
-    return new Promise((resolve) => this.drains.add(resolve));
+    return new Promise((resolve) => this.drainWaiters.add(resolve));
   }
 
   private reset(stream: SpdyStream): void {
@@ -149,15 +149,15 @@ export class SpdyConnection {
     this.onStream(stream, headers);
   }
 
-  private drained(): void {
-    for (const resolve of this.drains) resolve();
-    this.drains.clear();
+  private onDrain(): void {
+    for (const resolve of this.drainWaiters) resolve();
+    this.drainWaiters.clear();
   }
 
   private finish(): Error | undefined {
     for (const stream of this.streams.values()) stream.finish();
     this.streams.clear();
-    this.drained();
+    this.onDrain();
     return this.reason;
   }
 }

@@ -59,25 +59,25 @@ function uint32(value: number): Buffer {
 
 /** Parses frames from incoming bytes. Buffers at most one control frame. */
 export class FrameReader {
-  private rest: Buffer = Buffer.alloc(0);
+  private buffered: Buffer = Buffer.alloc(0);
   /** The data frame that is being read, and its remaining bytes. */
   private data: { readonly stream: number; readonly isLast: boolean; left: number } | undefined;
 
   /** Errors: {@link SpdyError}, after which the reader is unusable. */
   push(chunk: Buffer): SpdyFrame[] {
     const frames: SpdyFrame[] = [];
-    let bytes = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk]);
+    let bytes = this.buffered.length === 0 ? chunk : Buffer.concat([this.buffered, chunk]);
     for (;;) {
       if (this.data) {
         const { stream, isLast, left } = this.data;
         const part = bytes.subarray(0, left);
         bytes = bytes.subarray(part.length);
         this.data.left -= part.length;
-        const isWhole = this.data.left === 0;
-        if (part.length > 0 || isWhole) {
-          frames.push({ kind: 'data', stream, bytes: part, isLast: isLast && isWhole });
+        const isComplete = this.data.left === 0;
+        if (part.length > 0 || isComplete) {
+          frames.push({ kind: 'data', stream, bytes: part, isLast: isLast && isComplete });
         }
-        if (!isWhole) break;
+        if (!isComplete) break;
         this.data = undefined;
       }
       if (bytes.length < HEAD_BYTES) break;
@@ -97,7 +97,7 @@ export class FrameReader {
       bytes = bytes.subarray(HEAD_BYTES + length);
     }
     // Copied, so that a few bytes do not keep a large chunk alive.
-    this.rest = Buffer.from(bytes);
+    this.buffered = Buffer.from(bytes);
     return frames;
   }
 }

@@ -127,8 +127,18 @@ export function acceptStream(message: Message, options: AcceptOptions): ByteStre
       ? Math.min(requestedBytes, maxBytes)
       : maxBytes;
   const hasRendezvous = rendezvous !== undefined && headers[HEADER.meeting] === RENDEZVOUS_REQUESTED;
-  const greeting = hasRendezvous ? { [HEADER.meeting]: text! } : undefined;
-  const settings = { bus, clock, limits, target: reply, greeting, incoming, outgoing, peer, windowBytes };
+  const handshakeHeaders = hasRendezvous ? { [HEADER.meeting]: text! } : undefined;
+  const settings = {
+    bus,
+    clock,
+    limits,
+    target: reply,
+    greeting: handshakeHeaders,
+    incoming,
+    outgoing,
+    peer,
+    windowBytes,
+  };
   const stream = new ByteStream(settings);
   const inbox = bus.subscribe(rendezvous?.up ?? `${reply}.in`, (frame) => {
     if (hasRendezvous) stream.switchTarget(rendezvous.down);

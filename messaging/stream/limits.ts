@@ -6,7 +6,7 @@ export interface StreamLimits {
    */
   readonly windowBytes: number;
   /** The maximum bytes per message, below any `max_payload` in use. */
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
   /** The interval at which each side sends a keepalive. */
   readonly keepAliveMs: number;
   /** The peer is considered dead after this long without a message. */
@@ -17,7 +17,7 @@ export interface StreamLimits {
 
 export const STREAM_LIMITS: StreamLimits = {
   windowBytes: 1024 * 1024,
-  pieceBytes: 128 * 1024,
+  chunkBytes: 128 * 1024,
   keepAliveMs: 5_000,
   silenceMs: 15_000,
   openMs: 15_000,

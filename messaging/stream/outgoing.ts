@@ -1,9 +1,9 @@
-// The sending side of one channel. It splits writes into chunks of at most `pieceBytes`, and waits while the peer's
+// The sending side of one channel. It splits writes into chunks of at most `chunkBytes`, and waits while the peer's
 // window is full.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface OutgoingOptions {
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
   readonly send: (bytes: Uint8Array, isLast: boolean) => void;
 }
 
@@ -72,7 +72,7 @@ export class OutgoingChannel {
     for (let at = 0; at < bytes.length; ) {
       if (this.#failure) throw this.#failure;
       if (this.#hasStopped) return;
-      const maxBytes = Math.min(this.#options.pieceBytes, this.#grantedBytes - this.#sentBytes);
+      const maxBytes = Math.min(this.#options.chunkBytes, this.#grantedBytes - this.#sentBytes);
       if (maxBytes > 0) {
         const chunk = bytes.subarray(at, at + maxBytes);
         this.#sentBytes += chunk.length;

@@ -77,11 +77,11 @@ export class ByteStream {
         this.#publish({ type: 'credit', last: this.#sent, channel: name, readBytes });
       this.#incoming.set(name, new IncomingChannel(limits.windowBytes, credit));
     }
-    const pieceBytes = Math.max(1, Math.min(limits.pieceBytes, bus.maxPayloadBytes - HEADER_BYTES));
+    const chunkBytes = Math.max(1, Math.min(limits.chunkBytes, bus.maxPayloadBytes - HEADER_BYTES));
     for (const name of outgoing) {
       const send = (bytes: Uint8Array, isLast: boolean) =>
         this.#sendSequenced({ type: 'bytes', sequence: 0, channel: name, bytes, isLast });
-      this.#outgoing.set(name, new OutgoingChannel({ pieceBytes, send }));
+      this.#outgoing.set(name, new OutgoingChannel({ chunkBytes, send }));
     }
     this.#hasRendezvous = settings.greeting === undefined;
     this.#rendezvous = new Promise((resolve) => {

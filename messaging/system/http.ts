@@ -14,7 +14,7 @@ export interface HttpTarget {
     readonly name: string;
     /** Base64 of PEM certificates. Default: the system's. */
     readonly caBundle?: string;
-    readonly isUnverified?: boolean;
+    readonly skipTlsVerify?: boolean;
     readonly client?: { readonly certificate: string; readonly key: string };
   };
 }
@@ -38,7 +38,7 @@ export function openRequest({ to, tls }: HttpTarget, options: HttpRequest): Clie
           servername: isIP(tls.name) ? undefined : tls.name,
           checkServerIdentity: (_host, certificate) => checkServerIdentity(tls.name, certificate),
           ca: tls.caBundle ? Buffer.from(tls.caBundle, 'base64') : undefined,
-          rejectUnauthorized: !tls.isUnverified,
+          rejectUnauthorized: !tls.skipTlsVerify,
           cert: tls.client?.certificate,
           key: tls.client?.key,
         })

@@ -21,7 +21,7 @@ export class CostError extends Error {
 }
 
 interface Pass {
-  left: number;
+  remaining: number;
 }
 
 /** Validation is synchronous, so at most one pass is running. */
@@ -30,8 +30,8 @@ let pass: Pass | undefined;
 /** Throws a CostError if the budget of the running pass is spent. Does nothing outside a pass. */
 export function charge(cost: number): void {
   if (!pass) return;
-  pass.left -= cost;
-  if (pass.left < 0) throw new CostError();
+  pass.remaining -= cost;
+  if (pass.remaining < 0) throw new CostError();
 }
 
 /** The key for what is cached during the running pass. */
@@ -42,7 +42,7 @@ export function currentPass(): object | undefined {
 /** Runs `work` as one pass. A CostError that it throws is reported at `path`. */
 export function withinBudget(budget: number, path: string, findings: Findings, work: () => void): void {
   try {
-    runAs({ left: budget }, work);
+    runAs({ remaining: budget }, work);
   } catch (error) {
     if (!(error instanceof CostError)) throw error;
     findings.forbidden(error.field ?? path, error.message);

@@ -65,11 +65,11 @@ const contains: Charge = (item, all) => {
 };
 
 /** The library copies the text for each replacement. */
-const replace: Charge = (text, part, by, limit) => {
+const replace: Charge = (text, part, replacement, limit) => {
   search(text, part);
   const maxTimes = limit === undefined ? lengthOf(text) : Math.max(0, Number(limit));
   const times = part === '' ? maxTimes : Math.min(maxTimes, String(text).split(String(part)).length - 1);
-  const length = lengthOf(text) + times * lengthOf(by);
+  const length = lengthOf(text) + times * lengthOf(replacement);
   charge(length + times * (VALUE_COST + length / 128));
 };
 
@@ -124,9 +124,9 @@ const chunksByList = new WeakMap<CelList, readonly CelValue[][]>();
  */
 function concatenate(left: CelList, right: CelList): CelList {
   const { celList, celListConcat } = libraries().cel;
-  const known = chunksByList.get(left);
-  charge(NODE_COST + 2 * (right.size + (known ? 0 : left.size)));
-  const chunks = known ? [...known] : [[...left]];
+  const cachedChunks = chunksByList.get(left);
+  charge(NODE_COST + 2 * (right.size + (cachedChunks ? 0 : left.size)));
+  const chunks = cachedChunks ? [...cachedChunks] : [[...left]];
   let last = [...right];
   while (chunks.length > 0 && chunks.at(-1)!.length <= 2 * last.length) {
     last = chunks.pop()!.concat(last);

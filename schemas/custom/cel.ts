@@ -74,7 +74,7 @@ export function compile(text: string, schema: JsonSchema, names = ['self', 'oldS
   analysis.visit(parsed.expr!, new Map(names.map((name) => [name, schema])));
   const evaluate = cel.plan(celEnvironment(), parsed);
   return {
-    isTransition: analysis.readsOld,
+    isTransition: analysis.readsOldSelf,
     run(variables) {
       charge(analysis.nodes * NODE_COST);
       const result = withoutStackTraces(() => evaluate(variables as never));
@@ -115,14 +115,14 @@ function wrap(expr: Expr, name: string, ...more: Expr[]): void {
 /** Checks the names in an expression, and adds charges to its loops and literals. */
 class Analysis {
   nodes = 0;
-  readsOld = false;
+  readsOldSelf = false;
 
   /** Returns the schema of the expression's value, where that is known. */
   visit(expr: Expr, scope: Scope): JsonSchema | undefined {
     const { case: kind, value } = expr.exprKind;
     this.nodes += 1;
     if (kind === 'identExpr') {
-      this.readsOld ||= value.name === 'oldSelf';
+      this.readsOldSelf ||= value.name === 'oldSelf';
       if (!scope.has(value.name) && !TYPES.includes(value.name)) throw undeclared(value.name);
       return scope.get(value.name);
     }

@@ -30,7 +30,7 @@ export class Validator {
   private ajv: Ajv | undefined;
   private readonly byNode = new Map<JsonSchema, ValidateFunction>();
   private readonly byKeywords = new Map<string, ValidateFunction>();
-  private readonly charged = new Set<string>();
+  private readonly chargedKeywords = new Set<string>();
   private readonly programs = new Map<ValidationRule, Program>();
   private readonly messages = new Map<ValidationRule, Program>();
 
@@ -38,8 +38,8 @@ export class Validator {
   chargeCompilation(schema: JsonSchema): void {
     const keywords = keywordsOf(schema);
     const text = JSON.stringify(keywords);
-    if (this.charged.has(text)) return;
-    this.charged.add(text);
+    if (this.chargedKeywords.has(text)) return;
+    this.chargedKeywords.add(text);
     // Patterns and the values of an enum do not become code.
     const { length } = JSON.stringify({ ...keywords, enum: undefined, pattern: undefined });
     charge(5_000 + text.length + length * (200 + length / 50));

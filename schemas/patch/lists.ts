@@ -7,9 +7,9 @@ export type Item = unknown;
 
 export interface ListPatch {
   readonly current: readonly Item[];
-  readonly given: readonly Item[];
+  readonly patchItems: readonly Item[];
   readonly order: readonly Item[] | undefined;
-  readonly leaving: readonly Item[] | undefined;
+  readonly deletedValues: readonly Item[] | undefined;
   /** Absent for lists of primitives. */
   readonly mergeKey: string | undefined;
   readonly path: string;
@@ -27,14 +27,14 @@ export function keyOf(item: Item, mergeKey: string | undefined, path: string): u
 }
 
 export function mergeListPatch(patch: ListPatch): Item[] {
-  const { current, given, order, leaving, mergeKey, path } = patch;
+  const { current, patchItems, order, deletedValues, mergeKey, path } = patch;
   const key = (item: Item) => keyOf(item, mergeKey, path);
   const directive = (item: Item) => (isPlainObject(item) ? item.$patch : undefined);
-  const isReplaced = given.some((item) => directive(item) === 'replace');
-  const changes = given.filter((item) => !['replace', 'delete'].includes(directive(item) as string));
+  const isReplaced = patchItems.some((item) => directive(item) === 'replace');
+  const changes = patchItems.filter((item) => !['replace', 'delete'].includes(directive(item) as string));
   const deleted = new Set([
-    ...given.filter((item) => directive(item) === 'delete').map(key),
-    ...(leaving ?? []),
+    ...patchItems.filter((item) => directive(item) === 'delete').map(key),
+    ...(deletedValues ?? []),
   ]);
   const old = isReplaced ? [] : current.filter((item) => !deleted.has(key(item)));
   const merged = withChanges(old, changes, patch);

@@ -85,9 +85,9 @@ function mergedField(
     );
   return mergeListPatch({
     current: old ?? [],
-    given: given ?? [],
+    patchItems: given ?? [],
     order,
-    leaving: deletions,
+    deletedValues: deletions,
     mergeKey,
     path,
     merge,

@@ -17,9 +17,10 @@ export function strategyOf(field: Description | undefined): Strategy {
   if (type !== 'array') {
     return { merges: patchStrategy !== 'replace', ...(patchStrategy && { word: patchStrategy }) };
   }
-  const word = patchStrategy ?? (listType === 'map' || listType === 'set' ? 'merge' : undefined);
-  if (!word?.startsWith('merge')) return { merges: false, ...(word && { word }) };
-  return { word, merges: true, ...(mergeKey && { mergeKey }) };
+  const strategyName = patchStrategy ?? (listType === 'map' || listType === 'set' ? 'merge' : undefined);
+  if (!strategyName?.startsWith('merge'))
+    return { merges: false, ...(strategyName && { word: strategyName }) };
+  return { word: strategyName, merges: true, ...(mergeKey && { mergeKey }) };
 }
 
 const descriptions = new WeakMap<Kind, Description>();

@@ -12,7 +12,7 @@ export function threeWayMerge(
   wanted: unknown,
   description: Description | undefined,
 ): unknown {
-  const { merges, word } = strategyOf(description);
+  const { merges, word: strategyName } = strategyOf(description);
   if (!merges) return wanted;
   if (Array.isArray(wanted)) {
     if (description?.type !== 'array' || !Array.isArray(live)) return wanted;
@@ -20,7 +20,7 @@ export function threeWayMerge(
   }
   if (!isPlainObject(wanted)) return wanted;
   const [result, former, given] = [entriesOf(live), entriesOf(last), entriesOf(wanted)];
-  const removable = word === 'retainKeys' && given.size > 0 ? result : former;
+  const removable = strategyName === 'retainKeys' && given.size > 0 ? result : former;
   for (const key of removable.keys()) if (!given.has(key)) result.delete(key);
   for (const [key, value] of given) {
     const field = description?.type === 'map' ? description.items : description?.fields?.[key];

@@ -137,7 +137,7 @@ function checkHostPorts(
   container: Container,
   path: string,
   spec: PodSpec,
-  taken: Set<string>,
+  usedBindings: Set<string>,
   findings: Findings,
 ): void {
   container.ports?.forEach((port, i) => {
@@ -152,7 +152,7 @@ function checkHostPorts(
     }
     if (!port.hostPort) return;
     const binding = `${port.protocol}/${port.hostIP ?? ''}/${port.hostPort}`;
-    if (taken.has(binding)) findings.duplicate(`${at}.hostPort`, binding);
-    taken.add(binding);
+    if (usedBindings.has(binding)) findings.duplicate(`${at}.hostPort`, binding);
+    usedBindings.add(binding);
   });
 }

@@ -24,11 +24,13 @@ const RESOURCES = [
   'requests.memory',
 ];
 const SIZES = ['1', '1k', '1M', '1G', '1T', '1P', '1E', '1Ki', '1Mi', '1Gi', '1Ti', '1Pi', '1Ei'];
-const DIVISORS: Readonly<Record<string, { units: readonly string[]; shown: string; of: string }>> = {
-  cpu: { units: ['1m', '1'], shown: '1m and 1', of: 'cpu' },
-  memory: { units: SIZES, shown: SIZES.join(', '), of: 'memory' },
-  'ephemeral-storage': { units: SIZES, shown: SIZES.join(', '), of: 'local ephemeral storage' },
-  hugepages: { units: SIZES, shown: SIZES.join(', '), of: 'hugepages' },
+const DIVISORS: Readonly<
+  Record<string, { units: readonly string[]; unitsText: string; resourceName: string }>
+> = {
+  cpu: { units: ['1m', '1'], unitsText: '1m and 1', resourceName: 'cpu' },
+  memory: { units: SIZES, unitsText: SIZES.join(', '), resourceName: 'memory' },
+  'ephemeral-storage': { units: SIZES, unitsText: SIZES.join(', '), resourceName: 'local ephemeral storage' },
+  hugepages: { units: SIZES, unitsText: SIZES.join(', '), resourceName: 'hugepages' },
 };
 const ONE_ONLY = 'may not have more than one field specified at a time';
 
@@ -91,9 +93,10 @@ export function checkResourceFieldRef(
     findings.unsupported(`${at}.resource`, resource, RESOURCES);
     return;
   }
-  const { units, shown, of } = DIVISORS[isHuge ? 'hugepages' : resource.slice(resource.indexOf('.') + 1)]!;
+  const { units, unitsText, resourceName } =
+    DIVISORS[isHuge ? 'hugepages' : resource.slice(resource.indexOf('.') + 1)]!;
   if (divisor === '0' || units.includes(divisor)) return;
-  const detail = `only divisor's values ${shown} are supported with the ${of} resource`;
+  const detail = `only divisor's values ${unitsText} are supported with the ${resourceName} resource`;
   findings.invalid(`${at}.divisor`, resource, detail);
 }
 

@@ -54,14 +54,14 @@ export function isSidecar({ restartPolicy }: Pick<Container, 'restartPolicy'>): 
 
 function peakAmount(
   { containers, initContainers }: ResourceSpec,
-  of: (container: Container) => number,
+  amountFor: (container: Container) => number,
 ): number {
   let sidecars = 0;
   let largest = 0;
   for (const container of initContainers ?? []) {
-    if (isSidecar(container)) sidecars += of(container);
-    largest = Math.max(largest, isSidecar(container) ? sidecars : sidecars + of(container));
+    if (isSidecar(container)) sidecars += amountFor(container);
+    largest = Math.max(largest, isSidecar(container) ? sidecars : sidecars + amountFor(container));
   }
-  const running = (containers ?? []).reduce((sum, container) => sum + of(container), sidecars);
+  const running = (containers ?? []).reduce((sum, container) => sum + amountFor(container), sidecars);
   return Math.max(running, largest);
 }

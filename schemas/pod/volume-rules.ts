@@ -101,8 +101,8 @@ function checkDownwardFiles(files: DownwardFiles, path: string, findings: Findin
     if (fieldRef && resourceFieldRef) {
       findings.invalid(at, 'resource', 'fieldRef and resourceFieldRef can not be specified simultaneously');
     } else if (fieldRef) {
-      const known = FILE_FIELDS.includes(fieldRef.fieldPath) || fieldRef.fieldPath.includes('[');
-      if (fieldRef.fieldPath && !known) {
+      const isSupported = FILE_FIELDS.includes(fieldRef.fieldPath) || fieldRef.fieldPath.includes('[');
+      if (fieldRef.fieldPath && !isSupported) {
         findings.unsupported(`${at}.fieldRef.fieldPath`, fieldRef.fieldPath, FILE_FIELDS);
       }
     } else if (resourceFieldRef) {

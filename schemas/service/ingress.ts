@@ -132,10 +132,10 @@ function checkPath(
   field: string,
   findings: Findings,
 ): void {
-  const isFree = pathType === 'ImplementationSpecific';
+  const isUnrestricted = pathType === 'ImplementationSpecific';
   const invalid = (detail: string) => findings.invalid(`${field}.path`, path, detail);
-  if (!path.startsWith('/') && !(isFree && path === '')) invalid('must be an absolute path');
-  if (!isFree) {
+  if (!path.startsWith('/') && !(isUnrestricted && path === '')) invalid('must be an absolute path');
+  if (!isUnrestricted) {
     for (const part of ['//', '/./', '/../', '%2f', '%2F'])
       if (path.includes(part)) invalid(`must not contain '${part}'`);
     for (const end of ['/..', '/.']) if (path.endsWith(end)) invalid(`cannot end with '${end}'`);

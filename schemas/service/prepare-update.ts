@@ -44,11 +44,11 @@ function withNodePorts(
 ): ServicePort[] | undefined {
   if (!Array.isArray(ports)) return ports;
   const keyOf = ({ port, protocol }: ServicePort) => `${protocol || 'TCP'}/${port}`;
-  const known = new Map(former.map((port) => [keyOf(port), port.nodePort]));
+  const previousNodePorts = new Map(former.map((port) => [keyOf(port), port.nodePort]));
   const explicit = new Set(ports.map((port) => port?.nodePort).filter(Boolean));
   return ports.map((port) => {
     if (typeof port !== 'object' || port === null || port.nodePort) return port;
-    const nodePort = known.get(keyOf(port));
+    const nodePort = previousNodePorts.get(keyOf(port));
     return nodePort && !explicit.has(nodePort) ? { ...port, nodePort } : port;
   });
 }

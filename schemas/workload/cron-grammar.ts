@@ -75,8 +75,9 @@ function intervalOf(schedule: string): ParsedSchedule {
   const unsigned = duration.replace(/^[+-]/, '');
   const parts = [...unsigned.matchAll(DURATION_PART)];
   const ms = parts.reduce((sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!, 0);
-  const isWhole = unsigned === '0' || (parts.length > 0 && parts.map(([text]) => text).join('') === unsigned);
-  if (!isWhole || ms > MAX_DURATION_MS) {
+  const isWellFormed =
+    unsigned === '0' || (parts.length > 0 && parts.map(([text]) => text).join('') === unsigned);
+  if (!isWellFormed || ms > MAX_DURATION_MS) {
     return { error: `failed to parse duration ${schedule}: expected a duration such as 1h30m` };
   }
   return { everyMs: duration.startsWith('-') ? 0 : Math.floor(Math.round(ms) / 1_000) * 1_000 };

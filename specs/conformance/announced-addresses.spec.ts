@@ -49,7 +49,7 @@ describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) =>
     const held = name === 'memory' ? memory : real();
     const announced = async () => {
       const all = [ONE!, OTHER!];
-      if (name === 'memory') return all.filter((ip) => memory.held.includes(ip));
+      if (name === 'memory') return all.filter((ip) => memory.announced.includes(ip));
       const found = await Promise.all(all.map(isReachable));
       return all.filter((_, index) => found[index]);
     };
@@ -73,7 +73,7 @@ test.each(selectSides(['memory', 'kernel']))(
     const held = isMemory ? memory : real();
     const failing = isMemory ? memory : real(BRIDGE, ADDRESS.node, refuseRules);
     const hasAddress = async (ip: string) => {
-      if (isMemory) return memory.held.includes(ip);
+      if (isMemory) return memory.announced.includes(ip);
       return (await world.run('ip', ['-4', 'address'])).stdout.includes(`${ip}/32`);
     };
     await held.keep([ONE!]);

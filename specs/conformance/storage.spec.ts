@@ -42,7 +42,7 @@ const sides: Record<string, () => Promise<Side>> = {
       read: async (path) => volumes.read(all, path),
       write: async (path, text) => volumes.write(all, path, text),
       async describePath(path) {
-        const node = volumes.tree.at(path);
+        const node = volumes.tree.stat(path);
         if (node?.kind === 'directory') return `directory ${node.mode.toString(8)} ${node.group}`;
         return node && 'device';
       },

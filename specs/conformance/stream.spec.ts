@@ -11,7 +11,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { Arrivals, type ConformanceWorld, clock, codeOf, read, text, WORLDS } from './worlds.ts';
 
 const CHANNELS = { incoming: ['out', 'err'], outgoing: ['in'] };
-const LIMITS: Partial<StreamLimits> = { windowBytes: 1_000, pieceBytes: 100 };
+const LIMITS: Partial<StreamLimits> = { windowBytes: 1_000, chunkBytes: 100 };
 
 async function all(source: AsyncIterable<Uint8Array>): Promise<string> {
   let received = '';
@@ -91,7 +91,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
   });
 
   test('splits large writes and delivers them intact', async () => {
-    const { near: clientEnd, far: nodeEnd } = await pair({ windowBytes: 64 * 1024, pieceBytes: 16 * 1024 });
+    const { near: clientEnd, far: nodeEnd } = await pair({ windowBytes: 64 * 1024, chunkBytes: 16 * 1024 });
     const sent = Buffer.alloc(1_000_003, 'abcdefghijklm');
     const out = all(clientEnd.read('out'));
     await nodeEnd.write('out', sent);

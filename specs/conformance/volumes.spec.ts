@@ -50,7 +50,7 @@ const sides: Record<string, () => Promise<Side>> = {
       write: async (path, text) => volumes.write(all, path, text),
       link: async (path, target) => tree.put(path, { kind: 'link', target }),
       mode: async (path) => {
-        const node = tree.at(path);
+        const node = tree.stat(path);
         if (node?.kind !== 'directory' && node?.kind !== 'file') throw new Error(`nothing at ${path}`);
         return `${node.mode.toString(8)} ${node.group}`;
       },

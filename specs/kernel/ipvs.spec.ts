@@ -165,7 +165,7 @@ describe('a node in IPVS proxy mode', () => {
       await selectPacketRules({ bridge: BRIDGE, run: world.run }),
       await selectPacketRules({ bridge: OTHER, run: world.run }),
     ];
-    expect([first.leader, second.leader]).toEqual([
+    expect([first.description, second.description]).toEqual([
       'ip_vs (rr)',
       'nftables (another node on this machine proxies Services with ip_vs, whose table is shared)',
     ]);

@@ -10,8 +10,8 @@ export class FakeServiceView {
   private readonly table = new ServiceTable();
   private readonly listeners = new Set<(key: string) => void>();
   readonly view: { -readonly [key in keyof ServiceView]: ServiceView[key] } = {
-    isKnown: true as boolean,
-    known: async () => {},
+    hasSynced: true as boolean,
+    waitForSync: async () => {},
     keys: () => this.table.keys(),
     service: (key) => {
       this.lookups += 1;

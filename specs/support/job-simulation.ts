@@ -55,7 +55,7 @@ export class JobSimulation {
     await cluster.start();
     cluster.network.buckets.get(bucketsOf(CLUSTER).objects)!.observe('>', {
       onEntry: (entry) => this.onCommit(entry),
-      onGone: () => {},
+      onBucketClosed: () => {},
     });
     const { world } = cluster.newProcess('users');
     this.users = clientOf({ ...world, random: random.fork('users'), cluster: CLUSTER });

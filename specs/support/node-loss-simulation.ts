@@ -50,7 +50,7 @@ export class NodeLossSimulation {
     await world.start();
     world.network.buckets.get(bucketsOf(CLUSTER).objects)!.observe('>', {
       onEntry: (entry) => this.onCommit(entry),
-      onGone: () => {},
+      onBucketClosed: () => {},
     });
     await this.createWorkload();
     const endLoss = world.hold({ id: '', type: 'message-loss', percent: 2 });

@@ -63,7 +63,7 @@ export class RolloutSimulation {
     await cluster.start();
     cluster.network.buckets.get(bucketsOf(CLUSTER).objects)!.observe('pods.>', {
       onEntry: (entry) => checks.onCommit(entry),
-      onGone: () => {},
+      onBucketClosed: () => {},
     });
     const { world } = cluster.newProcess('users');
     this.users = clientOf({ ...world, random: this.random.fork('users'), cluster: CLUSTER });

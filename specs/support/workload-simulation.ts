@@ -60,7 +60,7 @@ export abstract class WorkloadSimulation {
         else this.pods.set(key, decodeRecord(value, key).object);
         this.check(revision);
       },
-      onGone: () => {},
+      onBucketClosed: () => {},
     });
     const { world } = cluster.newProcess('users');
     this.users = clientOf({ ...world, random: random.fork('users'), cluster: CLUSTER });

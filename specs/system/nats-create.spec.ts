@@ -122,7 +122,7 @@ async function readWithoutLeader(directory: string): Promise<string | undefined>
   const { signal } = new AbortController();
   const { context: contextFile } = statePaths(directory);
   const options = { contextFile, name: 'spec', clock, trace: silentTrace, signal, withinMs: 45_000 };
-  const { nats } = await connectWithContext({ ...options, asksServers: true });
+  const { nats } = await connectWithContext({ ...options, useSystemAccount: true });
   try {
     const bucket = await nats.store.bucket('troupe_spec');
     const { warnings } = await nats.store.durability();

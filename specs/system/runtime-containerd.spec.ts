@@ -105,7 +105,7 @@ test(
       const logged: string[] = [];
       const log = (line: string) => logged.push(line);
       const { socket } = containerd;
-      void reapStrayShims({ runtime, socket, clock, signal: stop.signal, log, lookMs: 100 });
+      void reapStrayShims({ runtime, socket, clock, signal: stop.signal, log, checkIntervalMs: 100 });
       expect(await exitSignal).toBe('SIGKILL');
       expect(logged).toEqual([`terminating shim ${stray.pid}, which no longer has a sandbox`]);
       expect(shimsOf(socket)).toEqual(serving);

@@ -23,7 +23,7 @@ interface CallOptions {
   readonly timeoutSeconds: number;
   /** Sent as JSON in a POST. Without a body, the request is a GET. */
   readonly body?: unknown;
-  readonly isUnverified?: boolean;
+  readonly skipTlsVerify?: boolean;
 }
 
 const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
@@ -49,7 +49,7 @@ export function whySimulated(
 
 export async function callServer(
   config: ClientConfig,
-  { timeoutSeconds, body, isUnverified }: CallOptions,
+  { timeoutSeconds, body, skipTlsVerify }: CallOptions,
   caller: ExtensionCaller,
 ): Promise<{ status: number; text: string }> {
   const { fetchText } = await import('../../../messaging/system/http.ts');
@@ -72,7 +72,7 @@ export async function callServer(
       headers,
       signal,
     };
-    return await fetchText({ to, tls: { name, caBundle, isUnverified } }, request, JSON.stringify(body));
+    return await fetchText({ to, tls: { name, caBundle, skipTlsVerify } }, request, JSON.stringify(body));
   } catch (error) {
     throw signal.aborted ? new Error(`no response from ${url} within ${timeoutSeconds}s`) : error;
   } finally {

@@ -78,12 +78,12 @@ function staticAvailability({ spec }: ServiceObject, caller: ExtensionCaller): A
 async function check(object: ServiceObject, caller: ExtensionCaller): Promise<Availability> {
   const known = staticAvailability(object, caller);
   if (known) return known;
-  const { group, version, service, caBundle, insecureSkipTLSVerify: isUnverified } = object.spec!;
+  const { group, version, service, caBundle, insecureSkipTLSVerify: skipTlsVerify } = object.spec!;
   const path = `/apis/${group}/${version}`;
   try {
     const { status } = await callServer(
       { service: { ...service!, path }, caBundle },
-      { timeoutSeconds: TIMEOUT_SECONDS, isUnverified },
+      { timeoutSeconds: TIMEOUT_SECONDS, skipTlsVerify },
       caller,
     );
     // The check is anonymous, because only gateways hold the proxy's certificate.

@@ -53,7 +53,7 @@ export async function startKindHosts({
   try {
     for (const definition of definitions) {
       const opened = await openBuckets(shared);
-      await publish(definition, shared, opened.settled.shards);
+      await publish(definition, shared, opened.settings.shards);
       const known = [
         ...KINDS.map(passiveActor),
         ...WEBHOOK_CONFIGURATIONS,

@@ -34,7 +34,7 @@ export interface SigningOptions {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly sign: SignCredential;
-  readonly spread: PublishRevocations;
+  readonly publishRevocations: PublishRevocations;
   /** Addresses of the NATS servers. */
   readonly servers: readonly string[];
 }
@@ -43,7 +43,7 @@ export interface JoinHandlerOptions extends SigningOptions {
   /** Signs an additional credential for a host, in the NATS system account. */
   readonly signSystem: SignCredential;
   /** Returns the cluster's keys, encrypted for one public key. */
-  readonly share: (sealTo: string) => Sealed;
+  readonly encryptKeysFor: (sealTo: string) => Sealed;
 }
 
 /** Ciphertext that only its recipient can decrypt. */
@@ -108,7 +108,7 @@ export class JoinHandler {
   }
 
   private async join(message: Message): Promise<JoinReply> {
-    const { bucket, clock, share, trace } = this.options;
+    const { bucket, clock, encryptKeysFor, trace } = this.options;
     const id = parseJoin(message.subject);
     const request = readJoinRequest(decode(message.data));
     const { role, name, publicKey, sealTo } = request;
@@ -147,7 +147,7 @@ export class JoinHandler {
     await this.write(member, before?.revision ?? 0);
     trace.log('info', `${role} "${name}" joins`, { token: id });
     const joined = await this.issueCredential(member);
-    return signs ? { ...joined, keys: share(sealTo!) } : joined;
+    return signs ? { ...joined, keys: encryptKeysFor(sealTo!) } : joined;
   }
 
   /** Throws ALREADY_EXISTS if a running host has this name. The first host never joins, so it has no member record. */

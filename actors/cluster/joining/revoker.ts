@@ -16,16 +16,16 @@ export type PublishRevocations = (revoked: readonly RevocationEntry[]) => Promis
 export interface RevokerOptions {
   readonly bucket: Bucket;
   readonly clock: Clock;
-  readonly spread: PublishRevocations;
+  readonly publishRevocations: PublishRevocations;
 }
 
 /** Resolves to the names of the servers that applied the revocation. */
 export async function applyRevocation(
-  { bucket, clock, spread }: RevokerOptions,
+  { bucket, clock, publishRevocations }: RevokerOptions,
   member: Revocable,
 ): Promise<readonly string[]> {
   const record = await updatePlainRecord(bucket, revokedKey, (before) =>
     withRevoked(before, member, clock.now()),
   );
-  return spread(revocationsOf(record));
+  return publishRevocations(revocationsOf(record));
 }

@@ -63,7 +63,7 @@ export class Activation {
   private readonly cache: CachedRecord;
   private readonly requests: RequestDeduplicator;
   private reconciler: Reconciler | undefined;
-  private working = false;
+  private isProcessing = false;
   private wasLoaded = false;
   private closed = false;
 
@@ -82,7 +82,7 @@ export class Activation {
 
   /** True if no message is queued or being processed and no effect is in flight. */
   get idle(): boolean {
-    return !this.working && this.mailbox.depth === 0 && this.pendingEffects === 0;
+    return !this.isProcessing && this.mailbox.depth === 0 && this.pendingEffects === 0;
   }
 
   /** True if the cached record is in a settled state, or if no record is cached. */
@@ -111,13 +111,13 @@ export class Activation {
     }
     this.usedAt = this.host.world.clock.monotonic();
     const logged = this.host.inspector.log?.received(this.key, message, this.cache);
-    if (this.mailbox.push(logged ?? message) && !this.working) void this.drainMailbox();
+    if (this.mailbox.push(logged ?? message) && !this.isProcessing) void this.drainMailbox();
   }
 
   /** Reports a revision of this record from the view. A higher one than the cached one means another host wrote it. */
   observeRevision(revision: number): void {
     this.cache.observeRevision(revision);
-    if (!this.working) this.cache.invalidateIfStale();
+    if (!this.isProcessing) this.cache.invalidateIfStale();
   }
 
   /** Deactivates. Queued messages fail with UNAVAILABLE, so that their senders retry with the new owner. */
@@ -128,7 +128,7 @@ export class Activation {
   }
 
   private async drainMailbox(): Promise<void> {
-    this.working = true;
+    this.isProcessing = true;
     for (let message = this.mailbox.shift(); message; message = this.mailbox.shift()) {
       this.kind.counts.messages += 1;
       this.span = messageSpan(this.host.world, this.id, message);
@@ -147,7 +147,7 @@ export class Activation {
       this.span?.end();
       this.cache.invalidateIfStale();
     }
-    this.working = false;
+    this.isProcessing = false;
     if (this.idle) this.host.onIdle(this);
   }
 

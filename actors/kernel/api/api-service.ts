@@ -70,7 +70,7 @@ export class ApiService {
   private readonly kindVerbs: ReadonlySet<string>;
   private readonly closing = sharedAbortController();
   private readonly reads: ReadHandler;
-  private readonly past: PastReads;
+  private readonly pastReads: PastReads;
   private service: Subscription | undefined;
   /** Requests in flight, excluding streams. */
   private readonly inFlight = new Set<Promise<void>>();
@@ -79,7 +79,7 @@ export class ApiService {
   constructor(options: ApiServiceOptions) {
     this.options = options;
     this.reads = new ReadHandler(options.host, options.events);
-    this.past = new PastReads(options.host);
+    this.pastReads = new PastReads(options.host);
     this.kindVerbs = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
     this.verbs = [...VERBS, ...READS, ...STREAMS, ...this.kindVerbs, ...EVENT_VERBS];
     this.telemetry = new ApiTelemetry(options.host, this.verbs);
@@ -202,14 +202,14 @@ export class ApiService {
     switch (address.verb) {
       case 'get': {
         const reply = isPast
-          ? { value: await this.past.get(kind, address, options) }
+          ? { value: await this.pastReads.get(kind, address, options) }
           : await this.get(kind, address, options);
         return kind.convertAll
           ? { ...reply, value: await converted(reply.value as KubeObject, kind) }
           : reply;
       }
       case 'history':
-        return { value: await this.past.history(kind, address, options) };
+        return { value: await this.pastReads.history(kind, address, options) };
       case 'inspect':
         return { value: await this.options.inspector.inspect(address, user) };
       case 'list':
@@ -243,7 +243,7 @@ export class ApiService {
   ): Promise<ApiReply> {
     const criteria = parseListCriteria(kind, namespace, options, name);
     const reply = isPastRead('list', options)
-      ? { value: await this.past.list(kind, criteria, options) }
+      ? { value: await this.pastReads.list(kind, criteria, options) }
       : await this.reads.list(kind, criteria, options);
     const page = reply.value as { items: KubeObject[] };
     if (kind.convertAll) page.items = await kind.convertAll(page.items);
@@ -260,7 +260,7 @@ export class ApiService {
       const hasPast = asOf > 0 && address.node === undefined && kind.plural !== 'events';
       if (!hasPast || !hasCode(error, 'NOT_FOUND') || asOf > (await this.options.host.bucket.lastRevision()))
         throw error;
-      return { value: await this.past.get(kind, address, { asOf }) };
+      return { value: await this.pastReads.get(kind, address, { asOf }) };
     }
   }
 

@@ -59,7 +59,7 @@ class WatchSender {
   private readonly ended = new AbortController();
   private readonly cleanups: (() => void)[] = [];
   private failure: TroupeError | undefined;
-  private readonly converting: ConversionQueue | undefined;
+  private readonly conversionQueue: ConversionQueue | undefined;
   /** Set if the client accepts batches. */
   private readonly batch: EventBatch | undefined;
   private sent = 0;
@@ -68,7 +68,7 @@ class WatchSender {
   constructor(request: WatchRequest) {
     this.request = request;
     const { convertAll } = request.kind;
-    this.converting =
+    this.conversionQueue =
       convertAll && new ConversionQueue(convertAll, ({ code, message }) => this.fail(code, message));
     const { message, clock, bus } = request;
     if (message.headers[HEADER.batch] === undefined) return;
@@ -90,7 +90,7 @@ class WatchSender {
         this.checkView();
         // A bookmark must not overtake earlier events.
         this.batch?.flush();
-        if (this.converting?.draining) continue;
+        if (this.conversionQueue?.draining) continue;
         if (
           this.isOpen &&
           clock.monotonic() < endsAt &&
@@ -182,7 +182,7 @@ class WatchSender {
     try {
       const type = watchEventType(change, criteria);
       if (!type) return;
-      if (this.converting) this.send(type, watchEventObject(change, type));
+      if (this.conversionQueue) this.send(type, watchEventObject(change, type));
       else this.publish(type, (forGateway) => encodeChange(change, type, kind, forGateway));
     } catch (error) {
       this.fail('UNAVAILABLE', `an event could not be sent: ${String(error)}`);
@@ -193,12 +193,12 @@ class WatchSender {
     if (!this.isOpen) return;
     const publish = (result: KubeObject) =>
       this.publish(type, (forGateway) => encodeEvent(type, result, this.request.kind, forGateway));
-    if (this.converting) this.converting.push(object, publish);
+    if (this.conversionQueue) this.conversionQueue.push(object, publish);
     else publish(object);
   }
 
   private get isFull(): boolean {
-    return this.unflushedBytes + (this.converting?.bytes ?? 0) > FLUSH_BYTES;
+    return this.unflushedBytes + (this.conversionQueue?.bytes ?? 0) > FLUSH_BYTES;
   }
 
   /** Bookmarks are not batched, because a gateway drops those that its client did not ask for. */
@@ -220,7 +220,7 @@ class WatchSender {
   }
 
   private async flush(): Promise<void> {
-    await this.converting?.draining;
+    await this.conversionQueue?.draining;
     this.unflushedBytes = 0;
     await this.request.bus.flush();
   }

@@ -30,7 +30,7 @@ export interface DispatcherHost extends SourceHost {
   readonly registry: Registry;
   readonly router: Router;
   /** True while this host has the lease of the actor's shard. */
-  keeps(id: ActorId): boolean;
+  hasLease(id: ActorId): boolean;
   /** True while new work may start for the actor. */
   accepts(id: ActorId): boolean;
 }
@@ -92,7 +92,7 @@ export class Dispatcher {
   private shouldReconcile(entry: ViewEntry): boolean {
     const { registry, view } = this.host;
     const definition = registry.get(entry.key.slice(0, entry.key.indexOf('.')));
-    if (!definition || !this.host.keeps(idOfKey(entry.key))) return false;
+    if (!definition || !this.host.hasLease(idOfKey(entry.key))) return false;
     if (!view.isWhole || this.host.sharedRule?.verbFor(entry, view)) return true;
     return definition.observe !== undefined && needsReconcile(definition, entry, view);
   }
@@ -119,7 +119,7 @@ export class Dispatcher {
 
   /** A source may call this while other read models are still processing the change, so the filter runs later. */
   private notify(key: string): void {
-    if (this.host.keeps(idOfKey(key))) this.add(key, key);
+    if (this.host.hasLease(idOfKey(key))) this.add(key, key);
   }
 
   private unregister(plural: string): void {
@@ -150,7 +150,7 @@ export class Dispatcher {
     const { host } = this;
     if (isMapped && summary && now && before && sameJson(summary(now), summary(before))) return [];
     const ownedHere = (entry: ViewEntry | undefined) =>
-      entry ? [...actorsOf(entry, host.view)].filter((key) => host.keeps(idOfKey(key))) : [];
+      entry ? [...actorsOf(entry, host.view)].filter((key) => host.hasLease(idOfKey(key))) : [];
     const [actorsBefore, actorsNow] = [ownedHere(before), ownedHere(now)];
     // Summarise now, while the record is decoded.
     const after = actorsNow.length > 0 ? summary?.(now!) : undefined;

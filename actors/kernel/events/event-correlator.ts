@@ -47,7 +47,7 @@ export class EventCorrelator {
   }
 
   /** Takes a token for the object. Returns false if its rate limit is exceeded. */
-  mayWrite({ kind, namespace, name, uid }: InvolvedObject, now: number): boolean {
+  takeToken({ kind, namespace, name, uid }: InvolvedObject, now: number): boolean {
     const key = [kind, namespace, name, uid].join('/');
     const bucket = this.buckets.get(key) ?? { tokens: BURST, filledAt: now };
     setInLru(this.buckets, key, bucket);

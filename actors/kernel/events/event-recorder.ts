@@ -64,7 +64,7 @@ export class EventRecorder {
       reportingInstance: instance,
       lastTimestamp: timestamp(now),
     };
-    if (!this.correlator.mayWrite(involved, now)) this.dropped += 1;
+    if (!this.correlator.takeToken(involved, now)) this.dropped += 1;
     else if (series.isWriting) series.newer = event;
     else if (this.pendingWrites >= inFlight) this.dropped += 1;
     else void this.write(series, event);

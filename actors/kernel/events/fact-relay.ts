@@ -27,7 +27,7 @@ interface Summary {
 export class FactRelay {
   private readonly host: Host;
   private isSupervising = false;
-  private term: AbortController | undefined;
+  private relayController: AbortController | undefined;
   private failures = 0;
 
   constructor(host: Host) {
@@ -47,25 +47,25 @@ export class FactRelay {
     if (this.isSupervising) return;
     this.isSupervising = true;
     for (let setting = factSettingIn(view); setting && !stopped.aborted; setting = factSettingIn(view)) {
-      if (!this.host.owns(clusterId(cluster))) this.term?.abort();
-      else if (!this.term) void this.runTerm(setting);
+      if (!this.host.owns(clusterId(cluster))) this.relayController?.abort();
+      else if (!this.relayController) void this.runRelay(setting);
       await world.clock.sleep(CHECK_MS, stopped);
     }
-    this.term?.abort();
+    this.relayController?.abort();
     this.isSupervising = false;
   }
 
-  private async runTerm(setting: FactSetting): Promise<void> {
-    this.term = new AbortController();
+  private async runRelay(setting: FactSetting): Promise<void> {
+    this.relayController = new AbortController();
     try {
-      await this.relay(setting, this.term.signal);
+      await this.relay(setting, this.relayController.signal);
     } catch (error) {
       this.failures += 1;
       // One failure is usual when the relay moves to another host.
       if (this.failures % WARN_EVERY_FAILURES === 2)
         this.host.world.trace.log('warn', 'storing facts failed', { message: String(error) });
     }
-    this.term = undefined;
+    this.relayController = undefined;
   }
 
   private async relay(setting: FactSetting, signal: AbortSignal): Promise<void> {

@@ -3,8 +3,9 @@
 // a running host look dead. The receiver measures time, so clocks are never compared. A missing heartbeat counts only
 // while this process was subscribed and running, so a host that was paused does not declare the others dead.
 //
-// A host whose heartbeat is late is pinged on its own subject, `hostHere`. "No responders" means that its connection is
-// closed and its process has most likely exited, so its lease ends early. If it reconnects, it starts with no shards.
+// A host whose heartbeat is late is pinged on its own subject, `hostPresence`. "No responders" means that its
+// connection is closed and its process has most likely exited, so its lease ends early. If it reconnects, it starts
+// with no shards.
 //
 // A host that does not receive its own heartbeats for `selfFenceMs` fences itself: it was paused or disconnected, and
 // others may have taken over. It reports this in its heartbeats as the state `deaf`, and starts with no shards when it
@@ -54,7 +55,7 @@ export interface HostMembershipOptions {
   /** Called when a host joins, leaves or changes state, and once per heartbeat interval. */
   readonly onChange: () => void;
   /** Called when this host recovers from self-fencing or a disconnect. Its shards may have new owners. */
-  readonly onLapsed: () => void;
+  readonly onLeasesLapsed: () => void;
   /** Called when a newer process has this host's name, so this one must stop. */
   readonly onReplaced: () => void;
 }
@@ -97,7 +98,7 @@ export class HostMembership {
     const { bus, subjects, clock } = this.options;
     this.subscriptions = [
       bus.subscribe(subjects.hostBeats, (message) => this.onMessage(message)),
-      bus.subscribe(subjects.hostHere(this.options.host), (message) => message.respond(EMPTY)),
+      bus.subscribe(subjects.hostPresence(this.options.host), (message) => message.respond(EMPTY)),
     ];
     this.stopStatus = bus.onStatus((status) => {
       this.listeningSince = clock.monotonic();
@@ -109,17 +110,17 @@ export class HostMembership {
 
   /** Handles a reconnect. After half a heartbeat interval offline, other hosts may have declared this one dead. */
   private onReconnect(): void {
-    const { clock, limits, onLapsed } = this.options;
+    const { clock, limits, onLeasesLapsed } = this.options;
     const lostMs = this.lostAt === undefined ? 0 : clock.monotonic() - this.lostAt;
     this.lostAt = undefined;
     // Pings may have failed because of the old connection, so discard their results.
     this.deadIncarnations.clear();
-    if (lostMs >= limits.heartbeatMs / 2) onLapsed();
+    if (lostMs >= limits.heartbeatMs / 2) onLeasesLapsed();
     this.beat(this.state());
   }
 
   /** False if this host has not received its own heartbeat for `selfFenceMs` and must not act. */
-  get fresh(): boolean {
+  get hasRecentHeartbeat(): boolean {
     return this.options.clock.monotonic() - this.renewedAt < this.options.limits.selfFenceMs;
   }
 
@@ -203,12 +204,12 @@ export class HostMembership {
     try {
       for (let attempt = 0; attempt < PING_ATTEMPTS; attempt += 1) {
         if (attempt > 0) await clock.sleep(limits.heartbeatMs / 2, this.stopping.signal);
-        if (await this.ping(bus, subjects.hostHere(name))) return;
+        if (await this.ping(bus, subjects.hostPresence(name))) return;
       }
     } finally {
       this.pinging.delete(name);
     }
-    if (this.stopping.signal.aborted || this.peers.get(name) !== received || !this.fresh) return;
+    if (this.stopping.signal.aborted || this.peers.get(name) !== received || !this.hasRecentHeartbeat) return;
     this.peers.delete(name);
     this.deadIncarnations.add(received.beat.incarnation);
     if (this.deadIncarnations.size > MAX_DEAD_INCARNATIONS)
@@ -226,7 +227,7 @@ export class HostMembership {
   }
 
   private state(): HostHeartbeat['state'] {
-    if (!this.fresh) return 'deaf';
+    if (!this.hasRecentHeartbeat) return 'deaf';
     return this.leaving ? 'leaving' : 'serving';
   }
 
@@ -276,14 +277,14 @@ export class HostMembership {
   }
 
   private renew(sentAt: number): void {
-    const { clock, limits, onChange, onLapsed } = this.options;
+    const { clock, limits, onChange, onLeasesLapsed } = this.options;
     const now = clock.monotonic();
     if (sentAt <= this.renewedAt || now - sentAt >= limits.selfFenceMs) return;
-    const lapsed = !this.fresh;
+    const lapsed = !this.hasRecentHeartbeat;
     if (lapsed) {
       this.listeningSince = now;
       this.deadIncarnations.clear();
-      onLapsed();
+      onLeasesLapsed();
     }
     this.renewedAt = sentAt;
     if (!lapsed) return;

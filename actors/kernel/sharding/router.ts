@@ -50,7 +50,7 @@ export interface Sender {
 /** The state shared by the attempts of one request. */
 interface Attempts {
   /** An attempt may have been applied. */
-  isUnsure: boolean;
+  mayBeApplied: boolean;
   readonly stamp?: (isRetry: boolean) => Stamp;
 }
 
@@ -85,7 +85,7 @@ export class Router {
       typeof identity === 'object'
         ? (isRetry: boolean) => ({ ...identity, isRetry: isRetry || identity.isRetry })
         : ticket && ((isRetry: boolean) => ticket.stamp(since, isRetry));
-    const attempts: Attempts = { isUnsure: false, stamp };
+    const attempts: Attempts = { mayBeApplied: false, stamp };
     try {
       const message = await this.requestWithRetries(
         subject,
@@ -97,7 +97,7 @@ export class Router {
       return { value: decodeReply(message), headers: message.headers };
     } catch (error) {
       if (!(error instanceof TroupeError) || isFinal(error) || !(hasCopies(identity) || stamp)) throw error;
-      if (attempts.isUnsure && isNotApplied(error)) throw unknownOutcome(error);
+      if (attempts.mayBeApplied && isNotApplied(error)) throw unknownOutcome(error);
       const isBehind = ticket && staleStampRevision(error) !== undefined;
       throw isBehind
         ? new TroupeError('UNAVAILABLE', `this host is behind the store: ${error.message}`)
@@ -118,7 +118,7 @@ export class Router {
     data: Uint8Array,
     sender: Sender,
     recipient: string,
-    attempts: Attempts = { isUnsure: false },
+    attempts: Attempts = { mayBeApplied: false },
   ): Promise<Message> {
     const { bus, clock, limits, newId } = this.options;
     const withinMs = sender.withinMs ?? limits.askMs;
@@ -143,18 +143,20 @@ export class Router {
       try {
         const timeoutMs = Math.max(1, Math.min(limits.tryMs, leftMs));
         const timeout = String(Math.max(1, Math.round(leftMs)));
-        const stamp = attempts.stamp && { [HEADER.session]: stampHeader(attempts.stamp(attempts.isUnsure)) };
+        const stamp = attempts.stamp && {
+          [HEADER.session]: stampHeader(attempts.stamp(attempts.mayBeApplied)),
+        };
         const message = await bus.request(subject, data, {
           timeoutMs,
           headers: Object.assign({}, headers, stamp, { [HEADER.timeout]: timeout }),
         });
         if (message.headers[HEADER.serviceErrorCode] !== '503') return message;
         const status = decode(message.data) as Status | undefined;
-        attempts.isUnsure ||= status?.details?.moved === true;
+        attempts.mayBeApplied ||= status?.details?.moved === true;
         if (sender.isPatient || isLast() || isStoreFull(status)) return message;
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-        attempts.isUnsure ||= error.code === 'TIMEOUT';
+        attempts.mayBeApplied ||= error.code === 'TIMEOUT';
         // The receiver may have got a request that timed out, so a sender with its own backoff decides on the retry.
         const isFinalAttempt = isLast() || (sender.isPatient && hasCode(error, 'TIMEOUT'));
         if (isFinalAttempt) throw noReplyError(error, recipient, withinMs);

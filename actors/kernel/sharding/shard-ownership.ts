@@ -17,7 +17,7 @@ export interface ShardOwnershipOptions {
   readonly deadlines: Deadlines;
   readonly signal: AbortSignal;
   /** True while the actor belongs to this host. */
-  readonly keeps: (id: ActorId) => boolean;
+  readonly hasLease: (id: ActorId) => boolean;
   readonly listen: (shard: number) => Subscription;
   /** Queues a reconcile, because the shard's previous owner may have had changes queued for the actor. */
   readonly reconcile: (key: string) => void;
@@ -34,7 +34,7 @@ export class ShardOwnership {
   /** Newly acquired shards whose actors have not been scanned yet. */
   private readonly acquired = new Set<number>();
   /** Shards that were handed over with no work in flight. */
-  private readonly finished = new Set<number>();
+  private readonly drainedShards = new Set<number>();
 
   constructor(options: ShardOwnershipOptions) {
     this.options = options;
@@ -42,12 +42,12 @@ export class ShardOwnership {
 
   /** True if the previous owner finished all effects of the shard's actors before the handover. */
   wasDrained(shard: number): boolean {
-    return this.finished.has(shard);
+    return this.drainedShards.has(shard);
   }
 
   begin(shard: number, finished: boolean): void {
     const { world, listen } = this.options;
-    if (finished) this.finished.add(shard);
+    if (finished) this.drainedShards.add(shard);
     this.mailboxes.set(shard, listen(shard));
     if (this.acquired.size === 0) world.clock.after(0, () => this.scanAcquired());
     this.acquired.add(shard);
@@ -71,7 +71,7 @@ export class ShardOwnership {
   end(shard: number): void {
     this.mailboxes.get(shard)?.unsubscribe();
     this.mailboxes.delete(shard);
-    this.finished.delete(shard);
+    this.drainedShards.delete(shard);
     this.options.catalog.dropShard(shard);
   }
 
@@ -82,7 +82,7 @@ export class ShardOwnership {
 
   /** Scans the view once for the actors of newly acquired shards: indexes deadlines and activates unsettled actors. */
   private scanAcquired(): void {
-    const { view, catalog, deadlines, limits, signal, keeps } = this.options;
+    const { view, catalog, deadlines, limits, signal, hasLease } = this.options;
     const acquired = new Set(this.acquired);
     this.acquired.clear();
     if (signal.aborted) return;
@@ -90,10 +90,10 @@ export class ShardOwnership {
     for (const entry of view.everything()) {
       const id = idOfKey(entry.key);
       const shard = shardOf(id, limits.shards);
-      if (!acquired.has(shard) || !keeps(id) || !catalog.definition(id.plural)) continue;
+      if (!acquired.has(shard) || !hasLease(id) || !catalog.definition(id.plural)) continue;
       const { actor } = entry.record;
       deadlines.set(entry.key, entry.record, entry.revision);
-      if (!actor.settled && !actor.quarantine && !this.finished.has(shard)) unsettled.push(id);
+      if (!actor.settled && !actor.quarantine && !this.drainedShards.has(shard)) unsettled.push(id);
       this.options.reconcile(entry.key);
       entry.compact();
     }
@@ -102,10 +102,10 @@ export class ShardOwnership {
 
   /** Activates in batches, because each actor is read from the store. */
   private wake(unsettled: ActorId[]): void {
-    const { world, catalog, signal, keeps, nextId } = this.options;
+    const { world, catalog, signal, hasLease, nextId } = this.options;
     if (signal.aborted) return;
     for (const id of unsettled.splice(0, WAKE_BATCH_SIZE)) {
-      if (keeps(id)) catalog.activate(id).deliver(wakeMessage(nextId()));
+      if (hasLease(id)) catalog.activate(id).deliver(wakeMessage(nextId()));
     }
     if (unsettled.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(unsettled));
   }

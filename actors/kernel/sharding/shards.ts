@@ -18,7 +18,7 @@ export interface ShardsOptions {
   /** Filters the serving hosts to those that can read all stored records. */
   readonly capableHosts: (serving: readonly string[]) => readonly string[];
   /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */
-  readonly onTake: (shard: number, finished: boolean) => void;
+  readonly onAcquire: (shard: number, finished: boolean) => void;
   /** Stops accepting work for the shard and drains it. Resolves when it is drained, or after a timeout. */
   readonly onRelease: (shard: number) => Promise<void>;
   /** True if the shard has no queued messages or effects in flight. */
@@ -49,7 +49,7 @@ export class Shards {
 
   /** True while this host may act for the shard. */
   holds(shard: number): boolean {
-    return this.held.has(shard) && this.options.hosts.fresh;
+    return this.held.has(shard) && this.options.hosts.hasRecentHeartbeat;
   }
 
   /** True while this host may also start new work for the shard. */
@@ -91,7 +91,7 @@ export class Shards {
   /** Acquires and releases shards to match the desired owners. The returned promise covers one round. */
   async balance(): Promise<void> {
     const { hosts, leases, limits, capableHosts, host } = this.options;
-    if (!hosts.fresh) return this.dropAll();
+    if (!hosts.hasRecentHeartbeat) return this.dropAll();
     if (!leases.isCurrent) return;
     const preferences = this.preferencesOf(capableHosts(hosts.serving()));
     const work: Promise<void>[] = [];
@@ -213,7 +213,7 @@ export class Shards {
   private activate(shard: number, finished: boolean): void {
     if (this.held.has(shard)) return;
     this.held.add(shard);
-    this.options.onTake(shard, finished);
+    this.options.onAcquire(shard, finished);
   }
 
   /** Drops a shard whose lease was taken by a host that considers this one dead. */

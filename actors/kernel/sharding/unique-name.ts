@@ -34,13 +34,13 @@ export async function untilNameIsFree(options: NameOptions): Promise<void> {
   }
 }
 
-/** True if a host with that name responds on its ping subject, `hostHere`. */
+/** True if a host with that name responds on its ping subject, `hostPresence`. */
 export async function isHostResponding(
   host: string,
   { bus, subjects, withinMs }: Pick<NameOptions, 'bus' | 'subjects'> & { readonly withinMs: number },
 ): Promise<boolean> {
   try {
-    await bus.request(subjects.hostHere(host), EMPTY, { timeoutMs: withinMs });
+    await bus.request(subjects.hostPresence(host), EMPTY, { timeoutMs: withinMs });
     return true;
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return false;

@@ -79,7 +79,7 @@ export class Compactor {
   private async pass(): Promise<boolean> {
     const { bucket, cluster, view, world, limits } = this.host;
     const id = clusterId(cluster);
-    if (!this.host.keeps(id)) this.reset();
+    if (!this.host.hasLease(id)) this.reset();
     if (this.isStopped || !this.host.owns(id) || !view.isWhole) return false;
     const stored = retentionIn(view.get(keyOf(id))?.record);
     const retention = this.unsaved ? { ...stored, ...this.unsaved } : stored;

@@ -14,7 +14,7 @@ export interface HostBuckets {
 export interface OpenBuckets {
   readonly buckets: HostBuckets;
   /** The settings that were fixed when the cluster was created. */
-  readonly settled: ClusterSettings;
+  readonly settings: ClusterSettings;
 }
 
 export interface OpenBucketsOptions {
@@ -33,10 +33,10 @@ export async function openBuckets(
   const names = bucketsOf(cluster);
   const inMemory = { history: 1, storage: 'memory', replicas } as const;
   const objects = await world.store.bucket(names.objects, { replicas });
-  const [leases, events, settled] = await Promise.all([
+  const [leases, events, settings] = await Promise.all([
     world.store.bucket(names.leases, inMemory),
     world.store.bucket(names.events, { ...inMemory, maxAgeMs: limits.eventTtlMs }),
     ensureCluster(objects, world, cluster, { shards: limits.shards, ...defaults }),
   ]);
-  return { buckets: { objects, leases, events }, settled };
+  return { buckets: { objects, leases, events }, settings };
 }

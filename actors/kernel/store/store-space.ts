@@ -46,8 +46,8 @@ class StoreSpace {
   private readonly raw: Bucket;
   private readonly options: StoreSpaceOptions;
   private readonly queued = new Map<string, Promise<void>>();
-  private last: Promise<void> = Promise.resolve();
-  private compaction: { readonly term: Compaction; readonly drop: () => void } | undefined;
+  private lastStep: Promise<void> = Promise.resolve();
+  private cachedCompaction: { readonly compaction: Compaction; readonly drop: () => void } | undefined;
   /** The revision at which this host last found the reserve intact. */
   private heldAt = 0;
   private hadQuota = false;
@@ -70,7 +70,7 @@ class StoreSpace {
       put: (...args) => this.write(args[0], args[1], () => raw.put(...args)),
       delete: (...args) => this.write(args[0], undefined, () => raw.delete(...args)),
     };
-    options.stopped.addEventListener('abort', () => this.compaction?.drop());
+    options.stopped.addEventListener('abort', () => this.cachedCompaction?.drop());
   }
 
   private async keepReserve(hasQuota: boolean): Promise<void> {
@@ -78,7 +78,7 @@ class StoreSpace {
     if (hasQuota !== this.hadQuota) this.heldAt = 0;
     this.hadQuota = hasQuota;
     const revision = this.options.view.get(RESERVE_KEY)?.revision;
-    if (revision === undefined || revision > this.heldAt) await this.hold(0);
+    if (revision === undefined || revision > this.heldAt) await this.restoreReserve(0);
   }
 
   /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */
@@ -101,7 +101,7 @@ class StoreSpace {
     if (value && !this.freesSpace(key, value)) {
       await this.removeHistory();
       this.checkDisk(diskBytesFor(bytes));
-      if (this.isReserveInUse) await this.hold(bytes);
+      if (this.isReserveInUse) await this.restoreReserve(bytes);
       if (!this.isReserveInUse) return send();
       throw storeFull(
         'only deletions are accepted. Delete objects, or raise the limit of the stream or account',
@@ -142,7 +142,7 @@ class StoreSpace {
     throw storeFull(`the disk of the state directory has ${free} left. Free space on it, or delete objects`);
   }
 
-  private hold(spareBytes: number): Promise<void> {
+  private restoreReserve(spareBytes: number): Promise<void> {
     return this.step('restore the reserve', async () => {
       this.heldAt = (await holdReserve(this.raw, spareBytes)) ?? this.heldAt;
     });
@@ -154,26 +154,26 @@ class StoreSpace {
     const hasPolicy = retentionIn(view.get(keyOf(clusterId(cluster)))?.record) !== undefined;
     if (!hasPolicy || this.freeDiskBytes < MIN_DISK_BYTES_TO_DELETE) return;
     await this.step('remove the history', async () => {
-      const { term } = this.compaction ?? this.startCompaction();
+      const { compaction } = this.cachedCompaction ?? this.startCompaction();
       const revision = await this.raw.lastRevision();
-      while (await term.pass(revision, { maxBytes: 0 }));
+      while (await compaction.pass(revision, { maxBytes: 0 }));
     });
   }
 
-  private startCompaction(): { readonly term: Compaction } {
+  private startCompaction(): { readonly compaction: Compaction } {
     const { world, limits } = this.options;
-    const term = new Compaction(this.raw, world.clock, limits, false);
+    const compaction = new Compaction(this.raw, world.clock, limits, false);
     const drop = () => {
       timer.cancel();
       unsubscribe();
-      term.stop();
-      this.compaction = undefined;
+      compaction.stop();
+      this.cachedCompaction = undefined;
     };
     const timer = world.clock.after(INDEX_MS, drop);
     // A server that crashed may have lost writes or removals.
     const unsubscribe = world.bus.onStatus(drop);
-    this.compaction = { term, drop };
-    return this.compaction;
+    this.cachedCompaction = { compaction, drop };
+    return this.cachedCompaction;
   }
 
   /**
@@ -185,14 +185,14 @@ class StoreSpace {
     const { world, stopped } = this.options;
     let run = this.queued.get(name);
     if (!run) {
-      run = this.last
+      run = this.lastStep
         .then(() => {
           this.queued.delete(name);
           return stopped.aborted ? undefined : work();
         })
         .catch((error) => world.trace.log('warn', `cannot ${name}`, { message: String(error) }));
       this.queued.set(name, run);
-      this.last = run;
+      this.lastStep = run;
     }
     const done = new AbortController();
     const isLate = await Promise.race([

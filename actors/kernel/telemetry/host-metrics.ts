@@ -87,7 +87,7 @@ async function actorFamilies(host: Host): Promise<Family[]> {
   let decoded = 0;
   for (const entry of [...host.view.everything()]) {
     const id = idOfKey(entry.key);
-    if (!host.keeps(id) || !host.registry.get(id.plural)) continue;
+    if (!host.hasLease(id) || !host.registry.get(id.plural)) continue;
     let summary = summaries.get(entry);
     if (!summary) {
       if (++decoded % DECODED_PER_TURN === 0) await host.world.clock.sleep(0);

@@ -12,7 +12,7 @@ import { Timers } from './timers.ts';
 /** The parts of the host that this class uses. */
 export interface DeadlinesHost {
   /** True while this host holds the actor's shard, even if it is self-fenced. */
-  keeps(id: ActorId): boolean;
+  hasLease(id: ActorId): boolean;
   /** True if new work may start for the actor on this host. */
   accepts(id: ActorId): boolean;
   deliver(id: ActorId, event: AnyEventObject, answer: (answer: ActorReply) => void): void;
@@ -48,7 +48,7 @@ export class Deadlines {
     const id = idOfKey(key);
     if (!host.accepts(id)) {
       // Retry if the shard is still held: this host was paused or disconnected, or is handing it over.
-      if (host.keeps(id)) this.timers.retry(key, deadline);
+      if (host.hasLease(id)) this.timers.retry(key, deadline);
       else this.timers.forget(key);
       return;
     }

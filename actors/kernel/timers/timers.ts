@@ -31,7 +31,7 @@ export class Timers {
   private readonly fire: (key: string, id: string) => void;
   private readonly delayMs: () => number;
   private readonly heap = new Heap<Due>((left, right) => left.at < right.at);
-  private readonly known = new Map<string, IndexedDeadlines>();
+  private readonly deadlinesByKey = new Map<string, IndexedDeadlines>();
   private readonly failures = new Map<string, number>();
   private pruneAtSize = MIN_PRUNE_SIZE;
   private alarm: { at: number; timer: Timer } | undefined;
@@ -49,7 +49,7 @@ export class Timers {
   /** The number of deadlines, over all actors. */
   get size(): number {
     let size = 0;
-    for (const { deadlines } of this.known.values()) size += deadlines.size;
+    for (const { deadlines } of this.deadlinesByKey.values()) size += deadlines.size;
     return size;
   }
 
@@ -61,7 +61,7 @@ export class Timers {
     storedAt?: number,
   ): void {
     this.checkClockJump();
-    const before = this.known.get(key);
+    const before = this.deadlinesByKey.get(key);
     if (before && revision < before.revision) return;
     const entries = Object.entries(deadlines ?? {});
     if (entries.length === 0) {
@@ -69,7 +69,7 @@ export class Timers {
       return;
     }
     const known = { revision, deadlines: new Map(entries), storedAt };
-    this.known.set(key, known);
+    this.deadlinesByKey.set(key, known);
     for (const [id, at] of entries) {
       if (before?.deadlines.get(id) !== at) this.heap.push({ at, key, id });
     }
@@ -83,20 +83,20 @@ export class Timers {
     const live: Due[] = [];
     for (let due = this.heap.pop(); due; due = this.heap.pop()) {
       const isRetried = this.failures.has(due.key);
-      if (isRetried || this.known.get(due.key)?.deadlines.get(due.id) === due.at) live.push(due);
+      if (isRetried || this.deadlinesByKey.get(due.key)?.deadlines.get(due.id) === due.at) live.push(due);
     }
     for (const due of live) this.heap.push(due);
     this.pruneAtSize = Math.max(MIN_PRUNE_SIZE, 2 * live.length);
   }
 
   forget(key: string): void {
-    this.known.delete(key);
+    this.deadlinesByKey.delete(key);
     this.failures.delete(key);
   }
 
   /** Fires a deadline again with backoff, because its event could not be committed. */
   retry(key: string, id: string): void {
-    if (!this.known.get(key)?.deadlines.has(id)) return;
+    if (!this.deadlinesByKey.get(key)?.deadlines.has(id)) return;
     const failures = (this.failures.get(key) ?? 0) + 1;
     this.failures.set(key, failures);
     this.heap.push({ at: this.clock.now() + backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), key, id });
@@ -107,7 +107,7 @@ export class Timers {
     this.alarm?.timer.cancel();
     this.alarm = undefined;
     this.heap.clear();
-    this.known.clear();
+    this.deadlinesByKey.clear();
     this.failures.clear();
   }
 
@@ -125,7 +125,7 @@ export class Timers {
     const clockOriginMs = this.clock.now() - this.clock.monotonic();
     const isSetBack = isClockAhead(this.clockOriginMs, clockOriginMs);
     this.clockOriginMs = clockOriginMs;
-    if (isSetBack) for (const [key, known] of this.known) this.fireIfSkewed(key, known);
+    if (isSetBack) for (const [key, known] of this.deadlinesByKey) this.fireIfSkewed(key, known);
   }
 
   private setAlarm(): void {
@@ -145,7 +145,7 @@ export class Timers {
     const now = this.clock.now() - this.delayMs();
     for (let due = this.heap.first; due && due.at <= now; due = this.heap.first) {
       this.heap.pop();
-      const at = this.known.get(due.key)?.deadlines.get(due.id);
+      const at = this.deadlinesByKey.get(due.key)?.deadlines.get(due.id);
       if (at !== undefined && at <= now) this.fire(due.key, due.id);
     }
     this.setAlarm();

@@ -133,7 +133,11 @@ class RunningAgent implements Agent {
     this.images = new NodeImages(scope, options.disk, options.imageThresholds, (images) =>
       this.registration.setImages(images),
     );
-    this.scope = { ...scope, images: this.images, protect: (worker) => this.networking.protect(worker) };
+    this.scope = {
+      ...scope,
+      images: this.images,
+      protect: (worker) => this.networking.enforcePolicies(worker),
+    };
     this.podWorkers = new PodWorkers(this.scope, this.wire, new Reservations(allocatable, clock));
     this.registration = this.newRegistration(allocatable);
     this.networking = new NodeNetworking({
@@ -144,7 +148,7 @@ class RunningAgent implements Agent {
       onFailure: (type, failure) => this.registration.setNetworkCondition(type, failure),
     });
     this.membership = this.newMembership();
-    this.wire.onTaken = () => this.membership.check();
+    this.wire.onNodeNameTaken = () => this.membership.check();
     this.ready = new Promise((resolve, reject) => {
       this.resolveReady = resolve;
       this.rejectReady = reject;
@@ -248,7 +252,7 @@ class RunningAgent implements Agent {
     const pressure = levels && {
       levels,
       thresholds,
-      makeRoom: () => this.images.reclaimSpace(),
+      reclaimImageSpace: () => this.images.reclaimSpace(),
       onChange: (pressures: ReadonlySet<Pressure>) => this.registration.setPressures(pressures),
     };
     const { bus, random } = world;
@@ -259,7 +263,7 @@ class RunningAgent implements Agent {
       mountsTokens: this.options.mountsTokens,
       isOpen: () => this.membership.isOpen,
       epoch: () => this.wire.epoch,
-      onTaken: () => this.membership.check(),
+      onNodeNameTaken: () => this.membership.check(),
       telemetry: this.telemetry,
       ...subsystems,
     };
@@ -284,7 +288,7 @@ class RunningAgent implements Agent {
       handleAgentRequest(inbox, message),
     );
     if (!isNew) return;
-    this.heartbeat?.beatNow();
+    this.heartbeat?.sendNow();
     listRuntimeInventory(scope).then(
       (all) => this.orphans?.reconcileAfterJoin(all),
       (error: unknown) =>

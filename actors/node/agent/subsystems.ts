@@ -26,7 +26,7 @@ export interface SubsystemOptions {
   readonly random: Random;
   readonly machineUse: (() => Promise<MachineUse | undefined>) | undefined;
   /** Undefined if the machine's available resources are not measured. */
-  readonly pressure: Omit<PressureOptions, 'node' | 'roster'> | undefined;
+  readonly pressure: Omit<PressureOptions, 'node' | 'podWorkers'> | undefined;
 }
 
 /** The subsystems stop when the agent's signal is aborted. */
@@ -39,7 +39,7 @@ export function startSubsystems(options: SubsystemOptions): AgentSubsystems {
   const sampler = new UsageSampler(scope, podWorkers, machineUse ?? (async () => undefined));
   void new LogRotator(scope, podWorkers, rotations).run();
   void new EphemeralStorageMonitor(scope, podWorkers).run();
-  if (pressure) void new EvictionManager({ node: scope, roster: podWorkers, ...pressure }).run();
+  if (pressure) void new EvictionManager({ node: scope, podWorkers: podWorkers, ...pressure }).run();
   return {
     streams: new NodeStreams({ node: scope, podWorkers, acceptor, logs }),
     usage: () => sampler.now(),

@@ -5,9 +5,9 @@ import type { Service } from '../../../schemas/service/kind.ts';
 
 export interface ServiceView {
   /** False until this agent or a previous one has received a complete list. */
-  readonly isKnown: boolean;
-  /** Resolves when `isKnown` becomes true or `signal` is aborted. */
-  known(signal: AbortSignal): Promise<void>;
+  readonly hasSynced: boolean;
+  /** Resolves when `hasSynced` becomes true or `signal` is aborted. */
+  waitForSync(signal: AbortSignal): Promise<void>;
   /** `namespace/name` of every Service that exists or that an EndpointSlice refers to. */
   keys(): Iterable<string>;
   service(key: string): Service | undefined;

@@ -40,7 +40,7 @@ export class PlacedPods {
   }
 
   /** The pods of one node. */
-  on(node: string): Iterable<PlacedPod> {
+  podsOn(node: string): Iterable<PlacedPod> {
     return this.nodes.get(node)?.pods.values() ?? [];
   }
 
@@ -101,7 +101,8 @@ export class PlacedPods {
     if (sign === 1) pods.set(pod.key, pod);
     else pods.delete(pod.key);
     countPod(used, pod.requests, sign);
-    if (pod.replicaOwner !== undefined && !pod.isEnding) this.countReplica(pod.replicaOwner, pod.node, sign);
+    if (pod.replicaOwner !== undefined && !pod.isTerminating)
+      this.countReplica(pod.replicaOwner, pod.node, sign);
     if (pod.rules) this.countRules(pod.rules, pod.node, sign);
     for (const { set, nodes } of this.cachedCounts.values()) {
       if (selects(set, pod, this.namespaceLabels)) addTo(nodes, pod.node, sign);

@@ -8,7 +8,7 @@
 import type { Term, WeightedTerm } from './affinity-rules.ts';
 import { type Filter, normalizeScores, type Score } from './plugin.ts';
 import type { PodInfo } from './pod-info.ts';
-import { intersection, onlySettled, selects } from './pod-set.ts';
+import { intersection, onlyVerified, selects } from './pod-set.ts';
 import { unresolvable } from './refusals.ts';
 import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
 
@@ -63,7 +63,7 @@ const requiredAffinity: Filter = ({ rules, ...pod }, snapshot) => {
   if (!rules || rules.attracts.length === 0) return undefined;
   const set = intersection(rules.attracts.map((term) => term.set))!;
   // Pods whose binding is not verified yet count only if no verified pod matches.
-  const settled = snapshot.count(onlySettled(set));
+  const settled = snapshot.count(onlyVerified(set));
   const counts = settled.size > 0 ? settled : snapshot.count(set);
   const domains = rules.attracts.map(({ topologyKey }) => countByDomain(snapshot, topologyKey, counts));
   const hasNoMatch = domains.every((domain) => ![...domain.values()].some((count) => count > 0));

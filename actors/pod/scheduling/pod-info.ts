@@ -53,7 +53,7 @@ export function podInfoOf(pod: KubeObject): PodInfo {
     labels,
     uid,
     replicaOwner: replicaOwnerOf(pod.metadata),
-    isEnding: deletionTimestamp !== undefined,
+    isTerminating: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,
     nodeName: spec.nodeName,
     nodeSelector: spec.nodeSelector ?? {},

@@ -10,7 +10,7 @@ import type { Labels } from './scheduler-snapshot.ts';
 export interface SelectablePod {
   readonly namespace: string;
   readonly labels: Labels;
-  readonly isEnding: boolean;
+  readonly isTerminating: boolean;
   /** UID of the controller whose replicas are spread by default. */
   readonly replicaOwner?: string;
   /**
@@ -28,9 +28,9 @@ export interface PodSet {
   /** A pod must match all of these. */
   readonly selectors: readonly Selector[];
   /** Excludes terminating pods. */
-  readonly livingOnly: boolean;
+  readonly excludeTerminating: boolean;
   /** Excludes pods whose binding is not verified yet. */
-  readonly settledOnly: boolean;
+  readonly verifiedOnly: boolean;
 }
 
 /** Compiles a label selector. An invalid one selects nothing. */
@@ -44,8 +44,8 @@ export function selects(
   pod: SelectablePod,
   namespaceLabels: (namespace: string) => Labels,
 ): boolean {
-  if (set.livingOnly && pod.isEnding) return false;
-  if (set.settledOnly && pod.standing !== 'settled') return false;
+  if (set.excludeTerminating && pod.isTerminating) return false;
+  if (set.verifiedOnly && pod.standing !== 'settled') return false;
   const { namespaces, namespaceSelector } = set;
   const isInNamespace =
     namespaces.has(pod.namespace) ||
@@ -61,7 +61,7 @@ export function setOfTerm(term: PodAffinityTerm, owner: { namespace: string; lab
     namespaces: isOwn ? [owner.namespace] : namespaces,
     namespaceSelector: namespaceSelector && compileLabelSelector(namespaceSelector),
     selectors: [withLabelKeys(compileLabelSelector(labelSelector), term, owner.labels)],
-    livingOnly: false,
+    excludeTerminating: false,
   });
 }
 
@@ -106,18 +106,23 @@ export function withLabelKeys(
 }
 
 /** Restricts a set to pods whose binding has been verified. */
-export function onlySettled(set: PodSet): PodSet {
-  return { ...set, id: `${set.id} settled`, settledOnly: true };
+export function onlyVerified(set: PodSet): PodSet {
+  return { ...set, id: `${set.id} settled`, verifiedOnly: true };
 }
 
 export function podSet(parts: {
   readonly namespaces: Iterable<string>;
   readonly namespaceSelector: Selector | undefined;
   readonly selectors: readonly Selector[];
-  readonly livingOnly: boolean;
+  readonly excludeTerminating: boolean;
 }): PodSet {
-  const { namespaceSelector, selectors, livingOnly } = parts;
+  const { namespaceSelector, selectors, excludeTerminating } = parts;
   const namespaces = new Set(parts.namespaces);
-  const id = JSON.stringify([[...namespaces].sort(), namespaceSelector ?? null, selectors, livingOnly]);
-  return { id, namespaces, namespaceSelector, selectors, livingOnly, settledOnly: false };
+  const id = JSON.stringify([
+    [...namespaces].sort(),
+    namespaceSelector ?? null,
+    selectors,
+    excludeTerminating,
+  ]);
+  return { id, namespaces, namespaceSelector, selectors, excludeTerminating, verifiedOnly: false };
 }

@@ -157,7 +157,7 @@ export function withoutPods(snapshot: SchedulerSnapshot, pods: readonly PlacedPo
     replicas: (owner) =>
       subtract(
         snapshot.replicas(owner),
-        pods.filter((pod) => pod.replicaOwner === owner && !pod.isEnding),
+        pods.filter((pod) => pod.replicaOwner === owner && !pod.isTerminating),
       ),
     *affinityGroups() {
       for (const { rules, nodes } of snapshot.affinityGroups()) {

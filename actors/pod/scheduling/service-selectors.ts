@@ -32,6 +32,11 @@ export class ServiceSelectors {
       .filter((selector) => Object.entries(selector).every(([key, value]) => labels[key] === value));
     if (matching.length === 0) return undefined;
     const selectors = [compileLabelSelector({ matchLabels: Object.assign({}, ...matching) })];
-    return podSet({ namespaces: [namespace], namespaceSelector: undefined, selectors, livingOnly: true });
+    return podSet({
+      namespaces: [namespace],
+      namespaceSelector: undefined,
+      selectors,
+      excludeTerminating: true,
+    });
   }
 }

@@ -43,7 +43,7 @@ export function compileSpreadConstraints(
       namespaces: [owner.namespace],
       namespaceSelector: undefined,
       selectors: [withLabelKeys(compileLabelSelector(constraint.labelSelector), constraint, owner.labels)],
-      livingOnly: true,
+      excludeTerminating: true,
     }),
   }));
 }

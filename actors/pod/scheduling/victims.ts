@@ -28,7 +28,7 @@ export interface Preemption {
 
 interface SnapshotWithPods extends SchedulerSnapshot {
   node(name: string): Candidate | undefined;
-  on(node: string): Iterable<PlacedPod>;
+  podsOn(node: string): Iterable<PlacedPod>;
 }
 
 /** The search stops after this many candidate nodes. */
@@ -43,7 +43,7 @@ export function cheapestPreemption(
 ): Preemption | undefined {
   const found: Preemption[] = [];
   for (const node of nodes) {
-    const preemption = victimsOn(pod, snapshot, node, [...snapshot.on(node.name)], budgets);
+    const preemption = victimsOn(pod, snapshot, node, [...snapshot.podsOn(node.name)], budgets);
     if (preemption) found.push(preemption);
     if (found.length === MAX_CANDIDATES) break;
   }
@@ -92,7 +92,7 @@ function onNominatedNode<T>(
 ): T | undefined {
   const node = pod.nominated === undefined ? undefined : snapshot.node(pod.nominated);
   if (!node) return undefined;
-  const podsOnNode = [...snapshot.on(node.name)];
+  const podsOnNode = [...snapshot.podsOn(node.name)];
   const { leaving, others } = departuresOf(pod, snapshot, node.name, podsOnNode);
   return decide(leaving, (removed) => fitsWithout(pod, snapshot, node, [...others, ...removed]));
 }
@@ -112,8 +112,8 @@ function departuresOf(
     nominatedAheadOf(pod, snapshot, node, snapshot.nominated(node)).flatMap(({ victims }) => victims),
   );
   const own = new Set(nominationOf(pod, snapshot)?.victims);
-  const certainty = ({ uid, isEnding }: PlacedPod) =>
-    isEnding ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0;
+  const certainty = ({ uid, isTerminating }: PlacedPod) =>
+    isTerminating ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0;
   const leaving = podsOnNode
     .filter((one) => one.priority < pod.priority && certainty(one) > 0)
     .sort((left, right) => certainty(left) - certainty(right) || byImportance(left, right));

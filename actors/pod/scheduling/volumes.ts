@@ -113,13 +113,13 @@ function checkDelayedClaims({ claims }: PodInfo, storage: StorageTable): Check |
   const keys = claims.map(({ key }) => key);
   const claimsToBind = delayedBindingClaims(keys, storage).map((claim) => ({
     claim,
-    isMade: provisioningCheck(claim, storage),
+    isCreated: provisioningCheck(claim, storage),
   }));
   if (claimsToBind.length === 0) return undefined;
   return ({ name }) => {
     const node = storage.node(name);
     if (!node) return unresolvable(NO_VOLUME_TO_BIND);
-    const needingVolume = claimsToBind.filter(({ isMade: canProvision }) => !canProvision(node));
+    const needingVolume = claimsToBind.filter(({ isCreated: canProvision }) => !canProvision(node));
     if (needingVolume.length === 0) return undefined;
     const chosen = matchVolumesOnNode(
       node,

@@ -60,18 +60,18 @@ export function loadBalancerEvent({ address, problem }: BalancerAssignment) {
 
 export function serviceStatus(
   object: Service,
-  balanced: StoredAssignment | undefined,
+  assignment: StoredAssignment | undefined,
 ): Record<string, unknown> {
   const { spec, status = {} } = object;
   const { conditions = [], loadBalancer, ...rest } = status;
   if (spec?.type === 'LoadBalancer' && !usesBuiltInBalancer(spec)) return { loadBalancer: {}, ...status };
   const others = conditions.filter(({ type }) => type !== ASSIGNED);
-  const { address, node } = balanced ?? {};
+  const { address, node } = assignment ?? {};
   const assigned = {
     ...(address !== undefined && { ingress: [{ ip: address, ipMode: 'VIP' }] }),
     ...(node !== undefined && { announcedBy: node }),
   };
-  const own = balanced ? [conditionFor(balanced)] : [];
+  const own = assignment ? [conditionFor(assignment)] : [];
   const all = [...others, ...own];
   return { ...rest, ...(all.length > 0 && { conditions: all }), loadBalancer: assigned };
 }

@@ -57,17 +57,17 @@ export function volumeNameFor({ metadata }: KubeObject): string {
 /** Builds the PersistentVolume for a provisioned volume. `labels` are the labels of the node that provisioned it. */
 export function buildProvisionedVolume(
   claim: VolumeClaim,
-  order: ProvisionPlan,
+  plan: ProvisionPlan,
   provisioned: Provisioned,
   labels: Labels | undefined,
 ): PersistentVolume {
   const { namespace, name, uid } = claim.metadata;
   const { accessModes, volumeMode } = claim.spec!;
-  const nodeAffinity = volumeNodeAffinity(provisioned, order.node, labels);
+  const nodeAffinity = volumeNodeAffinity(provisioned, plan.node, labels);
   const { source } = provisioned;
-  const { parameters } = order;
+  const { parameters } = plan;
   const annotations = {
-    [PROVISIONED_BY]: order.provisioner,
+    [PROVISIONED_BY]: plan.provisioner,
     ...(source.csi && deletionAnnotations(provisionerSecret(parameters, claim))),
   };
   return {
@@ -78,10 +78,10 @@ export function buildProvisionedVolume(
       accessModes,
       capacity: { storage: formatBytes(provisioned.capacityBytes) },
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid },
-      persistentVolumeReclaimPolicy: order.reclaimPolicy as 'Delete',
-      storageClassName: order.storageClass,
+      persistentVolumeReclaimPolicy: plan.reclaimPolicy as 'Delete',
+      storageClassName: plan.storageClass,
       volumeMode,
-      ...(order.mountOptions && { mountOptions: order.mountOptions }),
+      ...(plan.mountOptions && { mountOptions: plan.mountOptions }),
       ...(nodeAffinity && { nodeAffinity }),
       ...(source as object),
       ...(source.csi && { csi: { ...source.csi, ...csiSecretRefs(parameters, claim) } as VolumeSpec['csi'] }),

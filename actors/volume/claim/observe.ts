@@ -26,7 +26,7 @@ import { VolumeOffers } from './volume-matching.ts';
 export class VolumeMatcher {
   readonly stop: () => void;
   private readonly offers = new VolumeOffers();
-  private readonly unread = new Map<string, AnyEventObject>();
+  private readonly undeliveredOffers = new Map<string, AnyEventObject>();
   private readonly table: StorageTable;
   private readonly notify: Notify;
 
@@ -34,7 +34,7 @@ export class VolumeMatcher {
     this.table = storageTableOf(view);
     this.notify = notify;
     this.stop = view.onEach([claimKind.plural], ({ key }) => {
-      this.unread.delete(key);
+      this.undeliveredOffers.delete(key);
       const { state, object } = this.table.claim(key) ?? {};
       // Bypasses the reconcile filter, so that the offer is made when the claim is dequeued and few offers are open at
       // once.
@@ -49,8 +49,8 @@ export class VolumeMatcher {
    * Returns the offer that was made when the reconcile message was sent, if it is still open, or else the next event.
    */
   offerOrNext(key: string): AnyEventObject | undefined {
-    const offer = this.unread.get(key);
-    this.unread.delete(key);
+    const offer = this.undeliveredOffers.get(key);
+    this.undeliveredOffers.delete(key);
     return offer ?? this.next(key);
   }
 
@@ -61,10 +61,10 @@ export class VolumeMatcher {
       claim?.state === 'pending' || claim?.state === 'lost' ? this.offers.withdraw(key) : undefined;
     const next: AnyEventObject | undefined = claim && nextClaimEvent(claim, this.table, this.offers);
     const volume = next?.type === 'claim.match' ? next.volume : undefined;
-    this.unread.delete(key);
+    this.undeliveredOffers.delete(key);
     if (volume !== undefined) {
       this.offers.add(volume, key);
-      this.unread.set(key, next!);
+      this.undeliveredOffers.set(key, next!);
     }
     if (offered !== undefined && offered !== volume) this.notifyWaiting();
     return next;
@@ -72,7 +72,7 @@ export class VolumeMatcher {
 
   /** An offer was not taken, so the claims that were passed over choose again. */
   private notifyWaiting(): void {
-    for (const key of this.table.allWaiting()) this.notify(key);
+    for (const key of this.table.allPendingClaims()) this.notify(key);
   }
 }
 
@@ -86,8 +86,8 @@ function claimsFor({ metadata, spec }: PersistentVolume, table: StorageTable) {
   if (claimRef?.name) return ids(naming, [claimKey(claimRef.namespace, claimRef.name)]);
   return ids(
     naming,
-    table.waitingIn(storageClassName),
-    storageClassName === '' ? table.waitingIn(NO_CLASS) : [],
+    table.pendingClaimsIn(storageClassName),
+    storageClassName === '' ? table.pendingClaimsIn(NO_CLASS) : [],
   );
 }
 
@@ -122,9 +122,9 @@ export const claimReconciliation = {
       return [...ids(table.claimsWithSource(key)), ...(source ? [source] : [])];
     }),
     tableWatch(storageClassKind, ({ metadata }: KubeObject, table) =>
-      ids(table.waitingIn(metadata.name), table.waitingIn(NO_CLASS)),
+      ids(table.pendingClaimsIn(metadata.name), table.pendingClaimsIn(NO_CLASS)),
     ),
     tableWatch(podKind, (pod: KubeObject) => podClaimsOf(pod).map(({ claim }) => claim), podSummary),
-    tableWatch(nodeKind, (_node, table) => ids(table.allWaiting()), nodeSummary),
+    tableWatch(nodeKind, (_node, table) => ids(table.allPendingClaims()), nodeSummary),
   ],
 };

@@ -24,9 +24,9 @@ export function driverNameFor({ metadata }: KubeObject): string {
 }
 
 /** Errors: INVALID if the class has an invalid Secret reference. */
-export function buildSnapshotContent(snapshot: KubeObject, order: SnapshotPlan): SnapshotContent {
+export function buildSnapshotContent(snapshot: KubeObject, plan: SnapshotPlan): SnapshotContent {
   const { name, namespace, uid } = snapshot.metadata;
-  const { driver, className, deletionPolicy, volumeHandle, volumeMode, parameters, node } = order;
+  const { driver, className, deletionPolicy, volumeHandle, volumeMode, parameters, node } = plan;
   const contentName = contentNameFor(snapshot);
   const secret = snapshotterSecret(parameters, snapshot, contentName);
   const annotations = { [PARAMETERS]: JSON.stringify(parameters), ...snapshotSecretAnnotations(secret) };

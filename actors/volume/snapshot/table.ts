@@ -71,7 +71,7 @@ export class SnapshotTable {
   }
 
   /** True while a driver is taking a snapshot of the claim's volume. */
-  isBeingTaken(claim: string): boolean {
+  isBeingSnapshotted(claim: string): boolean {
     return [...this.bySourceClaim.of(claim)].some((key) => {
       const { state, seen } = this.snapshots.get(key)!;
       const isFinished = seen?.readyToUse || seen?.creationTime !== undefined || seen?.error !== undefined;

@@ -68,8 +68,8 @@ export function rateLimits(
   current: number,
   behavior: Behavior,
   nowMs: number,
-): { fewest: number; most: number } {
-  if (!behavior) return { fewest: 0, most: Math.max(2 * current, 4) };
+): { min: number; max: number } {
+  if (!behavior) return { min: 0, max: Math.max(2 * current, 4) };
   const allowed = (sign: 1 | -1, { selectPolicy, policies = [] }: ScalingRules = {}) => {
     if (selectPolicy === 'Disabled') return 0;
     const steps = policies.map(({ type, value, periodSeconds }) => {
@@ -83,5 +83,5 @@ export function rateLimits(
     });
     return selectPolicy === 'Min' ? Math.min(...steps) : Math.max(...steps);
   };
-  return { fewest: current - allowed(-1, behavior.scaleDown), most: current + allowed(1, behavior.scaleUp) };
+  return { min: current - allowed(-1, behavior.scaleDown), max: current + allowed(1, behavior.scaleUp) };
 }

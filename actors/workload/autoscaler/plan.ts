@@ -126,11 +126,11 @@ export function planAutoscale(
 function applyLimits(
   wanted: number,
   { minReplicas = 1, maxReplicas }: AutoscalerSpec,
-  { fewest, most }: ReturnType<typeof rateLimits>,
+  { min, max }: ReturnType<typeof rateLimits>,
 ): [number, keyof typeof LIMITS] {
-  if (wanted > most && most < maxReplicas) return [most, 'ScaleUpLimit'];
+  if (wanted > max && max < maxReplicas) return [max, 'ScaleUpLimit'];
   if (wanted > maxReplicas) return [maxReplicas, 'TooManyReplicas'];
-  if (wanted < fewest && fewest > minReplicas) return [fewest, 'ScaleDownLimit'];
+  if (wanted < min && min > minReplicas) return [min, 'ScaleDownLimit'];
   if (wanted < minReplicas) return [minReplicas, 'TooFewReplicas'];
   return [wanted, 'DesiredWithinRange'];
 }

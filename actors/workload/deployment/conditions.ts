@@ -42,7 +42,7 @@ export interface ConditionInputs {
   /** Name of the ReplicaSet with the current template. Undefined until it exists. */
   readonly set: string | undefined;
   /** True when that ReplicaSet has just been created. */
-  readonly isMade: boolean;
+  readonly isCreated: boolean;
   readonly was: ReplicaTotals;
   readonly is: ReplicaTotals;
   /** Why a ReplicaSet cannot create its pods. */
@@ -107,7 +107,7 @@ function progressingCondition(
   previous: Condition | undefined,
   rollout: ConditionInputs,
 ): Condition | undefined {
-  const { spec, set, isMade, was, is, refusal, at } = rollout;
+  const { spec, set, isCreated, was, is, refusal, at } = rollout;
   const { replicas = 1, progressDeadlineSeconds = 600, paused } = spec;
   if (progressDeadlineSeconds === NO_DEADLINE_SECONDS) return undefined;
   const progressing = (status: Condition['status'], reason: string, message: string, isUpdate = false) =>
@@ -125,7 +125,7 @@ function progressingCondition(
       ? progressing('False', PROGRESS_DEADLINE_EXCEEDED, 'Deployment has timed out progressing.')
       : previous;
   }
-  if (isMade) return progressing('True', 'NewReplicaSetCreated', `Created new replica set "${set}"`, true);
+  if (isCreated) return progressing('True', 'NewReplicaSetCreated', `Created new replica set "${set}"`, true);
   const isDone = previous?.reason === AVAILABLE && is.replicas === is.updated;
   if (isDone) return previous;
   if (is.updated === replicas && is.replicas === replicas && is.available === replicas) {

@@ -78,7 +78,7 @@ export const deploymentMachine = setup({
       const failure = findCondition(conditions, 'ReplicaFailure')?.message;
       const inputs = {
         set: newest,
-        isMade: false,
+        isCreated: false,
         was: sums,
         is: sums,
         failure,

@@ -50,9 +50,9 @@ function toObservedEvent(
   const { uid = '', generation = 1 } = metadata;
   const template = canonicalTemplate(spec!.template);
   // Wait, since the next ReplicaSet for this template needs the name of the one that is terminating.
-  if (all.some((set) => set.isLeaving && set.template === template)) return undefined;
+  if (all.some((set) => set.isInactive && set.template === template)) return undefined;
   const inherited = Object.entries(userAnnotationsOf(object));
-  const active = all.filter(({ isLeaving }) => !isLeaving);
+  const active = all.filter(({ isInactive: isLeaving }) => !isLeaving);
   active.sort(
     (left, right) =>
       left.seen.createdAt - right.seen.createdAt || (left.seen.name < right.seen.name ? -1 : 1),
@@ -82,7 +82,7 @@ function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSumma
   const { replicas, ready, available, terminating } = tally;
   return {
     labels,
-    isLeaving: metadata.deletionTimestamp !== undefined,
+    isInactive: metadata.deletionTimestamp !== undefined,
     seen: {
       name,
       uid,

@@ -84,7 +84,7 @@ export function planRollout(
   const rollout = {
     spec: spec!,
     set: newSet?.name,
-    isMade: newSet !== undefined && before.making !== undefined,
+    isCreated: newSet !== undefined && before.making !== undefined,
     was: before.sums,
     is: sums,
     failure: newSet?.failure ?? sets.find(({ failure }) => failure !== undefined)?.failure,

@@ -41,7 +41,7 @@ function relatedPods({
   if (uid === undefined) return undefined;
   return controlledEntries(view, replicaSetKind, { uid, namespace: object.metadata.namespace })
     .flatMap(({ record }) => controlledEntries(view, podKind, record.object.metadata).map(podSummary))
-    .filter(({ isLeaving }) => !isLeaving);
+    .filter(({ isInactive: isLeaving }) => !isLeaving);
 }
 
 function count(scope: ObserveScope<SetContext>, ownedPods: readonly ReplicaPodSummary[]): SetCounted {
@@ -53,7 +53,7 @@ function count(scope: ObserveScope<SetContext>, ownedPods: readonly ReplicaPodSu
     isReady && minReadyMs > 0 ? Math.max(0, readySince + minReadyMs - now) : 0;
   const isAvailable = (pod: ReplicaPodSummary) => pod.isReady && msUntilAvailable(pod) === 0;
   const { replicas = 1 } = spec!;
-  const active = ownedPods.filter(({ isLeaving }) => !isLeaving);
+  const active = ownedPods.filter(({ isInactive: isLeaving }) => !isLeaving);
   // Rank only when scaling down, since ranking a thousand pods takes longer than the rest of the reconcile.
   const members =
     active.length > replicas ? sortForDeletion(active, relatedPods(scope), isAvailable) : active;
@@ -71,7 +71,7 @@ function count(scope: ObserveScope<SetContext>, ownedPods: readonly ReplicaPodSu
       available: isAvailable(pod),
       labelled: labels.every(([name, value]) => pod.labels[name] === value),
     })),
-    leaving: ownedPods.filter(({ isLeaving }) => isLeaving).map(({ name }) => name),
+    leaving: ownedPods.filter(({ isInactive: isLeaving }) => isLeaving).map(({ name }) => name),
     terminating: ownedPods.filter(({ isTerminating }) => isTerminating).length,
     ...(failingMs > 0 && { failing: true }),
   };
@@ -106,7 +106,7 @@ function summarizePod({ record }: ViewEntry<Pod>): ReplicaPodSummary {
     createdAt: Date.parse(creationTimestamp) || 0,
     restarts: Math.max(0, ...containerStatuses.map(({ restartCount = 0 }) => restartCount)),
     cost: Number.parseInt(annotations[COST] ?? '', 10) || 0,
-    isLeaving: isDeleted || isFinished,
+    isInactive: isDeleted || isFinished,
     isTerminating: isDeleted && !isFinished,
     hasFailed: phase === 'Failed' && !isDeleted,
   };

@@ -15,7 +15,7 @@ export interface ReplicaPodSummary {
   /** The annotation `controller.kubernetes.io/pod-deletion-cost`. */
   readonly cost: number;
   /** Terminating or finished. */
-  readonly isLeaving: boolean;
+  readonly isInactive: boolean;
   /** Being deleted, and not finished yet. */
   readonly isTerminating: boolean;
   /** The pod failed without being deleted. */

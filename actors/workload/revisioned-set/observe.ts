@@ -62,7 +62,7 @@ function summarizePod({ record }: ViewEntry<Pod>): OwnedPodSummary {
     createdAt: Date.parse(creationTimestamp) || 0,
     readySince: ready ? Date.parse(ready.lastTransitionTime ?? '') || 1 : 0,
   };
-  return { labels, isLeaving: leaving || isTerminalPhase(phase), seen };
+  return { labels, isInactive: leaving || isTerminalPhase(phase), seen };
 }
 
 /** Returns the node that a DaemonSet pod's node affinity targets. */

@@ -79,15 +79,15 @@ export function planStatefulSet(
   const planner = new PodPlanner(before, observed, at);
   const current = before.current ?? template;
   const newest = templateHash(before.object);
-  const { places: slots, surplus } = assignSlots(set, observed.pods);
+  const { slots, surplus } = assignSlots(set, observed.pods);
   const isOrdered = podManagementPolicy !== 'Parallel';
   planner.deleteFailedPods(({ name }) => name);
   const isComplete = createMissing(slots, {
     planner,
     isOrdered,
-    former: templateBelowPartition(set.spec!, current),
+    previousTemplate: templateBelowPartition(set.spec!, current),
   });
-  const isScaledDown = deleteExcess(surplus, { planner, isOrdered, mayEnd: isComplete || !isOrdered });
+  const isScaledDown = deleteExcess(surplus, { planner, isOrdered, mayDelete: isComplete || !isOrdered });
   if (isScaledDown || !isOrdered) deleteOutdated(slots, set.spec!, { planner, isOrdered, newest });
   const tally = countReplicas(observed.pods, planner, templateHash(before.object, current), newest);
   const isUpdated = tally.updated === tally.replicas && tally.ready === tally.replicas;
@@ -99,7 +99,7 @@ export function planStatefulSet(
 function assignSlots(
   set: StatefulSet,
   pods: readonly ObservedPod[],
-): { places: Slot[]; surplus: ObservedPod[] } {
+): { slots: Slot[]; surplus: ObservedPod[] } {
   const { replicas = 1, ordinals } = set.spec!;
   const start = ordinals?.start ?? 0;
   const named = new Map(pods.map((pod) => [pod.name, pod]));
@@ -112,22 +112,25 @@ function assignSlots(
   });
   const wanted = new Set(slots.map(({ name }) => name));
   const surplus = pods.filter(({ name }) => !wanted.has(name)).sort((a, b) => ordinal(b) - ordinal(a));
-  return { places: slots, surplus };
+  return { slots: slots, surplus };
 }
 
 interface StepOptions {
   readonly planner: PodPlanner<RequestedPod>;
   readonly isOrdered: boolean;
   /** Returns the previous template for an ordinal that must not be updated. */
-  readonly former: (index: number) => PodTemplate | undefined;
+  readonly previousTemplate: (index: number) => PodTemplate | undefined;
 }
 
 /** Creates missing pods. Returns true when all pods exist and are available. */
-function createMissing(slots: readonly Slot[], { planner, isOrdered, former }: StepOptions): boolean {
+function createMissing(
+  slots: readonly Slot[],
+  { planner, isOrdered, previousTemplate }: StepOptions,
+): boolean {
   let isComplete = true;
   for (const { name, index, pod } of slots) {
     if (!pod && !Object.hasOwn(planner.making, name) && planner.creatableCount > 0) {
-      const template = former(index);
+      const template = previousTemplate(index);
       planner.createPod(
         () => name,
         (number) => ({ number, ...(template && { template }) }),
@@ -144,7 +147,7 @@ function createMissing(slots: readonly Slot[], { planner, isOrdered, former }: S
 function templateBelowPartition(
   { updateStrategy }: StatefulSetSpec,
   current: PodTemplate,
-): StepOptions['former'] {
+): StepOptions['previousTemplate'] {
   const { type, rollingUpdate } = updateStrategy ?? {};
   const { partition = 0 } = type === 'OnDelete' ? {} : (rollingUpdate ?? {});
   return (index) => (index < partition ? current : undefined);
@@ -156,8 +159,8 @@ function deleteExcess(
   {
     planner,
     isOrdered,
-    mayEnd: mayDelete,
-  }: Pick<StepOptions, 'planner' | 'isOrdered'> & { readonly mayEnd: boolean },
+    mayDelete,
+  }: Pick<StepOptions, 'planner' | 'isOrdered'> & { readonly mayDelete: boolean },
 ): boolean {
   for (const pod of isOrdered
     ? surplus
@@ -175,7 +178,7 @@ function deleteExcess(
 function deleteOutdated(
   slots: readonly Slot[],
   spec: StatefulSetSpec,
-  { planner, isOrdered, newest }: Omit<StepOptions, 'former'> & { readonly newest: string },
+  { planner, isOrdered, newest }: Omit<StepOptions, 'previousTemplate'> & { readonly newest: string },
 ): void {
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
   if (type === 'OnDelete') return;

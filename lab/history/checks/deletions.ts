@@ -13,7 +13,7 @@ interface Lifetime {
   /** The object still existed after this tick. */
   readonly lastWritten: Tick;
   /** When a client first saw its deletion or its successor. */
-  readonly goneBy: Tick;
+  readonly deletionSeenAt: Tick;
 }
 
 export class Deletions {
@@ -25,15 +25,15 @@ export class Deletions {
     this.#evidence = evidence;
     for (const [uid, versions] of groupBy(evidence.all.versions, (version) => version.uid)) {
       const [first, last] = [versions[0]!, versions.at(-1)!];
-      const log = evidence.ofKey(first.key);
+      const log = evidence.versionsOfKey(first.key);
       this.#lifetimes.set(uid, {
         first,
-        firstSeen: log.knownSince(first.revision),
+        firstSeen: log.firstSeenAt(first.revision),
         lastWritten: versions.reduce(
           (latest, { writer }) => Math.max(latest, evidence.writes.get(writer)?.start ?? 0),
           0,
         ),
-        goneBy: log.knownSince(last.isDeleted ? last.revision : last.revision + 1),
+        deletionSeenAt: log.firstSeenAt(last.isDeleted ? last.revision : last.revision + 1),
       });
     }
     for (const key of evidence.byKey.keys()) {
@@ -43,44 +43,50 @@ export class Deletions {
   }
 
   mayBeDeleted(uid: string, by: Tick): boolean {
-    const life = this.#lifetimes.get(uid)!;
-    return life.lastWritten < by && this.#requestsFor(life).some((one) => mayHaveDeleted(one, life, by));
+    const lifetime = this.#lifetimes.get(uid)!;
+    return (
+      lifetime.lastWritten < by &&
+      this.#requestsFor(lifetime).some((one) => mayHaveDeleted(one, lifetime, by))
+    );
   }
 
   /** The acknowledged request after which the object cannot exist at this tick. */
   deletedBefore(uid: string, tick: Tick): Operation | undefined {
-    const life = this.#lifetimes.get(uid);
-    return (life ? this.#requestsFor(life) : []).find(
-      (one) => one.end < tick && hasSucceeded(one) && (one.deletedUid === uid || one.start > life!.firstSeen),
+    const lifetime = this.#lifetimes.get(uid);
+    return (lifetime ? this.#requestsFor(lifetime) : []).find(
+      (one) =>
+        one.end < tick && hasSucceeded(one) && (one.deletedUid === uid || one.start > lifetime!.firstSeen),
     );
   }
 
   *check(): Generator<Finding> {
     const used = new Set<Operation>();
-    for (const life of this.#lifetimes.values()) {
-      const { first, lastWritten, goneBy } = life;
+    for (const lifetime of this.#lifetimes.values()) {
+      const { first, lastWritten, deletionSeenAt } = lifetime;
       const undone = this.deletedBefore(first.uid, lastWritten);
       if (undone)
         yield finding('lost-write', undone, `did not delete uid ${first.uid}: it was written later`);
-      if (goneBy === NEVER) continue;
-      const requests = this.#requestsFor(life);
+      if (deletionSeenAt === NEVER) continue;
+      const requests = this.#requestsFor(lifetime);
       // Match the request with the earliest deadline first, which leaves the most candidates for later objects.
       const rank = (one: Operation): number => (one.deletedUid ? 0 : Math.min(deadlineOf(one), 2 ** 53));
       const [cause] = requests
-        .filter((one) => !used.has(one) && mayHaveDeleted(one, life, goneBy))
+        .filter((one) => !used.has(one) && mayHaveDeleted(one, lifetime, deletionSeenAt))
         .sort((a, b) => rank(a) - rank(b));
       if (cause) used.add(cause);
-      else yield* this.#unexplained(life, requests);
+      else yield* this.#unexplained(lifetime, requests);
     }
     for (const key of this.#requests.keys()) yield* this.#checkReplies(key);
   }
 
   *#unexplained(
-    { first, lastWritten, goneBy }: Lifetime,
+    { first, lastWritten, deletionSeenAt }: Lifetime,
     requests: readonly Operation[],
   ): Generator<Finding> {
     const { key, uid, writer, seenMs } = first;
-    const refused = requests.find((one) => isRefused(one) && one.start < goneBy && one.end > lastWritten);
+    const refused = requests.find(
+      (one) => isRefused(one) && one.start < deletionSeenAt && one.end > lastWritten,
+    );
     const message = `${key} (uid ${uid}, request ${writer}) disappeared, but no delete request was pending`;
     if (refused) yield* appliedDespiteRefusal(refused, `deleted uid ${uid}`);
     else yield { check: 'lost-write', message, atMs: seenMs };

@@ -37,20 +37,20 @@ export function groupBy<T, Key>(items: Iterable<T>, keyOfItem: (item: T) => Key)
 export class VersionLog {
   readonly versions: readonly SeenVersion[];
   /** When each version, or a later one, was first seen. */
-  readonly #known: Tick[] = [];
+  readonly #firstSeenTicks: Tick[] = [];
 
   constructor(versions: readonly SeenVersion[]) {
     this.versions = versions;
     let earliest = Number.POSITIVE_INFINITY;
     for (const { seen } of [...versions].reverse()) {
       earliest = Math.min(earliest, seen);
-      this.#known.push(earliest);
+      this.#firstSeenTicks.push(earliest);
     }
-    this.#known.reverse();
+    this.#firstSeenTicks.reverse();
   }
 
   newestBefore(tick: Tick): SeenVersion | undefined {
-    return this.versions[countLeading(this.#known, (known) => known < tick) - 1];
+    return this.versions[countLeading(this.#firstSeenTicks, (known) => known < tick) - 1];
   }
 
   /** The index of the first version above the revision. */
@@ -63,8 +63,8 @@ export class VersionLog {
   }
 
   /** When a client first saw a version at or above the revision. */
-  knownSince(revision: number): Tick {
-    return this.#known[this.indexAfter(revision - 1)] ?? Number.POSITIVE_INFINITY;
+  firstSeenAt(revision: number): Tick {
+    return this.#firstSeenTicks[this.indexAfter(revision - 1)] ?? Number.POSITIVE_INFINITY;
   }
 }
 
@@ -77,7 +77,7 @@ export class Evidence {
   /** The versions that each request wrote. */
   readonly byWriter: ReadonlyMap<number, readonly SeenVersion[]>;
   readonly writes: ReadonlyMap<number, Operation>;
-  readonly forks: Finding[] = [];
+  readonly forkedVersions: Finding[] = [];
   readonly #byPlural: ReadonlyMap<string, VersionLog>;
   readonly #writesByKey: ReadonlyMap<string, readonly Operation[]>;
   readonly #byRevision = new Map<number, SeenVersion>();
@@ -85,11 +85,11 @@ export class Evidence {
   constructor(history: History) {
     this.history = history;
     for (const { plural, objects, end, startMs } of history.operations) {
-      for (const object of objects) this.#see(plural, object, false, end, startMs);
+      for (const object of objects) this.#addVersion(plural, object, false, end, startMs);
     }
     for (const { list, events } of history.watches) {
       for (const { type, object, tick, atMs } of events) {
-        if (object) this.#see(list.plural, object, type === 'DELETED', tick, atMs);
+        if (object) this.#addVersion(list.plural, object, type === 'DELETED', tick, atMs);
       }
     }
     const versions = [...this.#byRevision.values()].sort((a, b) => a.revision - b.revision);
@@ -107,11 +107,11 @@ export class Evidence {
     this.#writesByKey = groupBy(writes, keyOf);
   }
 
-  ofKey(key: string): VersionLog {
+  versionsOfKey(key: string): VersionLog {
     return this.byKey.get(key) ?? EMPTY;
   }
 
-  ofPlural(plural: string): VersionLog {
+  versionsOfPlural(plural: string): VersionLog {
     return this.#byPlural.get(plural) ?? EMPTY;
   }
 
@@ -119,13 +119,13 @@ export class Evidence {
     return this.#writesByKey.get(key) ?? [];
   }
 
-  #see(plural: string, version: Version, isDeleted: boolean, seen: Tick, seenMs: number): void {
+  #addVersion(plural: string, version: Version, isDeleted: boolean, seen: Tick, seenMs: number): void {
     const { revision, name } = version;
     const known = this.#byRevision.get(revision);
     const now = { ...version, plural, key: keyOf({ plural, name }), isDeleted, seen, seenMs };
     if (known && contentOf(known) !== contentOf(now)) {
       const message = `resourceVersion ${revision} is both ${contentOf(known)} and ${contentOf(now)}`;
-      this.forks.push({ check: 'forked-version', message, atMs: seenMs });
+      this.forkedVersions.push({ check: 'forked-version', message, atMs: seenMs });
     } else if (!known || seen < known.seen) this.#byRevision.set(revision, now);
   }
 }

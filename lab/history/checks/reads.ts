@@ -6,7 +6,7 @@ import { type Finding, finding } from './finding.ts';
 
 export function* checkReads(evidence: Evidence, deletions: Deletions): Generator<Finding> {
   const staleness = (key: string, shown: Version | undefined, { start, end }: Operation): string | false => {
-    const known = evidence.ofKey(key).newestBefore(start);
+    const known = evidence.versionsOfKey(key).newestBefore(start);
     if (!shown) {
       const exists = known !== undefined && !known.isDeleted && !deletions.mayBeDeleted(known.uid, end);
       return exists && `lacks ${key}, which was known at ${known.revision}`;
@@ -30,7 +30,7 @@ export function* checkReads(evidence: Evidence, deletions: Deletions): Generator
       const text = `at ${revision} has ${key} at ${item?.revision ?? 'none'}, not at ${then?.revision ?? 'none'}`;
       yield finding('list-snapshot', list, text);
     }
-    const known = evidence.ofPlural(plural).newestBefore(start)?.revision ?? 0;
+    const known = evidence.versionsOfPlural(plural).newestBefore(start)?.revision ?? 0;
     if (revision < known) yield finding('stale-read', list, `is at ${revision}, but ${known} was known`);
   }
 

@@ -4,7 +4,7 @@ import type { Evidence } from './evidence.ts';
 import type { CheckName, Finding } from './finding.ts';
 
 export function* checkWatch(evidence: Evidence, { list, events }: Watch): Generator<Finding> {
-  const log = evidence.ofPlural(list.plural);
+  const log = evidence.versionsOfPlural(list.plural);
   const names = new Set(list.objects.map(({ name }) => name));
   let position = list.revision!;
   for (const { type, revision, object, atMs } of events) {

@@ -30,7 +30,7 @@ function* checkOrigin(evidence: Evidence, versions: readonly SeenVersion[]): Gen
   const known = evidence.all.newestBefore(write.start)?.revision ?? 0;
   if (revision <= known) yield finding('write-order', write, `${stored}, but ${known} was already known`);
   if (!heldPrecondition(evidence, write, revision)) {
-    const before = evidence.ofKey(key).at(revision - 1);
+    const before = evidence.versionsOfKey(key).at(revision - 1);
     const text = `${stored}, after version ${before?.revision} of request ${before?.writer}`;
     yield finding('broken-precondition', write, text);
   }
@@ -38,7 +38,7 @@ function* checkOrigin(evidence: Evidence, versions: readonly SeenVersion[]): Gen
 
 function heldPrecondition(evidence: Evidence, write: Operation, revision: number): boolean {
   const { ifRevision, ifWriter } = write;
-  const before = evidence.ofKey(keyOf(write)).at(revision - 1);
+  const before = evidence.versionsOfKey(keyOf(write)).at(revision - 1);
   if (ifRevision !== undefined) return before?.revision === ifRevision;
   if (ifWriter === undefined || before?.writer === ifWriter) return true;
   // The required version may lie between, if no client saw it.
@@ -72,7 +72,7 @@ function mayConflict(evidence: Evidence, write: Operation): boolean {
   if (verb === 'create')
     return evidence.writesTo(key).some((other) => other.verb === verb && isCompeting(other));
   if (ifRevision === undefined) return false;
-  const log = evidence.ofKey(key);
+  const log = evidence.versionsOfKey(key);
   const next = log.versions[log.indexAfter(ifRevision)];
   if (next && (evidence.writes.get(next.writer)?.start ?? 0) < end && next.writer !== write.id) return true;
   // A competing write whose version no client saw.

@@ -15,7 +15,7 @@ export class LeaseClient implements AsyncDisposable {
   readonly #pending = new Map<number, (reply: LeaseReply) => void>();
   readonly #listening: Promise<unknown>;
   readonly #exit: Promise<number | null>;
-  readonly #failure: string;
+  readonly #failureMessage: string;
   #lastId = 0;
 
   /** A temporary lab is removed when this client is disposed or its process dies. */
@@ -27,7 +27,7 @@ export class LeaseClient implements AsyncDisposable {
       detached: true,
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
-    this.#failure = `the lease server failed: run troupe lab ${isTemporary ? 'down' : 'heal'} ${labFlags.join(' ')}`;
+    this.#failureMessage = `the lease server failed: run troupe lab ${isTemporary ? 'down' : 'heal'} ${labFlags.join(' ')}`;
     this.#exit = new Promise((resolve) => this.#server.on('exit', resolve).on('error', () => resolve(null)));
     this.#server.on('message', (reply: LeaseReply) => this.#pending.get(reply.id)?.(reply));
     this.#listening = this.#reply(0);
@@ -50,7 +50,7 @@ export class LeaseClient implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#server.connected) this.#server.disconnect();
-    if ((await this.#exit) !== 0) throw new TroupeError('SETUP', this.#failure);
+    if ((await this.#exit) !== 0) throw new TroupeError('SETUP', this.#failureMessage);
   }
 
   async #request(request: LeaseRequest): Promise<void> {
@@ -62,7 +62,7 @@ export class LeaseClient implements AsyncDisposable {
 
   #reply(id: number): Promise<LeaseReply> {
     const reply = new Promise<LeaseReply>((resolve) => this.#pending.set(id, resolve));
-    const failure = this.#exit.then(() => ({ id, error: this.#failure }));
+    const failure = this.#exit.then(() => ({ id, error: this.#failureMessage }));
     return Promise.race([reply, failure]).finally(() => this.#pending.delete(id));
   }
 }

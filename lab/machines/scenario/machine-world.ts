@@ -94,7 +94,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
     if (!service) return false;
     if (addressOf(service)) {
       return [...this.#observers].some(
-        ([node, { responding }]) => this.#isReachable(node) && responding.includes(name),
+        ([node, { respondingServices: responding }]) => this.#isReachable(node) && responding.includes(name),
       );
     }
     const { selector = {} } = service.spec as { selector?: Record<string, string> };

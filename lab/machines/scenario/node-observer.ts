@@ -43,7 +43,7 @@ interface ObserverOptions {
 }
 
 export class NodeObserver {
-  responding: readonly string[] = [];
+  respondingServices: readonly string[] = [];
   containers: readonly Container[] = [];
   readonly #options: ObserverOptions;
   readonly #stopping = new AbortController();
@@ -101,11 +101,11 @@ export class NodeObserver {
     for (const emitter of [probe, probe.stdin]) emitter.on('error', () => {});
     probe.stdin.write('[]\n');
     for await (const line of createInterface({ input: probe.stdout })) {
-      this.responding = JSON.parse(line) as string[];
+      this.respondingServices = JSON.parse(line) as string[];
       onChange();
       await clock.sleep(INTERVAL_MS, this.#stopping.signal);
       probe.stdin.write(`${JSON.stringify(services())}\n`);
     }
-    this.responding = [];
+    this.respondingServices = [];
   }
 }

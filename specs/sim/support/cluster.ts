@@ -44,7 +44,7 @@ export class SwarmCluster extends SimCluster {
   constructor(options: SimOptions, onBroken: (broken: BrokenInvariant) => void) {
     const { seed } = options;
     const swarm = { ...drawSwarm(seededRandom(seed).fork('swarm')), ...options.swarm };
-    super({ seed, shards: swarm.shards, drawnTies: swarm.drawnTies });
+    super({ seed, shards: swarm.shards, randomTimerOrder: swarm.randomTimerOrder });
     const { random } = this;
     this.options = options;
     this.swarm = swarm;
@@ -85,8 +85,8 @@ export class SwarmCluster extends SimCluster {
     for (const client of this.clients) void client.run();
   }
 
-  protected override committed(entry: Entry, record: ActorRecord | undefined): void {
-    super.committed(entry, record);
+  protected override onCommit(entry: Entry, record: ActorRecord | undefined): void {
+    super.onCommit(entry, record);
     this.invariants.committed(entry, record);
   }
 

@@ -72,7 +72,9 @@ export class Nemesis {
   }
 
   private hold(durationMs: number, inject: () => () => void): void {
-    this.held.push(this.driver.hold(durationMs, inject).catch((error) => this.cluster.timeline.fail(error)));
+    this.held.push(
+      this.driver.injectFor(durationMs, inject).catch((error) => this.cluster.timeline.fail(error)),
+    );
   }
 
   private runStep(step: WorldFault, member?: Member): void {

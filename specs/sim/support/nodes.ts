@@ -206,12 +206,12 @@ export class RealNode extends SimNode implements CheckedNode {
   }
 
   serviceRouting(): ServiceRouting | undefined {
-    const { names } = this;
+    const { dnsSockets: names } = this;
     if (!names || this.podCIDR === '') return undefined;
     const server = { address: gatewayAddress(this.podCIDR), port: DNS_LIMITS.port };
     const resolve = (bytes: Uint8Array) =>
       names.exchange({ server, bytes, way: 'udp', timeoutMs: 1_000, isAnswer: () => true });
-    return { routes: this.packets.routes, resolve };
+    return { routes: this.packetRules.routes, resolve };
   }
 
   /** Observes a reply of the agent. A reply without an error means that the request was accepted. */

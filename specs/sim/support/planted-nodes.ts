@@ -35,7 +35,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
     plant: () =>
       replaceMethod(
         Membership,
-        'claim',
+        'requestName',
         (claim) =>
           async function ignoringRefusal(this: any) {
             const verdict = await claim.call(this);
@@ -123,7 +123,7 @@ export const PLANTED_NODE_BUGS: readonly PlantedBug[] = [
     noticed: ['traffic is drained from a pod before it is stopped'],
     withinSeeds: 5,
     swarm: { ...NO_FAULTS, ...REAL_AGENTS, services: true, shapes: ['server'], latencyMs: 20 },
-    plant: () => replaceMethod(ServiceDrainer, 'leave', () => async () => {}),
+    plant: () => replaceMethod(ServiceDrainer, 'drainPod', () => async () => {}),
   },
   {
     name: 'the last pod on a node is stopped while node-local traffic still reaches it',

@@ -47,8 +47,8 @@ class CheckedWorld extends SimWorld {
     });
   }
 
-  protected override committed(entry: Entry, record: ActorRecord | undefined): void {
-    super.committed(entry, record);
+  protected override onCommit(entry: Entry, record: ActorRecord | undefined): void {
+    super.onCommit(entry, record);
     this.invariants.committed(entry, record);
   }
 }

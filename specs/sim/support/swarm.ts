@@ -68,7 +68,7 @@ export interface Swarm {
   readonly alarms: number;
   readonly shards: number;
   /** Timers of the same instant run in a random order. */
-  readonly drawnTies: boolean;
+  readonly randomTimerOrder: boolean;
   /** The maximum message latency. 0 disables it. */
   readonly latencyMs: number;
   /** The maximum difference between the hosts' clocks. */
@@ -159,7 +159,7 @@ export function drawSwarm(random: Random): Swarm {
     counters: between(1, 3),
     alarms: between(1, 3),
     shards: [1, 4, 16][random.below(3)]!,
-    drawnTies: on(0.5),
+    randomTimerOrder: on(0.5),
     latencyMs: on(0.7) ? 1 + random.next() * 40 : 0,
     skewMs: on(0.4) ? random.next() * 1_500 : 0,
     rates: {

@@ -182,7 +182,7 @@ const NODE = [
   'Events:              <none>',
 ].join('\n');
 
-const page = () => new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+const page = () => new DescribeWriter({ nowMs: NOW_MS, utcOffsetMinutes: () => 0 });
 const lines = (output: DescribeWriter) => output.toString().trimEnd().split('\n');
 
 test('describes a pod like kubectl', () => {

@@ -115,7 +115,7 @@ test('describe job prints the same text as kubectl', () => {
   object.metadata = { ...object.metadata, annotations: { note: 'x' }, ownerReferences: [owner] };
   object.spec.selector = { matchLabels: { a: 'b' } };
   object.status = { ...times, active: 1, ready: 1, succeeded: 3, failed: 2, completedIndexes: '0-2' };
-  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, utcOffsetMinutes: () => 0 });
   describeJob(page, object, []);
   expect(page.toString()).toBe(`Name:                        sum
 Namespace:                   default
@@ -165,7 +165,7 @@ test('describe cronjob prints the same text as kubectl', () => {
     lastScheduleTime: '2026-01-01T00:01:01Z',
     active: [{ name: 'tick-1' }, { name: 'tick-2' }],
   };
-  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, utcOffsetMinutes: () => 0 });
   describeCronJob(page, object, []);
   expect(page.toString()).toBe(`Name:                          tick
 Namespace:                     default

@@ -108,7 +108,7 @@ test('a gateway adds itself to the Endpoints, removes unreachable gateways, and 
     trace: silentTrace,
     address: own!.ip,
     port: 6443,
-    lookMs: 5,
+    checkIntervalMs: 5,
     isThere,
   };
   const withdraw = publishGatewayEndpoint(options);

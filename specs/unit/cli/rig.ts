@@ -155,7 +155,7 @@ export class Rig {
       signal: stopping.signal,
       sources: async (path) => sourcesOf(path, options.files ?? {}),
       files: async (path) => filesOf(path, options.files ?? {}),
-      zoneMinutes: () => 0,
+      utcOffsetMinutes: () => 0,
     };
     const outcome = run(splitCommandLine(line), this.#world(io, options.clock)).then((code) => ({
       code,
@@ -218,7 +218,7 @@ function inputOf({ stdin = '', tty = false }: RigOptions): Input {
     async *read() {
       yield Buffer.from(stdin);
     },
-    raw() {},
+    setRawMode() {},
     size: () => (tty ? { columns: 80, rows: 24 } : undefined),
     onResize: () => () => {},
   };

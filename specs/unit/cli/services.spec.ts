@@ -91,7 +91,7 @@ test("get prints Endpoints and EndpointSlices, and a Service's selector with -o 
 });
 
 function described(write: (page: DescribeWriter) => void): string[] {
-  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, utcOffsetMinutes: () => 0 });
   write(page);
   return page.toString().trimEnd().split('\n');
 }

@@ -126,7 +126,7 @@ test('get prints the columns of snapshots, snapshot contents and snapshot classe
 });
 
 function textOf(describe: (page: DescribeWriter) => void): string {
-  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, utcOffsetMinutes: () => 0 });
   describe(page);
   return page.toString();
 }

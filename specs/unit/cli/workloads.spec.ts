@@ -293,7 +293,7 @@ test('get -o wide adds containers, images and selector', () => {
 });
 
 function described(write: (page: DescribeWriter) => void): string {
-  const page = new DescribeWriter({ nowMs: NOW_MS, zoneMinutes: () => 0 });
+  const page = new DescribeWriter({ nowMs: NOW_MS, utcOffsetMinutes: () => 0 });
   write(page);
   return page.toString();
 }

@@ -73,7 +73,7 @@ test('foreground deletion does not restore a finalizer that was removed concurre
   const after: string[] = [];
   world.network.buckets.get('troupe_spec')!.observe('configmaps.default.held', {
     onEntry: ({ value }) => void after.push(Buffer.from(value).toString()),
-    onGone: () => {},
+    onBucketClosed: () => {},
   });
   await world.clock.advance(10_000);
   expect([await names(), after.filter((text) => text.includes('a.io/b'))]).toEqual([[], []]);

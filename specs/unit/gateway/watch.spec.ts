@@ -101,10 +101,14 @@ test('a compacted resourceVersion gets an Expired error, so that clients relist'
   const world = { client: { raw } as never, clock, random: systemRandom(), limits: GATEWAY_LIMITS };
   const { signal } = new AbortController();
   const request = { query: new URLSearchParams('resourceVersion=1'), headers: {}, signal } as never;
-  const target = { kind: configMapKind, id: { plural: 'configmaps', namespace: '', name: '' }, part: '' };
+  const target = {
+    kind: configMapKind,
+    id: { plural: 'configmaps', namespace: '', name: '' },
+    subresource: '',
+  };
   const sent: any[] = [];
   const push = (line: string | Uint8Array) => void sent.push(JSON.parse(String(line)));
-  await (await watchObjects(world, request, target)).live({ push, send: async (line) => push(line) });
+  await (await watchObjects(world, request, target)).writeBody({ push, send: async (line) => push(line) });
   expect(sent).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
 });
 

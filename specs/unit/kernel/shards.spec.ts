@@ -161,7 +161,7 @@ test('a host that stops while acquiring shards releases them with their finished
   const leaseHistory = new Map<string, string[]>();
   world.network.buckets.get('troupe_spec_leases')!.observe('>', {
     onEntry: ({ key, value }) => void leaseHistory.set(key, [...(leaseHistory.get(key) ?? []), text(value)]),
-    onGone: () => {},
+    onBucketClosed: () => {},
   });
   world.network.faults = {
     onWrite: (client, bucket) =>

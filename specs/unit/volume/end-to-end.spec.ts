@@ -58,6 +58,6 @@ test("binds a claim when its first pod is created, and a later pod reads that po
   await world.remove('pods', 'second');
   await world.clock.advance(60_000);
   expect(await world.volume(name)).toBeUndefined();
-  expect(machine.volumes.tree.at(`/memory/persistent/loop/${name}`)).toBeUndefined();
+  expect(machine.volumes.tree.stat(`/memory/persistent/loop/${name}`)).toBeUndefined();
   await agent.stop({ leavePods: true });
 });

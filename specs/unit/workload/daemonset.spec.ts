@@ -102,7 +102,7 @@ test.each([
   const seen = { least: 4, most: 4 };
   world.network.buckets
     .get('troupe_spec')!
-    .observe('pods.>', { onEntry: () => void count(), onGone: () => {} });
+    .observe('pods.>', { onEntry: () => void count(), onBucketClosed: () => {} });
   const running = () => [...world.agents.values()].map(({ running: pods }) => pods.size);
   const count = () => {
     const sizes = running();

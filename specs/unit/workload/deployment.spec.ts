@@ -12,7 +12,7 @@ async function setup(replicas: number, more: object = {}, hosts = 1) {
   const checks = new RolloutChecks();
   world.network.buckets.get('troupe_spec')!.observe('>', {
     onEntry: (entry) => checks.onCommit(entry),
-    onGone: () => {},
+    onBucketClosed: () => {},
   });
   const until = <T>(work: Promise<T>) => world.clock.until(work);
   await until(world.api.create(deployment(replicas, more)));

@@ -117,7 +117,7 @@ const pod = (uid: string, more: Partial<ReplicaPodSummary> = {}): ReplicaPodSumm
   createdAt: 1_000,
   restarts: 0,
   cost: 0,
-  isLeaving: false,
+  isInactive: false,
   isTerminating: false,
   ...more,
 });

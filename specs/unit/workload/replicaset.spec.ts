@@ -158,7 +158,7 @@ test('creates exactly the requested pods when a host fails during creation', asy
   const created = new Set<string>();
   world.network.buckets.get('troupe_spec')!.observe('pods.>', {
     onEntry: ({ key }) => void created.add(key),
-    onGone: () => {},
+    onBucketClosed: () => {},
   });
   let isFirst = true;
   world.onMessage = () => {

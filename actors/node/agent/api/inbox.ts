@@ -26,7 +26,7 @@ export interface InboxOptions {
   /** The epoch of this machine's registration. It increases each time another machine takes over the node name. */
   readonly epoch: () => number | undefined;
   /** Called when another machine has taken over the node name. */
-  readonly onTaken: () => void;
+  readonly onNodeNameTaken: () => void;
 }
 
 /** The Kubernetes scheduler's message for a node that is not ready. */
@@ -37,7 +37,7 @@ export function handleAgentRequest(options: InboxOptions, message: Message): voi
   const [targetEpoch, ownEpoch] = [Number(message.headers[HEADER.epoch] ?? Number.NaN), options.epoch()];
   if (ownEpoch !== undefined && targetEpoch > ownEpoch) {
     // The request is for a newer holder of the node name, which also receives it and replies.
-    options.onTaken();
+    options.onNodeNameTaken();
     return;
   }
   if (ownEpoch !== undefined && targetEpoch < ownEpoch) {

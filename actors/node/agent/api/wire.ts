@@ -16,7 +16,7 @@ export class Wire {
   /** The epoch of this machine's registration. Undefined while it does not hold the node name. */
   epoch: number | undefined;
   /** Called when another machine has taken over the node name. */
-  onTaken: () => void = () => {};
+  onNodeNameTaken: () => void = () => {};
   /** Observes each event for an actor, and returns its traceparent. */
   onSend: (event: object) => string | undefined = () => undefined;
   private readonly world: World;
@@ -43,9 +43,9 @@ export class Wire {
   callApi(verb: string, id: ActorId, body?: object, options?: object): Promise<unknown> {
     const extraHeaders: Record<string, string> = options ? { [HEADER.options]: JSON.stringify(options) } : {};
     const isRead = verb === 'get' || verb === 'list' || verb === 'token';
-    const { readAgainMs, writeAgainMs } = CLIENT_LIMITS;
+    const { readHedgeMs, writeHedgeMs } = CLIENT_LIMITS;
     const subject = this.subjects.fromNode(this.node).api(verb, id);
-    return this.request(subject, body, extraHeaders, isRead ? readAgainMs : writeAgainMs);
+    return this.request(subject, body, extraHeaders, isRead ? readHedgeMs : writeHedgeMs);
   }
 
   readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
@@ -53,7 +53,7 @@ export class Wire {
 
   /** Requests the NetworkPolicy rules for this node's pods from any host. */
   policies(): Promise<unknown> {
-    return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readAgainMs);
+    return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readHedgeMs);
   }
 
   /** Publishes a pod's fact for the hosts to forward. */
@@ -88,7 +88,7 @@ export class Wire {
     try {
       return decodeReply(message);
     } catch (error) {
-      if (hasCode(error, 'NAME_TAKEN')) this.onTaken();
+      if (hasCode(error, 'NAME_TAKEN')) this.onNodeNameTaken();
       throw error;
     }
   }

@@ -93,7 +93,7 @@ export async function performContainer(
     case 'note':
       scope.note(params.type ?? 'Warning', params.reason, params.message);
       return undefined;
-    case 'tellPod':
+    case 'reportTermination':
       scope.onTerminated(params.ok);
       return undefined;
     default:
@@ -165,9 +165,9 @@ async function serviceEnvironment({ node, pod }: ContainerScope): Promise<Enviro
   const { services, clock, limits } = node;
   const timeout = new AbortController();
   const timeoutTimer = clock.after(limits.requestMs, () => timeout.abort());
-  await services.known(timeout.signal);
+  await services.waitForSync(timeout.signal);
   timeoutTimer.cancel();
-  if (!services.isKnown) {
+  if (!services.hasSynced) {
     throw new ConfigProblem('services have not yet been read at least once, cannot construct envs');
   }
   return serviceVariables(

@@ -108,7 +108,7 @@ type Values = ReadonlyMap<string, () => string>;
 class ConfigReader {
   private readonly options: EnvironmentOptions;
   private readonly namespace: string;
-  private readonly known = new Map<string, Promise<Values | undefined>>();
+  private readonly cache = new Map<string, Promise<Values | undefined>>();
 
   constructor(options: EnvironmentOptions) {
     this.options = options;
@@ -131,8 +131,8 @@ class ConfigReader {
   }
 
   private values(plural: ConfigPlural, name: string): Promise<Values | undefined> {
-    const known = this.known.get(`${plural}/${name}`) ?? this.load(plural, name);
-    this.known.set(`${plural}/${name}`, known);
+    const known = this.cache.get(`${plural}/${name}`) ?? this.load(plural, name);
+    this.cache.set(`${plural}/${name}`, known);
     return known;
   }
 

@@ -11,7 +11,7 @@ interface GuardArgs {
 /** Inspections after an exit event before the event is treated as spurious. */
 const MAX_INSPECTIONS = 5;
 
-const isTerminating = (context: ContainerContext) => context.endBy !== undefined;
+const isTerminating = (context: ContainerContext) => context.graceEndsAt !== undefined;
 const stop = (event: ContainerEvent) => eventOf(event, 'container.stop');
 const probeEvent = (event: ContainerEvent) => eventOf(event, 'probe.turned');
 
@@ -19,11 +19,12 @@ export const containerGuards = {
   isStopRequested: ({ context }: GuardArgs) => context.isStopRequested,
   /** The grace period is zero, so the preStop hook is not awaited. */
   isForced: ({ event }: GuardArgs) => stop(event).by <= stop(event).at,
-  isSooner: ({ context, event }: GuardArgs) => stop(event).by < (context.endBy ?? Number.POSITIVE_INFINITY),
+  hasEarlierDeadline: ({ context, event }: GuardArgs) =>
+    stop(event).by < (context.graceEndsAt ?? Number.POSITIVE_INFINITY),
   mustPreStop: ({ context, event }: GuardArgs) =>
     context.settings.hasPreStop && stop(event).by > stop(event).at && context.current?.state === 'running',
   hasPreStop: ({ context }: GuardArgs) => context.settings.hasPreStop,
-  mustPostStart: ({ context }: GuardArgs) => context.settings.hasPostStart && !context.isHooked,
+  mustPostStart: ({ context }: GuardArgs) => context.settings.hasPostStart && !context.isPostStartDone,
   hasExited: ({ event }: GuardArgs) => asObservationEvent(event).observation.state === 'exited',
   isCreated: ({ event }: GuardArgs) => asObservationEvent(event).observation.state === 'created',
   /** The start call failed or timed out, but the container did start. */

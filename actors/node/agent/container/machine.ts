@@ -187,7 +187,7 @@ export const containerMachine = containerSetup.createMachine({
     // Fetches the exit status after an exit event. The runtime's status can lag slightly behind its event.
     inspecting: {
       entry: { type: 'inspect', params: ({ context }) => ({ id: context.current!.id }) },
-      after: { lookAgain: { target: 'inspecting', reenter: true, actions: 'countInspection' } },
+      after: { inspectRetry: { target: 'inspecting', reenter: true, actions: 'countInspection' } },
       on: {
         'container.observed': [
           { guard: 'hasExited', target: 'deciding', actions: 'applyObservation' },
@@ -247,7 +247,7 @@ export const containerMachine = containerSetup.createMachine({
         'container.exited': 'inspecting',
         'container.stop': [
           { guard: 'isForced', target: 'stopping', actions: 'setStop' },
-          { guard: 'isSooner', target: 'preStopping', reenter: true, actions: 'setStop' },
+          { guard: 'hasEarlierDeadline', target: 'preStopping', reenter: true, actions: 'setStop' },
           { actions: 'setStopRequested' },
         ],
       },
@@ -260,11 +260,11 @@ export const containerMachine = containerSetup.createMachine({
           params: ({ context }) => ({ id: context.current!.id, graceSeconds: context.graceSeconds ?? 30 }),
         },
       ],
-      after: { stopAgain: { target: 'stopping', reenter: true } },
+      after: { stopRetry: { target: 'stopping', reenter: true } },
       on: {
         'container.exited': 'inspecting',
         'container.stop': [
-          { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'setStop' },
+          { guard: 'hasEarlierDeadline', target: 'stopping', reenter: true, actions: 'setStop' },
           { actions: 'setStopRequested' },
         ],
       },
@@ -272,7 +272,7 @@ export const containerMachine = containerSetup.createMachine({
     terminated: {
       type: 'final',
       entry: {
-        type: 'tellPod',
+        type: 'reportTermination',
         params: ({ context }) => ({
           ok: context.current?.state === 'exited' && context.current.exitCode === 0,
         }),

@@ -55,7 +55,7 @@ export interface ContainerSettings {
   readonly hasStartupProbe: boolean;
   readonly hasReadinessProbe: boolean;
   readonly backOffBaseMs: number;
-  readonly backOffMostMs: number;
+  readonly backOffMaxMs: number;
   readonly noticeMs: number;
   /** Identifies the pod in messages, such as `nginx_default(uid)`. */
   readonly podLabel: string;
@@ -78,12 +78,12 @@ export interface ContainerContext {
   readonly last?: Observation;
   readonly waiting?: Waiting;
   /** Whether the postStart hook has finished, the startup probe has succeeded, and the readiness probe passes. */
-  readonly isHooked: boolean;
+  readonly isPostStartDone: boolean;
   readonly isStarted: boolean;
   readonly isReady: boolean;
   readonly isAdopted: boolean;
   /** The termination deadline in epoch milliseconds, and the seconds of grace left when termination begins. */
-  readonly endBy?: number;
+  readonly graceEndsAt?: number;
   readonly graceSeconds?: number;
   /** A stop was requested, so the container is not restarted. */
   readonly isStopRequested: boolean;
@@ -151,7 +151,7 @@ export function durationText(ms: number): string {
 }
 
 export function crashDelayMs({ crashCount, settings }: ContainerContext): number {
-  return crashCount === 0 ? 0 : backOff(crashCount - 1, settings.backOffBaseMs, settings.backOffMostMs);
+  return crashCount === 0 ? 0 : backOff(crashCount - 1, settings.backOffBaseMs, settings.backOffMaxMs);
 }
 
 /** Seconds from `at` until `by`, capped at `maxSeconds` in case the clock is set back. */

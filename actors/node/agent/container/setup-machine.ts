@@ -23,9 +23,14 @@ import {
 } from './run.ts';
 
 /** The initial flags of each run. */
-export const NEW_RUN_FLAGS = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
+export const NEW_RUN_FLAGS = {
+  isPostStartDone: false,
+  isStarted: false,
+  isReady: false,
+  isAdopted: false,
+} as const;
 const CLEARED_TERMINATION = {
-  endBy: undefined,
+  graceEndsAt: undefined,
   graceSeconds: undefined,
   isUnhealthy: false,
   isOutdated: undefined,
@@ -63,7 +68,7 @@ export const containerSetup = setup({
     watch: effect() as (arg: unknown, params: WatchParams) => void,
     unwatch: effect(),
     note: effect() as (arg: unknown, params: { type?: 'Normal'; reason: string; message: string }) => void,
-    tellPod: effect() as (arg: unknown, params: { ok: boolean }) => void,
+    reportTermination: effect() as (arg: unknown, params: { ok: boolean }) => void,
     recordStopping: enqueueActions(({ context, enqueue }) => {
       enqueue(killing(`Stopping container ${context.settings.name}`));
     }),
@@ -77,7 +82,11 @@ export const containerSetup = setup({
     adopt: assign(({ event }) => {
       const { observation, last, crashCount, health } = eventOf(event, 'container.adopted');
       const known = health?.id === observation.id ? health : undefined;
-      const flags = { isHooked: known !== undefined, isStarted: !!known?.started, isReady: !!known?.ready };
+      const flags = {
+        isPostStartDone: known !== undefined,
+        isStarted: !!known?.started,
+        isReady: !!known?.ready,
+      };
       const { attempt, imageRef } = observation;
       return { restarts: attempt, crashCount, last, imageRef, ...flags, isAdopted: true };
     }),
@@ -122,24 +131,24 @@ export const containerSetup = setup({
     setStopRequested: assign({ isStopRequested: true }),
     setStop: assign(({ event }) => {
       const { by, at } = stopOf(event);
-      return { isStopRequested: true, endBy: by, graceSeconds: secondsLeft(by, at) };
+      return { isStopRequested: true, graceEndsAt: by, graceSeconds: secondsLeft(by, at) };
     }),
     /** After the preStop hook, the container gets the rest of its grace period, and at least the minimum. */
-    setRemainingGrace: assign(({ context: { endBy, graceSeconds }, event }) => {
+    setRemainingGrace: assign(({ context: { graceEndsAt, graceSeconds }, event }) => {
       const { at } = eventOf(event, 'preStop.done');
-      return { graceSeconds: Math.max(MIN_GRACE_SECONDS, secondsLeft(endBy ?? at, at, graceSeconds)) };
+      return { graceSeconds: Math.max(MIN_GRACE_SECONDS, secondsLeft(graceEndsAt ?? at, at, graceSeconds)) };
     }),
     setMinGrace: assign({ graceSeconds: MIN_GRACE_SECONDS }),
-    setPostStartDone: assign({ isHooked: true }),
+    setPostStartDone: assign({ isPostStartDone: true }),
     setHookFailure: assign(({ context, event }) => {
       const { message, at } = eventOf(event, 'postStart.failed');
       const { graceSeconds } = context.settings;
       const waiting = { reason: 'PostStartHookError', message };
-      return { waiting, graceSeconds, endBy: at + graceSeconds * 1_000 };
+      return { waiting, graceSeconds, graceEndsAt: at + graceSeconds * 1_000 };
     }),
     setUnhealthy: assign(({ event }) => {
       const { graceSeconds, at } = eventOf(event, 'probe.turned');
-      return { isUnhealthy: true, graceSeconds, endBy: at + graceSeconds * 1_000 };
+      return { isUnhealthy: true, graceSeconds, graceEndsAt: at + graceSeconds * 1_000 };
     }),
     setImageName: assign(({ context, event }) => ({
       settings: { ...context.settings, image: eventOf(event, 'image.changed').image },
@@ -148,14 +157,14 @@ export const containerSetup = setup({
     })),
     markOutdated: enqueueActions(({ context, event, enqueue }) => {
       const { name, graceSeconds } = context.settings;
-      const endBy = eventOf(event, 'container.outdated').at + graceSeconds * 1_000;
-      enqueue.assign({ isOutdated: true, graceSeconds, endBy });
+      const graceEndsAt = eventOf(event, 'container.outdated').at + graceSeconds * 1_000;
+      enqueue.assign({ isOutdated: true, graceSeconds, graceEndsAt });
       enqueue(killing(`Container ${name} definition changed, will be restarted`));
     }),
     setStarted: assign({ isStarted: true }),
     setReady: assign({ isReady: ({ event }) => eventOf(event, 'probe.turned').ok }),
     applyProbeDefaults: assign(({ context: { settings, isStarted, isReady } }) => ({
-      isHooked: true,
+      isPostStartDone: true,
       isStarted: isStarted || !settings.hasStartupProbe,
       isReady: isReady || !settings.hasReadinessProbe,
     })),
@@ -166,8 +175,8 @@ export const containerSetup = setup({
     pullRetry: ({ context }) => backOff(context.pulls - 1, PULL_BACK_OFF_MS, MAX_BACK_OFF_MS),
     crashRetry: ({ context }) => context.restartDelayMs,
     configRetry: CONFIG_RETRY_MS,
-    lookAgain: ({ context }) => backOff(context.inspections, 100, 10_000),
+    inspectRetry: ({ context }) => backOff(context.inspections, 100, 10_000),
     graceOver: ({ context }) => (context.graceSeconds ?? 0) * 1_000,
-    stopAgain: ({ context }) => (context.graceSeconds ?? 0) * 1_000 + 30_000,
+    stopRetry: ({ context }) => (context.graceSeconds ?? 0) * 1_000 + 30_000,
   },
 });

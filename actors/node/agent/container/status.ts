@@ -36,8 +36,8 @@ export function containerStatusOf(
 
 /** A container that is being stopped never counts as running again, even while its exit is inspected. */
 export function isRunning({ value, context }: State<ContainerContext>): boolean {
-  const { current, endBy } = context;
-  if (current?.state !== 'running' || endBy !== undefined) return false;
+  const { current, graceEndsAt } = context;
+  if (current?.state !== 'running' || graceEndsAt !== undefined) return false;
   return value === 'running' || value === 'inspecting';
 }
 

@@ -209,11 +209,11 @@ function restartRulesOf({ restartPolicyRules = [] }: Container): RestartRule[] {
 /** The Kubernetes crash back-off, unless the pod's annotations override it. */
 function backOffOf(annotations: Readonly<Record<string, string>> | undefined): {
   backOffBaseMs: number;
-  backOffMostMs: number;
+  backOffMaxMs: number;
 } {
   const base = backOffMs(annotations?.[BACK_OFF_ANNOTATIONS.base]) ?? CRASH_BACK_OFF_MS;
   const max = backOffMs(annotations?.[BACK_OFF_ANNOTATIONS.most]) ?? MAX_BACK_OFF_MS;
-  return { backOffBaseMs: base, backOffMostMs: Math.max(base, max) };
+  return { backOffBaseMs: base, backOffMaxMs: Math.max(base, max) };
 }
 
 function backOffMs(text: string | undefined): number | undefined {

@@ -20,11 +20,11 @@ const POLL_MS = 1_000;
 
 export interface PressureOptions {
   readonly node: NodeScope;
-  readonly roster: PodWorkers;
+  readonly podWorkers: PodWorkers;
   readonly levels: MachineLevels;
   readonly thresholds: readonly Threshold[];
   /** Removes unused images. Returns true if any space was freed. */
-  readonly makeRoom: () => Promise<boolean>;
+  readonly reclaimImageSpace: () => Promise<boolean>;
   readonly onChange: (pressures: ReadonlySet<Pressure>) => void;
 }
 
@@ -52,11 +52,11 @@ export class EvictionManager {
   async check(): Promise<void> {
     const [first] = await this.shortages();
     if (!first) return;
-    const { node, makeRoom } = this.options;
+    const { node, reclaimImageSpace } = this.options;
     const message = `Attempting to reclaim ${first.resource}`;
     node.note(nodeReference(node.node), { type: 'Warning', reason: 'EvictionThresholdMet', message });
     let remaining: Shortage | undefined = first;
-    for (const reclaim of [() => this.removeDeadContainers(), makeRoom]) {
+    for (const reclaim of [() => this.removeDeadContainers(), reclaimImageSpace]) {
       if (remaining?.pressure === 'DiskPressure' && (await reclaim()))
         remaining = await this.awaitReclaim(remaining);
     }
@@ -69,7 +69,7 @@ export class EvictionManager {
 
   /** Removes the containers of terminated pods. Returns true if there were any. */
   private async removeDeadContainers(): Promise<boolean> {
-    const { roster: podWorkers, node } = this.options;
+    const { podWorkers, node } = this.options;
     const terminated = [...podWorkers.workers()].filter(({ state }) => state.value === 'ended');
     const before = terminated.filter((worker) => !worker.hasRemovedContainers);
     for (const worker of terminated) {
@@ -116,11 +116,13 @@ export class EvictionManager {
 
   /** Running pods, and deleted pods that hold their resources during a long grace period. */
   private candidates(): PodWorker[] {
-    const { roster: podWorkers, node } = this.options;
+    const { podWorkers, node } = this.options;
     const soon = node.clock.now() + EVICTION_GRACE_SECONDS * 1_000;
     return [...podWorkers.workers()].filter((worker) => {
-      const { graceSeconds, live, endBy } = worker.state.context;
-      return !isPodTerminating(worker) || (graceSeconds !== undefined && live.length > 0 && endBy > soon);
+      const { graceSeconds, live, graceEndsAt } = worker.state.context;
+      return (
+        !isPodTerminating(worker) || (graceSeconds !== undefined && live.length > 0 && graceEndsAt > soon)
+      );
     });
   }
 
@@ -145,7 +147,7 @@ export class EvictionManager {
 
   /** Evicts one pod and waits until its resources are free, so that the next check does not evict another for them. */
   private async evictOnePod(shortage: Shortage): Promise<void> {
-    const { node, roster: podWorkers } = this.options;
+    const { node, podWorkers } = this.options;
     const consumption = await this.measure(shortage, this.candidates());
     const [victim] = rankForEviction(consumption);
     const worker = victim && podWorkers.worker(victim.uid);

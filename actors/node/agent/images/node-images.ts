@@ -9,9 +9,9 @@ import { ImageUsageTracker } from './usage-tracker.ts';
 
 export class NodeImages implements ImageManager {
   private readonly puller: ImagePuller;
-  private readonly uses: ImageUsageTracker;
+  private readonly usageTracker: ImageUsageTracker;
   private readonly collector: ImageCollector | undefined;
-  private readonly report: ImageReporter;
+  private readonly reporter: ImageReporter;
 
   /** Without `disk`, images are never removed. `onChange` is called with the node's images whenever they change. */
   constructor(
@@ -21,20 +21,20 @@ export class NodeImages implements ImageManager {
     onChange: (images: ReportedImages) => void = () => {},
   ) {
     const { runtime, clock, limits } = node;
-    this.uses = new ImageUsageTracker(node.files, clock);
+    this.usageTracker = new ImageUsageTracker(node.files, clock);
     const onDiskFull = () => this.collector?.reclaimSpace() ?? Promise.resolve(false);
     this.puller = new ImagePuller({ runtime, clock, limits, onDiskFull });
     const pulling = () => this.puller.pulling;
-    this.report = new ImageReporter(node, onChange);
-    const onRemoved = () => this.report.scheduleRefresh();
+    this.reporter = new ImageReporter(node, onChange);
+    const onRemoved = () => this.reporter.scheduleRefresh();
     this.collector =
-      disk && new ImageCollector({ node, disk, thresholds, uses: this.uses, pulling, onRemoved });
+      disk && new ImageCollector({ node, disk, thresholds, uses: this.usageTracker, pulling, onRemoved });
   }
 
   /** Starts garbage collection and reporting, which run until the agent stops. */
   start(): void {
     void this.collector?.run();
-    void this.report.run();
+    void this.reporter.run();
   }
 
   /** Removes unused images. Returns true if any space was freed. */
@@ -44,11 +44,11 @@ export class NodeImages implements ImageManager {
 
   async pull(request: ImagePullRequest): Promise<ImagePullResult> {
     const pulled = await this.puller.pull(request);
-    this.report.scheduleRefresh();
+    this.reporter.scheduleRefresh();
     return pulled;
   }
 
   markRequested(imageRef: string): void {
-    this.uses.markRequested(imageRef);
+    this.usageTracker.markRequested(imageRef);
   }
 }

@@ -56,13 +56,13 @@ export interface LogFormat {
 export class LogFormatter {
   private readonly format: LogFormat;
   private readonly lines = new LogLines();
-  private isWithin: boolean;
-  private isInLine = false;
+  private hasReachedSinceTime: boolean;
+  private isMidLine = false;
   private remainingBytes: number;
 
   constructor(format: LogFormat) {
     this.format = format;
-    this.isWithin = format.sinceMs === undefined;
+    this.hasReachedSinceTime = format.sinceMs === undefined;
     this.remainingBytes = format.limitBytes ?? Number.POSITIVE_INFINITY;
   }
 
@@ -74,12 +74,12 @@ export class LogFormatter {
     const shown: Uint8Array[] = [];
     for (const line of this.lines.take(chunk)) {
       // Timestamps in a log only increase, so they are only parsed until the first line that is recent enough.
-      if (!this.isWithin && !(Date.parse(line.time) >= this.format.sinceMs!)) continue;
-      this.isWithin = true;
-      if (this.format.timestamps && !this.isInLine) shown.push(encoder.encode(`${line.time} `));
+      if (!this.hasReachedSinceTime && !(Date.parse(line.time) >= this.format.sinceMs!)) continue;
+      this.hasReachedSinceTime = true;
+      if (this.format.timestamps && !this.isMidLine) shown.push(encoder.encode(`${line.time} `));
       shown.push(line.content);
       if (!line.isPartial) shown.push(Uint8Array.of(NEWLINE));
-      this.isInLine = line.isPartial;
+      this.isMidLine = line.isPartial;
     }
     const all = concatBytes(shown);
     const within = all.length > this.remainingBytes ? all.subarray(0, this.remainingBytes) : all;

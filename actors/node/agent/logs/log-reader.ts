@@ -18,7 +18,7 @@ export interface LogSink {
 export interface LogReaderOptions {
   readonly files: Files;
   readonly limits: AgentLimits;
-  readonly names: LogRotationState;
+  readonly rotations: LogRotationState;
   readonly source: LogSource;
   readonly format: LogFormat;
   readonly sender: LogSink;
@@ -55,7 +55,7 @@ export class LogReader {
 
   /** Sends the log up to its current end. */
   async read(signal: AbortSignal): Promise<void> {
-    const { names, source, sender } = this.options;
+    const { rotations, source, sender } = this.options;
     while (!signal.aborted && !this.formatter.isFull) {
       const chunk = await this.readChunk();
       if (chunk.length > 0) {
@@ -65,7 +65,7 @@ export class LogReader {
       }
       if (this.nextPart() === undefined) await this.refreshParts();
       if (this.nextPart() === undefined) return;
-      await names.settled(source.path);
+      await rotations.settled(source.path);
       // Lines written to this part during its rotation come before the next part.
       const rest = await this.readChunk();
       if (rest.length > 0) {
@@ -101,7 +101,7 @@ export class LogReader {
   }
 
   private generationNow(): number {
-    return this.options.names.generation(this.options.source.path);
+    return this.options.rotations.generation(this.options.source.path);
   }
 
   private async refreshParts(): Promise<void> {

@@ -69,14 +69,14 @@ export class LogRotationTracker implements LogRotationState {
 export class LogRotator {
   private readonly node: NodeScope;
   private readonly podWorkers: PodWorkers;
-  private readonly names: LogRotationTracker;
+  private readonly rotations: LogRotationTracker;
   /** By container log folder, the attempt below which logs have already been removed. */
   private readonly cleaned = new Map<string, number>();
 
-  constructor(node: NodeScope, podWorkers: PodWorkers, names: LogRotationTracker) {
+  constructor(node: NodeScope, podWorkers: PodWorkers, rotations: LogRotationTracker) {
     this.node = node;
     this.podWorkers = podWorkers;
-    this.names = names;
+    this.rotations = rotations;
   }
 
   /** Checks every `logLookMs` until the agent stops. */
@@ -122,7 +122,7 @@ export class LogRotator {
     const rename = async () => {
       if (hasNewest) await files.rename(path, `${path}.${newest}`);
     };
-    await this.names.rotate(path, rename, () => this.reopen(current.id));
+    await this.rotations.rotate(path, rename, () => this.reopen(current.id));
     await this.removeOldest(path);
   }
 
@@ -154,7 +154,7 @@ export class LogRotator {
       const run = attemptOfLogFile(name);
       if (run === undefined || run >= oldestKept) continue;
       await this.node.files.remove(`${folder}/${name}`);
-      this.names.forget(`${folder}/${run}.log`);
+      this.rotations.forget(`${folder}/${run}.log`);
     }
     this.cleaned.set(folder, oldestKept);
   }
@@ -164,6 +164,6 @@ export class LogRotator {
     for (const folder of this.cleaned.keys()) {
       if (!podFolders.has(folder.slice(0, folder.lastIndexOf('/')))) this.cleaned.delete(folder);
     }
-    this.names.retainOnly(podFolders);
+    this.rotations.retainOnly(podFolders);
   }
 }

@@ -20,13 +20,13 @@ export class LogStreams {
   private readonly node: NodeScope;
   private readonly podWorkers: PodWorkers;
   private readonly acceptor: StreamAcceptor;
-  private readonly names: LogRotationState;
+  private readonly rotation: LogRotationState;
 
-  constructor(node: NodeScope, podWorkers: PodWorkers, acceptor: StreamAcceptor, names: LogRotationState) {
+  constructor(node: NodeScope, podWorkers: PodWorkers, acceptor: StreamAcceptor, rotation: LogRotationState) {
     this.node = node;
     this.podWorkers = podWorkers;
     this.acceptor = acceptor;
-    this.names = names;
+    this.rotation = rotation;
   }
 
   /** Serves a request with a stream. Never throws. */
@@ -42,7 +42,7 @@ export class LogStreams {
     const format = parseLogFormat(request, this.node.clock.now());
     const sender = { send: (bytes: Uint8Array) => stream.write('log', bytes) };
     const { files, limits } = this.node;
-    const reader = new LogReader({ files, limits, names: this.names, source, format, sender });
+    const reader = new LogReader({ files, limits, rotations: this.rotation, source, format, sender });
     stream.accept();
     await reader.seekTail(request.tailLines);
     if (request.follow) await reader.follow(worker, stream.signal);

@@ -48,22 +48,22 @@ export interface NodeNetworkingOptions {
 
 export class NodeNetworking {
   private readonly scope: NodeScope;
-  private readonly arrivals: PendingConnections | undefined;
+  private readonly pendingConnections: PendingConnections | undefined;
   private readonly apiRelay: AgentOptions['apiRelay'];
   private readonly peers: Peers | undefined;
   private readonly proxy: ServiceProxy | undefined;
   private readonly policies: PolicyEnforcer | undefined;
   private readonly zone: NodeZone;
-  private readonly drain: ServiceDrainer | undefined;
+  private readonly drainer: ServiceDrainer | undefined;
   private readonly announcer: LoadBalancerAnnouncer | undefined;
-  private readonly names: NameServer | undefined;
+  private readonly nameServer: NameServer | undefined;
   private readonly subjects: ServiceSubjects | undefined;
   private readonly health: HealthChecks | undefined;
 
   constructor({ scope, wire, drivers, podWorkers, onFailure }: NodeNetworkingOptions) {
     const { world, routes, packets, addressesHeld, names, requests, health } = drivers;
     this.scope = scope;
-    this.arrivals = drivers.arrivals;
+    this.pendingConnections = drivers.arrivals;
     this.apiRelay = drivers.apiRelay;
     const { node, hostIP: address, services, files, limits, trace, note } = scope;
     const { bus, clock, random } = world;
@@ -78,13 +78,13 @@ export class NodeNetworking {
         onFailure: (failure) => onFailure('ServicesUnavailable', failure),
       });
     const { peers, proxy } = this;
-    this.drain =
+    this.drainer =
       peers &&
       new ServiceDrainer({
         ...shared,
         subjects: wire.subjects,
         services,
-        others: () => peers.reachableNodes(),
+        otherNodes: () => peers.reachableNodes(),
         // A node without a Service proxy has no rules to wait for.
         settled: async () => proxy?.settled(),
       });
@@ -96,7 +96,7 @@ export class NodeNetworking {
         addresses: addressesHeld,
         onFailure: (failure) => onFailure(LOAD_BALANCERS_UNAVAILABLE, failure),
       });
-    this.names = names && new NameServer(scope, random, names);
+    this.nameServer = names && new NameServer(scope, random, names);
     const { firewall } = drivers;
     this.policies =
       firewall &&
@@ -116,18 +116,18 @@ export class NodeNetworking {
 
   /** The DNS servers to configure in pods. */
   get servers(): readonly string[] {
-    return this.names?.servers ?? [];
+    return this.nameServer?.servers ?? [];
   }
 
-  protect(worker: PodWorker): Promise<void> | undefined {
-    return this.policies?.protect(worker);
+  enforcePolicies(worker: PodWorker): Promise<void> | undefined {
+    return this.policies?.enforceFor(worker);
   }
 
   start(adopted: Promise<void>): void {
     this.policies?.start(adopted);
     this.subjects?.start();
     this.health?.start();
-    this.drain?.start();
+    this.drainer?.start();
     void this.announcer?.start();
   }
 
@@ -140,7 +140,7 @@ export class NodeNetworking {
     });
     if (this.scope.signal.aborted) this.apiRelay?.close();
     this.proxy?.open(podCIDR, relay);
-    await this.names?.open(gatewayAddress(podCIDR));
+    await this.nameServer?.open(gatewayAddress(podCIDR));
   }
 
   /** Starts routing to other nodes' pods, once local pods can get addresses. */
@@ -158,17 +158,17 @@ export class NodeNetworking {
   async drainPod({ metadata, spec }: Pod, sandbox: SandboxInfo | undefined, maxMs: number): Promise<void> {
     const { clock, limits, signal } = this.scope;
     const until = clock.monotonic() + maxMs;
-    const isServing = await this.drain?.leave(metadata.namespace ?? 'default', metadata.uid!, maxMs);
+    const isServing = await this.drainer?.drainPod(metadata.namespace ?? 'default', metadata.uid!, maxMs);
     const { ips: [ip] = [], pid } = sandbox ?? {};
     // On the host network, pending connections may belong to other processes.
-    if (!isServing || !this.arrivals || !ip || !pid || spec?.hostNetwork) return;
+    if (!isServing || !this.pendingConnections || !ip || !pid || spec?.hostNetwork) return;
     const remainingMs = Math.min(until - clock.monotonic(), limits.takeMs);
-    await waitUntilAccepted(this.arrivals, { ip, pid }, { clock, maxMs: remainingMs, signal });
+    await waitUntilAccepted(this.pendingConnections, { ip, pid }, { clock, maxMs: remainingMs, signal });
   }
 
   /** Disables the drain handshake, because the cluster is not notified of pods that terminate during shutdown. */
   disableDrain(): void {
-    this.drain?.stop();
+    this.drainer?.stop();
   }
 
   /** The kernel's routes and rules stay in place. */
@@ -178,6 +178,6 @@ export class NodeNetworking {
     this.proxy?.stop();
     this.apiRelay?.close();
     this.announcer?.stop();
-    await Promise.all([this.names?.stop(), this.health?.stop()]);
+    await Promise.all([this.nameServer?.stop(), this.health?.stop()]);
   }
 }

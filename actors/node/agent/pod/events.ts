@@ -41,7 +41,7 @@ export interface PodContext {
   /** Set once a stop is requested. */
   readonly graceSeconds?: number;
   /** The termination deadline of all containers, in epoch milliseconds. `at` is the time of the last event. */
-  readonly endBy: number;
+  readonly graceEndsAt: number;
   readonly at: number;
 }
 

@@ -65,13 +65,17 @@ export const podMachine = setup({
     setStop: assign(({ context, event }) => {
       const { graceSeconds, by, at } = eventOf(event, 'pod.stop');
       // A stop request never extends an existing deadline.
-      return { graceSeconds, endBy: context.endBy > 0 ? Math.min(context.endBy, by) : by, at };
+      return {
+        graceSeconds,
+        graceEndsAt: context.graceEndsAt > 0 ? Math.min(context.graceEndsAt, by) : by,
+        at,
+      };
     }),
     /** The pod terminates without a stop request. The grace period is the spec's unless the event overrides it. */
     setTerminationDeadline: assign(({ context, event }) => {
       const { at, graceSeconds = context.settings.graceSeconds }: { at: number; graceSeconds?: number } =
         eventOf(event, 'pod.expired', 'container.ended', 'sandbox.lost');
-      return { endBy: at + graceSeconds * 1_000, at };
+      return { graceEndsAt: at + graceSeconds * 1_000, at };
     }),
     setFailure: assign(({ event }) => ({ failure: eventOf(event, 'pod.expired', 'pod.refused').failure })),
   },
@@ -101,8 +105,8 @@ export const podMachine = setup({
       return ok || context.settings.sidecars.includes(name);
     },
     isForced: ({ event }) => eventOf(event, 'pod.stop').graceSeconds === 0,
-    isSooner: ({ context, event }) =>
-      context.graceSeconds === undefined || eventOf(event, 'pod.stop').by < context.endBy,
+    hasEarlierDeadline: ({ context, event }) =>
+      context.graceSeconds === undefined || eventOf(event, 'pod.stop').by < context.graceEndsAt,
     mustReplaceSandbox: ({ event }) => eventOf(event, 'pod.adopted').mustReplace,
     /** With `restartPolicy: Never`, a sandbox is only replaced if no container was created in it. */
     mayReplaceSandbox: ({ context, event }) =>
@@ -122,7 +126,7 @@ export const podMachine = setup({
     initDone: 0,
     live: [],
     initFailed: false,
-    endBy: 0,
+    graceEndsAt: 0,
     at: 0,
   },
   initial: 'idle',
@@ -248,7 +252,7 @@ export const podMachine = setup({
     leaving: {
       entry: {
         type: 'leaveServices',
-        params: ({ context }) => ({ sandbox: context.sandbox, by: context.endBy }),
+        params: ({ context }) => ({ sandbox: context.sandbox, by: context.graceEndsAt }),
       },
       on: {
         'services.left': { target: 'stopping', actions: 'setDrainedAt' },
@@ -260,7 +264,7 @@ export const podMachine = setup({
         ],
         'pod.stop': [
           { guard: 'isForced', target: 'stopping', actions: 'setStop' },
-          { guard: 'isSooner', target: 'leaving', reenter: true, actions: 'setStop' },
+          { guard: 'hasEarlierDeadline', target: 'leaving', reenter: true, actions: 'setStop' },
         ],
       },
     },
@@ -282,7 +286,7 @@ export const podMachine = setup({
           { guard: 'isNextStopDue', target: 'stopping', reenter: true, actions: 'removeTerminated' },
           { actions: 'removeTerminated' },
         ],
-        'pod.stop': { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'setStop' },
+        'pod.stop': { guard: 'hasEarlierDeadline', target: 'stopping', reenter: true, actions: 'setStop' },
       },
     },
     // All containers have terminated and will not restart.

@@ -31,14 +31,14 @@ export class PodWorkers {
   private readonly node: NodeScope;
   private readonly wire: Wire;
   /** Pods that their actors no longer assign to this node. */
-  private readonly unwanted = new WeakSet<PodWorker>();
+  private readonly unassigned = new WeakSet<PodWorker>();
   private readonly reservations: Reservations;
   private readonly entries = new Map<string, Entry>();
-  private readonly seen = new Map<string, FenceRecord>();
+  private readonly fences = new Map<string, FenceRecord>();
   /** Workers by container or sandbox ID. */
   private readonly owners = new Map<string, PodWorker>();
   /** Set while pods are removed without reporting to their actors. */
-  private isQuiet = false;
+  private isRemovingAll = false;
   private onEmpty: (() => void) | undefined;
 
   constructor(node: NodeScope, wire: Wire, reservations: Reservations) {
@@ -77,7 +77,7 @@ export class PodWorkers {
     const before = this.checkFence(uid, fence);
     const known = this.entries.get(uid);
     if (known) await this.update(known, pod);
-    if (known) return this.runAgain(known, fence);
+    if (known) return this.handleRepeatedRun(known, fence);
     if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
     const reasons = this.reservations.commit(uid, podRequestsOf(pod), toColocatedPod(pod));
     if (reasons.length > 0) throw new TroupeError('REFUSED', reasons.join(', '));
@@ -132,7 +132,7 @@ export class PodWorkers {
   }
 
   /** Adopts a pod whose checkpoint was lost, and writes a new one. */
-  async takeOver(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): Promise<void> {
+  async adoptWithoutCheckpoint(checkpoint: PodCheckpoint, found: RuntimePodState | undefined): Promise<void> {
     await writeCheckpoint(this.node.files, checkpoint);
     this.adopt(checkpoint, found);
   }
@@ -157,7 +157,7 @@ export class PodWorkers {
 
   /** Terminates all pods without reporting to their actors. Resolves when all are removed. */
   async removeAll(): Promise<void> {
-    this.isQuiet = true;
+    this.isRemovingAll = true;
     const empty = new Promise<void>((resolve) => {
       this.onEmpty = resolve;
     });
@@ -167,7 +167,7 @@ export class PodWorkers {
       if (worker.isGone) void this.finish(worker.uid);
     }
     if (this.entries.size > 0) await empty;
-    this.isQuiet = false;
+    this.isRemovingAll = false;
     this.onEmpty = undefined;
   }
 
@@ -176,7 +176,7 @@ export class PodWorkers {
     if ((pod.metadata.generation ?? 0) > (worker.pod.metadata.generation ?? 0)) await worker.update(pod);
   }
 
-  private runAgain(entry: Entry, fence: number): Accepted {
+  private handleRepeatedRun(entry: Entry, fence: number): Accepted {
     const { worker, reporter } = entry;
     if (fence > worker.checkpoint.fence) void this.save(entry, { fence }).catch(() => {});
     // The actor repeats the request because it has not received a report.
@@ -211,7 +211,7 @@ export class PodWorkers {
       pod: checkpoint.pod,
       status: () => (isRemnant ? undefined : worker.status()),
       isGone: () => worker.isGone,
-      isEnding: () => worker.checkpoint.graceSeconds !== undefined,
+      isTerminating: () => worker.checkpoint.graceSeconds !== undefined,
       onUnknown: () => this.terminateUnassigned(entry),
       onFinished: () => void this.finish(uid),
     });
@@ -224,8 +224,8 @@ export class PodWorkers {
   private terminateUnassigned(entry: Entry): void {
     const { worker } = entry;
     // Acts only once, although every later report of the terminating pod gets the same reply.
-    if (this.unwanted.has(worker)) return;
-    this.unwanted.add(worker);
+    if (this.unassigned.has(worker)) return;
+    this.unassigned.add(worker);
     const graceSeconds = worker.pod.spec?.terminationGracePeriodSeconds ?? 30;
     // The checkpoint lets a restarted agent finish the termination. The pod terminates even if the write fails.
     void this.save(entry, { graceSeconds }).catch(() => {});
@@ -234,7 +234,7 @@ export class PodWorkers {
 
   private onGone(uid: string): void {
     this.reservations.release(uid);
-    if (this.isQuiet) void this.finish(uid);
+    if (this.isRemovingAll) void this.finish(uid);
   }
 
   /**
@@ -261,7 +261,7 @@ export class PodWorkers {
     entry.reporter.stop();
     this.reservations.release(uid);
     this.recordFence(uid, {
-      fence: Math.max(entry.worker.checkpoint.fence, this.seen.get(uid)?.fence ?? 0),
+      fence: Math.max(entry.worker.checkpoint.fence, this.fences.get(uid)?.fence ?? 0),
       isGone: true,
     });
     for (const [id, owner] of this.owners) if (owner === entry.worker) this.owners.delete(id);
@@ -270,7 +270,7 @@ export class PodWorkers {
 
   /** Rejects a stale fence. Returns the previous record. */
   private checkFence(uid: string, fence: number): FenceRecord | undefined {
-    const known = this.seen.get(uid);
+    const known = this.fences.get(uid);
     if (known && fence < known.fence) {
       throw new TroupeError(
         'STALE_FENCE',
@@ -283,12 +283,12 @@ export class PodWorkers {
 
   /** Records a fence. Above the limit, the oldest record of a pod that is no longer on this node is dropped. */
   private recordFence(uid: string, record: FenceRecord): void {
-    this.seen.delete(uid);
-    this.seen.set(uid, record);
-    if (this.seen.size <= this.node.limits.tombstones) return;
-    for (const old of this.seen.keys()) {
+    this.fences.delete(uid);
+    this.fences.set(uid, record);
+    if (this.fences.size <= this.node.limits.tombstones) return;
+    for (const old of this.fences.keys()) {
       if (this.entries.has(old)) continue;
-      this.seen.delete(old);
+      this.fences.delete(old);
       return;
     }
   }

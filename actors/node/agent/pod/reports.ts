@@ -22,7 +22,7 @@ export interface ReporterOptions {
   readonly status: () => PodStatus | undefined;
   readonly isGone: () => boolean;
   /** Whether a stop was requested. */
-  readonly isEnding: () => boolean;
+  readonly isTerminating: () => boolean;
   /** Called if the actor does not know this pod or has bound it elsewhere. The local pod must be removed. */
   readonly onUnknown: () => void;
   /** Called when the actor has acknowledged the pod's removal. */
@@ -96,7 +96,7 @@ export class PodReporter {
       counter: this.counter,
       status: (status ?? {}) as Record<string, unknown>,
       gone,
-      ending: this.options.isEnding(),
+      ending: this.options.isTerminating(),
     };
     try {
       const answer = (await wire.sendEvent({ plural: 'pods', namespace, name }, report)) as ReportAnswer;

@@ -6,9 +6,9 @@ import type { PodContext } from './events.ts';
  * The containers to stop now: first all but the sidecars, then one sidecar at a time in reverse order. After the
  * deadline, all remaining sidecars stop together.
  */
-export function containersToStopNow({ settings, live, endBy, at }: PodContext): readonly string[] {
+export function containersToStopNow({ settings, live, graceEndsAt, at }: PodContext): readonly string[] {
   const others = live.filter((name) => !settings.sidecars.includes(name));
-  if (others.length > 0 || at >= endBy) return others.length > 0 ? others : live;
+  if (others.length > 0 || at >= graceEndsAt) return others.length > 0 ? others : live;
   const last = settings.sidecars.findLast((name) => live.includes(name));
   return last === undefined ? [] : [last];
 }
@@ -20,8 +20,8 @@ export function containersToStopLater(context: PodContext): readonly string[] {
 }
 
 /** The deadline for the containers to stop now. Sidecars get a minimum grace period unless the pod is force-deleted. */
-export function stopDeadlineOf({ settings, live, graceSeconds, endBy, at }: PodContext): number {
+export function stopDeadlineOf({ settings, live, graceSeconds, graceEndsAt, at }: PodContext): number {
   const isForced = graceSeconds === 0;
   const isFirst = live.some((name) => !settings.sidecars.includes(name));
-  return isForced || isFirst ? endBy : Math.max(endBy, at + MIN_GRACE_SECONDS * 1_000);
+  return isForced || isFirst ? graceEndsAt : Math.max(graceEndsAt, at + MIN_GRACE_SECONDS * 1_000);
 }

@@ -17,7 +17,7 @@ export interface ContainerOwner {
   readonly node: NodeScope;
   readonly checkpoint: PodCheckpoint;
   /** No more containers may be created. */
-  readonly isOver: boolean;
+  readonly isFinished: boolean;
   scopeOf(name: string): UnitScope;
   /** Called when a container has terminated permanently. */
   onContainerTerminated(name: string, ok: boolean): void;
@@ -47,7 +47,7 @@ export class PodUnits {
   private readonly units = new Map<string, ContainerUnit>();
   /** Restart counts and last runs from earlier sandboxes. */
   private readonly history = new Map<string, RunHistory>();
-  private found: ReadonlyMap<string, RuntimeContainerState> = new Map();
+  private adoptable: ReadonlyMap<string, RuntimeContainerState> = new Map();
 
   constructor(owner: ContainerOwner) {
     this.owner = owner;
@@ -87,21 +87,21 @@ export class PodUnits {
     found: ReadonlyMap<string, RuntimeContainerState>,
     earlier: ReadonlyMap<string, Observation>,
   ): void {
-    this.found = found;
+    this.adoptable = found;
     for (const [name, last] of earlier) this.recordLastRun(name, last);
   }
 
   /** Discards the containers found in the runtime, keeping only their restart counts. */
   discardAdoptable(): void {
-    for (const [name, { runs }] of this.found) this.recordLastRun(name, runs.at(-1)!);
-    this.found = new Map();
+    for (const [name, { runs }] of this.adoptable) this.recordLastRun(name, runs.at(-1)!);
+    this.adoptable = new Map();
   }
 
   /** Starts a container, or adopts it if it was found in the runtime. */
   start(name: string): void {
     if (this.units.has(name)) return;
-    const { checkpoint, isOver } = this.owner;
-    const found = this.found.get(name);
+    const { checkpoint, isFinished: isOver } = this.owner;
+    const found = this.adoptable.get(name);
     const isTerminating = isOver || checkpoint.graceSeconds !== undefined;
     if (!found && (isTerminating || this.isCompletedInit(name))) {
       this.owner.onContainerTerminated(name, !isTerminating);
@@ -153,7 +153,7 @@ export class PodUnits {
       this.history.set(unit.name, end ? { restarts: restarts + 1, last: end } : { restarts, last });
     }
     this.units.clear();
-    this.found = new Map();
+    this.adoptable = new Map();
   }
 
   /** Stops managing the containers and leaves them running. */
@@ -196,6 +196,6 @@ export class PodUnits {
   private isCompletedInit(name: string): boolean {
     const { pod } = this.owner.checkpoint;
     if (!isInit(pod, name) || isSidecar(containerOf(pod, name))) return false;
-    return pod.spec!.containers.some((container) => this.found.has(container.name));
+    return pod.spec!.containers.some((container) => this.adoptable.has(container.name));
   }
 }

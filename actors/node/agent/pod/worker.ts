@@ -45,7 +45,7 @@ export class PodWorker implements ContainerOwner {
   readonly listeners = new Set<() => void>();
   private readonly events: WorkerEvents;
   private abortController: AbortController | undefined;
-  isOver: boolean;
+  isFinished: boolean;
   isDetached = false;
   /** The pod has terminated, and its containers and logs are removed. */
   hasRemovedContainers = false;
@@ -63,7 +63,7 @@ export class PodWorker implements ContainerOwner {
     this.references = new CachedReferences(node.references);
     this.file = new PodCheckpointFile(node.files, checkpoint);
     this.events = events;
-    this.isOver = checkpoint.ended !== undefined;
+    this.isFinished = checkpoint.ended !== undefined;
     this.volumes = createPodVolumes(this);
     this.cell = new Cell<PodContext>({
       stepper: podStepper,
@@ -137,9 +137,9 @@ export class PodWorker implements ContainerOwner {
     const ready = found.ready || this.checkpoint.ended !== undefined;
     // With `restartPolicy: Never`, the sandbox is not replaced once a container has run in it.
     const mustReplace = !ready && (this.pod.spec?.restartPolicy !== 'Never' || found.containers.size === 0);
-    this.isOver = this.checkpoint.ended !== undefined || (!ready && !mustReplace);
+    this.isFinished = this.checkpoint.ended !== undefined || (!ready && !mustReplace);
     if (mustReplace) this.units.discardAdoptable();
-    else if (!this.isOver) void this.volumes.resume();
+    else if (!this.isFinished) void this.volumes.resume();
     // The machine of a failed pod starts no containers, so it would not adopt their statuses.
     if (this.checkpoint.ended?.failure) for (const name of containers.keys()) this.units.start(name);
     const isInitialized = this.pod.spec!.containers.some(({ name }) => containers.has(name));

@@ -21,11 +21,11 @@ export interface ProbeContext {
   readonly settings: ProbeSettings;
   /** The last result, and how many times in a row it occurred. */
   readonly last?: boolean;
-  readonly row: number;
+  readonly consecutive: number;
   /** The overall result. Initially undefined for a startup probe, and true for a liveness probe. */
   readonly verdict?: boolean;
   /** A probe is in flight. */
-  readonly isAsking: boolean;
+  readonly isInFlight: boolean;
   /** The period elapsed before the result arrived. */
   readonly isLate: boolean;
 }
@@ -37,18 +37,18 @@ export type ProbeEvent =
   | { type: 'effect.failed'; message: string };
 
 interface ThresholdResult {
-  readonly row: number;
+  readonly consecutive: number;
   readonly verdict: boolean | undefined;
 }
 
 /** Applies one more result to the thresholds. Pure. */
 export function applyThresholds(
-  { settings, last, row, verdict }: ProbeContext,
+  { settings, last, consecutive, verdict }: ProbeContext,
   ok: boolean,
 ): ThresholdResult {
-  const next = ok === last ? row + 1 : 1;
+  const next = ok === last ? consecutive + 1 : 1;
   const enough = next >= (ok ? settings.successes : settings.failures);
-  return { row: next, verdict: enough ? ok : verdict };
+  return { consecutive: next, verdict: enough ? ok : verdict };
 }
 
 /** A startup probe is finished once it has an overall result, and a liveness probe once it has failed. */
@@ -71,27 +71,27 @@ export const probeMachine = setup({
   types: { context: {} as ProbeContext, events: {} as ProbeEvent, tags: {} as 'settled' },
   actions: {
     ask: effect(),
-    noteFailure: effect() as (arg: unknown, params: { output: string; isUnknown: boolean }) => void,
+    recordFailure: effect() as (arg: unknown, params: { output: string; isUnknown: boolean }) => void,
     turn: effect() as (arg: unknown, params: { ok: boolean }) => void,
-    setInFlight: assign({ isAsking: true, isLate: false }),
-    clearInFlight: assign({ isAsking: false }),
+    setInFlight: assign({ isInFlight: true, isLate: false }),
+    clearInFlight: assign({ isInFlight: false }),
     setLate: assign({ isLate: true }),
     applyResult: enqueueActions(({ context, event, enqueue }) => {
       const { ok, output } = eventOf(event, 'probe.answered');
-      const { row, verdict } = applyThresholds(context, ok);
-      enqueue.assign({ last: ok, row, verdict, isAsking: false });
-      if (!ok) enqueue(ownEffect({ type: 'noteFailure', params: { output, isUnknown: false } }));
+      const { consecutive, verdict } = applyThresholds(context, ok);
+      enqueue.assign({ last: ok, consecutive, verdict, isInFlight: false });
+      if (!ok) enqueue(ownEffect({ type: 'recordFailure', params: { output, isUnknown: false } }));
       if (verdict !== undefined && verdict !== context.verdict) {
         enqueue(ownEffect({ type: 'turn', params: { ok: verdict } }));
       }
     }),
     recordUnknown: enqueueActions(({ event, enqueue }) => {
       const output = 'output' in event ? event.output : event.message;
-      enqueue(ownEffect({ type: 'noteFailure', params: { output, isUnknown: true } }));
+      enqueue(ownEffect({ type: 'recordFailure', params: { output, isUnknown: true } }));
     }),
   },
   guards: {
-    isAsking: ({ context }) => context.isAsking,
+    isInFlight: ({ context }) => context.isInFlight,
     isLate: ({ context }) => context.isLate,
     isLast: ({ context, event }) =>
       isFinalResult(context, applyThresholds(context, eventOf(event, 'probe.answered').ok).verdict),
@@ -102,7 +102,7 @@ export const probeMachine = setup({
   },
 }).createMachine({
   id: 'probe',
-  context: { settings: KUBERNETES_DEFAULTS, row: 0, isAsking: false, isLate: false },
+  context: { settings: KUBERNETES_DEFAULTS, consecutive: 0, isInFlight: false, isLate: false },
   initial: 'waiting',
   states: {
     waiting: { tags: 'settled', after: { delay: 'probing' } },
@@ -111,7 +111,7 @@ export const probeMachine = setup({
       entry: ['setInFlight', 'ask'],
       after: {
         period: [
-          { guard: 'isAsking', actions: 'setLate' },
+          { guard: 'isInFlight', actions: 'setLate' },
           { target: 'probing', reenter: true },
         ],
       },

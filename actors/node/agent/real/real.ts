@@ -115,12 +115,18 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
   const { runtime, cgroups } = await openRuntime(socket, options);
   signal.addEventListener('abort', () => runtime.close());
   if (containerd) void reapStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
-  const facts = await machineInfoFor(options);
+  const machineInfo = await machineInfoFor(options);
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
   const levels = realLevels({ nodePath: paths.files, imagePath });
-  const capacity = await applyCapacity({ facts, levels, cgroups, cgroupRoot, reserved: options.reserved });
-  const network = networkOf(options, facts);
-  const networking = network && (await openNetworkDrivers(network, facts, options, signal));
+  const capacity = await applyCapacity({
+    machineInfo,
+    levels,
+    cgroups,
+    cgroupRoot,
+    reserved: options.reserved,
+  });
+  const network = networkOf(options, machineInfo);
+  const networking = network && (await openNetworkDrivers(network, machineInfo, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this machine can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
   const agent = await startAgent({
@@ -144,11 +150,15 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     evictionHard: options.evictionHard,
     reserved: options.reserved,
     addresses: [
-      { type: 'InternalIP', address: facts.address },
-      { type: 'Hostname', address: facts.hostname },
+      { type: 'InternalIP', address: machineInfo.address },
+      { type: 'Hostname', address: machineInfo.hostname },
     ],
-    info: { ...facts.info, kubeletVersion: options.version, kubeProxyVersion: networking?.leader ?? '' },
-    identity: identityOf(facts, bridge),
+    info: {
+      ...machineInfo.info,
+      kubeletVersion: options.version,
+      kubeProxyVersion: networking?.leader ?? '',
+    },
+    identity: identityOf(machineInfo, bridge),
     avoidCidrs: network ? await foreignCidrs(bridge) : [],
     ...(networking?.parts ?? { routes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
@@ -220,9 +230,13 @@ async function openNetworkDrivers(
   { world, directory, bridge, cluster, node, proxy, podNetwork }: RealNodeOptions,
   signal: AbortSignal,
 ) {
-  const { rules, leader, isAsAsked } = await selectPacketRules({ bridge, directory, podNetwork, ...proxy });
+  const {
+    rules,
+    description: leader,
+    isAsRequested,
+  } = await selectPacketRules({ bridge, directory, podNetwork, ...proxy });
   const { clock, trace } = world;
-  trace.log(isAsAsked ? 'info' : 'warn', `Services are proxied by ${leader}`);
+  trace.log(isAsRequested ? 'info' : 'warn', `Services are proxied by ${leader}`);
   rejectReleasedAddresses({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch(
     (error) => trace.log('warn', REJECT_RULES_FAILED, { error: String(error) }),
   );
@@ -250,8 +264,8 @@ function logOf({ trace }: World): (line: string) => void {
 
 /** The machine's properties, with the capacity overrides applied. */
 async function machineInfoFor({ capacity, nodeIp }: RealNodeOptions): Promise<MachineInfo> {
-  const facts = await readMachineInfo(nodeIp);
-  return { ...facts, capacity: { ...facts.capacity, ...capacity } };
+  const machineInfo = await readMachineInfo(nodeIp);
+  return { ...machineInfo, capacity: { ...machineInfo.capacity, ...capacity } };
 }
 
 async function capacityOf(levels: MachineLevels, signal: Signal): Promise<number | undefined> {
@@ -262,14 +276,14 @@ async function capacityOf(levels: MachineLevels, signal: Signal): Promise<number
  * Returns the machine's capacity, and limits pods to the unreserved part. Errors: `SETUP` if reservations exceed it.
  */
 async function applyCapacity(options: {
-  readonly facts: MachineInfo;
+  readonly machineInfo: MachineInfo;
   readonly levels: MachineLevels;
   readonly cgroups: Cgroups;
   readonly cgroupRoot: string;
   readonly reserved?: ReservedResources;
 }): Promise<NodeCapacity> {
-  const { facts, levels, cgroups, cgroupRoot, reserved = {} } = options;
-  const capacity = { ...facts.capacity, storageBytes: await capacityOf(levels, 'nodefs.available') };
+  const { machineInfo, levels, cgroups, cgroupRoot, reserved = {} } = options;
+  const capacity = { ...machineInfo.capacity, storageBytes: await capacityOf(levels, 'nodefs.available') };
   const all = { ...capacity, processes: await capacityOf(levels, 'pid.available') };
   const problem = reservedProblem(all, reserved);
   if (problem) throw new TroupeError('SETUP', problem);

@@ -17,7 +17,7 @@ export interface RuntimeInventory {
   readonly sandboxes: Map<string, Sandbox[]>;
   readonly containers: Map<string, Container[]>;
   /** Every container in these sandboxes, including those that the agent did not create. */
-  readonly inSandboxes: readonly Container[];
+  readonly sandboxContainers: readonly Container[];
   /** UIDs of the pods that have volumes. */
   readonly volumes: ReadonlySet<string>;
 }
@@ -37,7 +37,7 @@ export async function listRuntimeInventory(node: NodeScope): Promise<RuntimeInve
   return {
     sandboxes: groupBy(sandboxes.sort(byAttempt), ({ uid }) => uid),
     containers: groupBy(containers.sort(byAttempt), ({ labels: own }) => own[LABEL.podUid] ?? ''),
-    inSandboxes: allContainers.filter(({ sandboxId }) => ids.has(sandboxId)),
+    sandboxContainers: allContainers.filter(({ sandboxId }) => ids.has(sandboxId)),
     volumes: new Set([...folders.flat().filter(isUid), ...node.storage.pods]),
   };
 }

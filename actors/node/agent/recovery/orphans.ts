@@ -25,7 +25,7 @@ export class OrphanCollector {
   private readonly wire: Wire;
   private readonly podWorkers: PodWorkers;
   private isRunning = false;
-  private newest: RuntimeInventory | undefined;
+  private latestInventory: RuntimeInventory | undefined;
   /** Missing pods are only reported once after the agent starts or the machine acquires the node name. */
   private hasReportedMissing = false;
 
@@ -47,7 +47,7 @@ export class OrphanCollector {
 
   /** Reconciles a runtime listing. If a pass is in progress, only the newest listing is processed after it. */
   reconcile(inventory: RuntimeInventory): void {
-    this.newest = inventory;
+    this.latestInventory = inventory;
     if (this.isRunning) return;
     this.isRunning = true;
     this.processListings()
@@ -61,7 +61,11 @@ export class OrphanCollector {
   }
 
   private async processListings(): Promise<void> {
-    for (let inventory = this.take(); inventory && this.isNode(); inventory = this.take()) {
+    for (
+      let inventory = this.takeLatestInventory();
+      inventory && this.isNode();
+      inventory = this.takeLatestInventory()
+    ) {
       if (this.hasReportedMissing && this.orphanedUids(inventory).length === 0) continue;
       const bound = await this.fetchBoundPods();
       if (!bound) return;
@@ -100,9 +104,9 @@ export class OrphanCollector {
     if (counter > report.counter) await this.wire.sendEvent(id, { ...report, counter: counter + 1 });
   }
 
-  private take(): RuntimeInventory | undefined {
-    const inventory = this.newest;
-    this.newest = undefined;
+  private takeLatestInventory(): RuntimeInventory | undefined {
+    const inventory = this.latestInventory;
+    this.latestInventory = undefined;
     return inventory;
   }
 
@@ -150,7 +154,7 @@ export class OrphanCollector {
     const fence = Number(pod.metadata.resourceVersion ?? 0);
     const found = await inspectPod(this.node, inventory, uid);
     const startedAt = found?.sandbox.createdAt || this.node.clock.now();
-    await this.podWorkers.takeOver({ pod, fence, startedAt }, found);
+    await this.podWorkers.adoptWithoutCheckpoint({ pod, fence, startedAt }, found);
   }
 
   private async remove(uid: string, inventory: RuntimeInventory): Promise<void> {

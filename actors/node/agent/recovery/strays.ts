@@ -22,7 +22,7 @@ export class StrayContainerCollector {
     const { clock, limits, trace, runtime } = this.node;
     const now = clock.monotonic();
     const unknownSince = new Map<string, number>();
-    for (const { id, sandboxId } of all.inSandboxes) {
+    for (const { id, sandboxId } of all.sandboxContainers) {
       const owner = this.podWorkers.owner(sandboxId);
       const isCurrent = owner?.state.context.sandbox?.id === sandboxId;
       if (isCurrent && !this.podWorkers.owner(id)) unknownSince.set(id, this.suspected.get(id) ?? now);

@@ -15,7 +15,7 @@ const NONE = '';
 
 interface WatchedObject {
   readonly reference: Reference;
-  readonly followers: Set<() => void>;
+  readonly watchers: Set<() => void>;
   readonly subscription: Subscription;
   timer: Timer | undefined;
   /** The version last returned. Undefined if no read has happened since the watchers were notified. */
@@ -23,10 +23,10 @@ interface WatchedObject {
   /** An immutable object is fetched once, and again only after a fact such as its deletion. */
   immutable: KubeObject | undefined;
   /** Counts received facts, to detect a read that may be older than the latest one. */
-  facts: number;
+  factCount: number;
 }
 
-const notifyWatchers = ({ followers }: WatchedObject) => {
+const notifyWatchers = ({ watchers: followers }: WatchedObject) => {
   for (const changed of [...followers]) changed();
 };
 
@@ -49,7 +49,7 @@ export class ClusterReferences implements References {
   async get(reference: Reference): Promise<KubeObject | undefined> {
     const watched = this.watched.get(keyOf(reference));
     if (watched?.immutable) return watched.immutable;
-    const facts = watched?.facts;
+    const facts = watched?.factCount;
     const object = await this.fetch(reference);
     if (watched && this.watched.get(keyOf(reference)) === watched) this.onFetched(watched, object, facts!);
     return object;
@@ -59,9 +59,9 @@ export class ClusterReferences implements References {
     const watched = this.watched.get(keyOf(reference)) ?? this.startWatch(reference);
     // Wraps the callback, so that registering it twice gives two independent watches.
     const watcher = () => changed();
-    watched.followers.add(watcher);
+    watched.watchers.add(watcher);
     return () => {
-      if (watched.followers.delete(watcher) && watched.followers.size === 0) this.stopWatch(watched);
+      if (watched.watchers.delete(watcher) && watched.watchers.size === 0) this.stopWatch(watched);
     };
   }
 
@@ -89,12 +89,12 @@ export class ClusterReferences implements References {
     const { wire, bus } = this.options;
     const watched: WatchedObject = {
       reference,
-      followers: new Set(),
+      watchers: new Set(),
       subscription: bus.subscribe(wire.subjects.facts(keyOf(reference)), () => this.onFact(watched)),
       timer: undefined,
       version: undefined,
       immutable: undefined,
-      facts: 0,
+      factCount: 0,
     };
     this.watched.set(keyOf(reference), watched);
     this.schedulePeriodic(watched);
@@ -105,14 +105,14 @@ export class ClusterReferences implements References {
     watched.subscription.unsubscribe();
     watched.timer?.cancel();
     watched.timer = undefined;
-    watched.followers.clear();
+    watched.watchers.clear();
     if (this.watched.get(keyOf(watched.reference)) === watched) {
       this.watched.delete(keyOf(watched.reference));
     }
   }
 
   private onFact(watched: WatchedObject): void {
-    watched.facts += 1;
+    watched.factCount += 1;
     watched.version = undefined;
     watched.immutable = undefined;
     if (!watched.timer) this.schedulePeriodic(watched);
@@ -124,21 +124,21 @@ export class ClusterReferences implements References {
     const version = object?.metadata.resourceVersion ?? NONE;
     const before = watched.version;
     watched.version = version;
-    if (object?.immutable === true && watched.facts === facts) watched.immutable = object;
+    if (object?.immutable === true && watched.factCount === facts) watched.immutable = object;
     if (before !== undefined && before !== version) notifyWatchers(watched);
   }
 
   private async refresh(watched: WatchedObject): Promise<void> {
     watched.timer = undefined;
     if (watched.immutable) return;
-    const { facts } = watched;
+    const { factCount: facts } = watched;
     try {
       const object = await this.fetch(watched.reference);
-      if (watched.followers.size > 0) this.onFetched(watched, object, facts);
+      if (watched.watchers.size > 0) this.onFetched(watched, object, facts);
     } catch {
       // The cluster is unreachable. The last known version stays valid.
     }
-    if (watched.followers.size > 0 && !watched.timer) this.schedulePeriodic(watched);
+    if (watched.watchers.size > 0 && !watched.timer) this.schedulePeriodic(watched);
   }
 
   /** Adds 50% jitter, so that nodes do not refresh at the same time. */

@@ -26,7 +26,7 @@ export async function fetchClusterShape(
 ): Promise<ClusterShape | undefined> {
   const subject = subjectsOf(cluster).fromNode(node).cluster('shape');
   // Resends the request early, because the host that received it may be stalled.
-  const requestOptions = { clock, timeoutMs: REQUEST_TIMEOUT_MS, hedgeMs: CLIENT_LIMITS.readAgainMs };
+  const requestOptions = { clock, timeoutMs: REQUEST_TIMEOUT_MS, hedgeMs: CLIENT_LIMITS.readHedgeMs };
   const send = (timeoutMs: number) => bus.request(subject, EMPTY, { timeoutMs });
   for (let attempt = 0; !signal.aborted; attempt += 1) {
     try {

@@ -42,13 +42,13 @@ export class Heartbeat {
     this.stopListening = () => {
       for (const one of facts) one.unsubscribe();
     };
-    this.beat();
+    this.send();
   }
 
   /** Sends a heartbeat immediately. Called when this machine acquires the node name. */
-  beatNow(): void {
+  sendNow(): void {
     this.timer?.cancel();
-    this.beat();
+    this.send();
   }
 
   stop(): void {
@@ -56,7 +56,7 @@ export class Heartbeat {
     this.stopListening();
   }
 
-  private beat(): void {
+  private send(): void {
     const { clock, bus, wire, node, incarnation, limits, pods, onReturn, isNode } = this.options;
     const { epoch } = wire;
     if (isNode())
@@ -66,6 +66,6 @@ export class Heartbeat {
       if (now - this.lastConnectedAt > limits.awayMs) onReturn();
       this.lastConnectedAt = now;
     }
-    this.timer = clock.after(limits.heartbeatMs, () => this.beat());
+    this.timer = clock.after(limits.heartbeatMs, () => this.send());
   }
 }

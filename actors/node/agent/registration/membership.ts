@@ -49,12 +49,12 @@ export class Membership {
   private stored: NodeCheckpoint = {};
   private machine = '';
   private readonly boot: string;
-  private isHeld = false;
+  private holdsName = false;
   /** The Node object was deleted. Requests to stop local pods are still handled. */
   private isLeaving = false;
   private openCIDR: string | undefined;
   private opening: Promise<void> = Promise.resolve();
-  private described: Promise<void> = Promise.resolve();
+  private runtimeVersionFetched: Promise<void> = Promise.resolve();
   private registered: Node | undefined;
   private isJoined = false;
   private wake: (() => void) | undefined;
@@ -76,12 +76,12 @@ export class Membership {
 
   /** The pod network is ready and this machine holds the node name. */
   get isOpen(): boolean {
-    return this.openCIDR !== undefined && this.isHeld;
+    return this.openCIDR !== undefined && this.holdsName;
   }
 
   /** Whether this machine may send and receive messages as the node. */
   get isNode(): boolean {
-    return this.isHeld || this.isLeaving;
+    return this.holdsName || this.isLeaving;
   }
 
   /** Uses a stored pod CIDR immediately, and assumes that a name granted during this boot is still held. */
@@ -93,7 +93,7 @@ export class Membership {
     const isSame = boot === this.boot && machine === this.machine;
     if (epoch !== undefined && isSame) {
       wire.epoch = epoch;
-      this.isHeld = true;
+      this.holdsName = true;
     } else {
       // An epoch from another boot or machine is invalid, even if this write fails.
       await this.saveEpoch(undefined);
@@ -101,8 +101,8 @@ export class Membership {
     if (podCIDR === undefined) registration.setNotReady('KubeletNotReady', 'the node has no pod CIDR yet');
     // If it fails, `join` tries again and reports the error.
     else this.opening = this.open(podCIDR).catch(() => {});
-    this.described = this.describeRuntime();
-    if (this.isHeld) this.options.onChange(false);
+    this.runtimeVersionFetched = this.describeRuntime();
+    if (this.holdsName) this.options.onChange(false);
     await this.reconcileLoop();
   }
 
@@ -139,16 +139,16 @@ export class Membership {
   private async reconcile(): Promise<boolean> {
     const { scope, random, registration } = this.options;
     this.isCheckRequested = false;
-    const status = await this.claim();
+    const status = await this.requestName();
     if (status === 'absent') {
-      await this.leave();
+      await this.handleNodeDeleted();
       this.registered = await registration.register();
     } else if (status === 'held') await this.waitForNextCheck(scope.limits.confirmMs * (0.5 + random.next()));
     else if (status === 'taken') await this.onNameLost();
     return status === 'absent' || status === 'held';
   }
 
-  private async claim(): Promise<NameStatus> {
+  private async requestName(): Promise<NameStatus> {
     const { wire, scope } = this.options;
     const { machine, boot } = this;
     const id = { plural: 'nodes', namespace: '', name: scope.node };
@@ -172,9 +172,9 @@ export class Membership {
 
   private async onNameGranted(epoch: number | undefined): Promise<void> {
     const { wire, onChange, registration } = this.options;
-    const isNew = !this.isHeld || wire.epoch !== epoch;
+    const isNew = !this.holdsName || wire.epoch !== epoch;
     wire.epoch = epoch;
-    this.isHeld = true;
+    this.holdsName = true;
     this.isLeaving = false;
     if (isNew) {
       await this.saveEpoch(epoch);
@@ -193,7 +193,7 @@ export class Membership {
       const object = this.registered ?? (await registration.register());
       this.registered = undefined;
       // An unavailable runtime must not delay the status that reports it.
-      await Promise.race([this.described, clock.sleep(VERSION_TIMEOUT_MS, signal)]);
+      await Promise.race([this.runtimeVersionFetched, clock.sleep(VERSION_TIMEOUT_MS, signal)]);
       registration.startReporting();
       const podCIDR = await registration.podCIDR(object);
       await this.opening;
@@ -221,7 +221,7 @@ export class Membership {
   /** Terminates the local pods, because another machine now holds the node name. */
   private async onNameLost(): Promise<void> {
     const { scope, podWorkers, adopted } = this.options;
-    await this.retire();
+    await this.releaseName();
     this.options.onChange(false);
     await adopted();
     if (podWorkers.size === 0) return;
@@ -232,15 +232,15 @@ export class Membership {
   }
 
   /** After the Node was deleted, waits until the cluster has removed its pods before registering again. */
-  private async leave(): Promise<void> {
+  private async handleNodeDeleted(): Promise<void> {
     const { scope, podWorkers, adopted } = this.options;
     const { clock, signal, trace, node } = scope;
-    if (!this.isHeld) return;
+    if (!this.holdsName) return;
     trace.log('warn', 'the Node object was deleted: it will be re-created after its pods terminate', {
       node,
     });
     this.isLeaving = true;
-    await this.retire();
+    await this.releaseName();
     await adopted();
     while (podWorkers.size > 0 && !signal.aborted && !(await this.nodeExists())) {
       podWorkers.confirm();
@@ -248,10 +248,10 @@ export class Membership {
     }
   }
 
-  private async retire(): Promise<void> {
+  private async releaseName(): Promise<void> {
     this.options.registration.stopReporting();
     this.options.wire.epoch = undefined;
-    this.isHeld = false;
+    this.holdsName = false;
     this.isJoined = false;
     await this.save({ epoch: undefined });
   }

@@ -92,14 +92,14 @@ export class Registration {
   private readonly networkConditions = new Map<NetworkConditionType, NodeCondition>();
   private conditions: NodeCondition[] = [];
   private isReporting = false;
-  private readonly unfollow: () => void;
+  private readonly stopWatchingStorage: () => void;
 
   constructor(options: RegistrationOptions) {
     this.options = options;
     this.info = { ...UNKNOWN_MACHINE, ...options.info };
     const { clock, limits } = options;
     this.delivery = new Delivery({ clock, limits, send: () => this.sendStatus() });
-    this.unfollow = options.storage.follow(() => {
+    this.stopWatchingStorage = options.storage.follow(() => {
       if (this.isReporting) this.delivery.changed(0);
     });
   }
@@ -175,7 +175,7 @@ export class Registration {
   }
 
   stop(): void {
-    this.unfollow();
+    this.stopWatchingStorage();
     this.delivery.stop();
   }
 

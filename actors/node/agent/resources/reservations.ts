@@ -15,9 +15,9 @@ export type NodeCapacity = AllocatableResources;
 
 interface Reservation {
   readonly requests: PodRequests;
-  readonly beside: ColocatedPod;
+  readonly affinity: ColocatedPod;
   /** Expiry in monotonic milliseconds. Undefined once the reservation is committed. */
-  readonly until: number | undefined;
+  readonly expiresAt: number | undefined;
 }
 
 /** The default for an offer without a namespace, labels or anti-affinity terms (`repels`). */
@@ -52,30 +52,30 @@ export class Reservations {
   }
 
   /** Reserves resources, or returns all reasons for refusing, with Kubernetes' messages. A pod may repeat its offer. */
-  offer(uid: string, requests: PodRequests, beside: ColocatedPod = NO_AFFINITY): readonly string[] {
+  offer(uid: string, requests: PodRequests, affinity: ColocatedPod = NO_AFFINITY): readonly string[] {
     if (this.isCommitted(uid)) return [];
     this.release(uid);
-    const reasons = this.refusalReasons(requests, beside);
+    const reasons = this.refusalReasons(requests, affinity);
     if (reasons.length === 0)
-      this.add(uid, { requests, beside, until: this.clock.monotonic() + RESERVATION_MS });
+      this.add(uid, { requests, affinity, expiresAt: this.clock.monotonic() + RESERVATION_MS });
     return reasons;
   }
 
   /** Commits a reservation. Without one, the pod must still fit. Returns all reasons for refusing. */
-  commit(uid: string, requests: PodRequests, beside: ColocatedPod = NO_AFFINITY): readonly string[] {
+  commit(uid: string, requests: PodRequests, affinity: ColocatedPod = NO_AFFINITY): readonly string[] {
     if (this.isCommitted(uid)) return [];
     // Prefers the offer's anti-affinity terms, which are more complete.
-    const known = this.reservations.get(uid)?.beside ?? beside;
+    const known = this.reservations.get(uid)?.affinity ?? affinity;
     this.release(uid);
     const reasons = this.refusalReasons(requests, known);
-    if (reasons.length === 0) this.add(uid, { requests, beside: known, until: undefined });
+    if (reasons.length === 0) this.add(uid, { requests, affinity: known, expiresAt: undefined });
     return reasons;
   }
 
   /** Commits the resources of a running pod, even if they exceed the capacity. */
-  adopt(uid: string, requests: PodRequests, beside: ColocatedPod = NO_AFFINITY): void {
+  adopt(uid: string, requests: PodRequests, affinity: ColocatedPod = NO_AFFINITY): void {
     this.release(uid);
-    this.add(uid, { requests, beside, until: undefined });
+    this.add(uid, { requests, affinity, expiresAt: undefined });
   }
 
   release(uid: string): void {
@@ -87,14 +87,14 @@ export class Reservations {
 
   private isCommitted(uid: string): boolean {
     const known = this.reservations.get(uid);
-    return known !== undefined && known.until === undefined;
+    return known !== undefined && known.expiresAt === undefined;
   }
 
-  private refusalReasons(requests: PodRequests, beside: ColocatedPod): readonly string[] {
+  private refusalReasons(requests: PodRequests, affinity: ColocatedPod): readonly string[] {
     const check = () => {
       const failures = insufficientResources(requests, this.capacity, this.used).map(({ reason }) => reason);
       if (!this.arePortsFree(requests.hostPorts)) failures.push(NO_PORTS);
-      if (this.violatesAntiAffinity(beside)) failures.push(ANTI_AFFINITY_MISMATCH);
+      if (this.violatesAntiAffinity(affinity)) failures.push(ANTI_AFFINITY_MISMATCH);
       return failures;
     };
     const reasons = check();
@@ -110,10 +110,10 @@ export class Reservations {
     return true;
   }
 
-  private violatesAntiAffinity(beside: ColocatedPod): boolean {
-    if (beside.repels.length === 0 && this.antiAffinityCount === 0) return false;
+  private violatesAntiAffinity(affinity: ColocatedPod): boolean {
+    if (affinity.repels.length === 0 && this.antiAffinityCount === 0) return false;
     for (const other of this.reservations.values())
-      if (hasAntiAffinityConflict(beside, other.beside)) return true;
+      if (hasAntiAffinityConflict(affinity, other.affinity)) return true;
     return false;
   }
 
@@ -122,7 +122,7 @@ export class Reservations {
     this.count(reservation, 1);
   }
 
-  private count({ requests, beside }: Reservation, sign: 1 | -1): void {
+  private count({ requests, affinity }: Reservation, sign: 1 | -1): void {
     const { cpuMillis, memoryBytes, storageBytes = 0, extended = {} } = requests;
     this.cpuMillis += sign * cpuMillis;
     this.memoryBytes += sign * memoryBytes;
@@ -130,14 +130,14 @@ export class Reservations {
     for (const name in extended) {
       this.extended.set(name, (this.extended.get(name) ?? 0) + sign * extended[name]!);
     }
-    if (beside.repels.length > 0) this.antiAffinityCount += sign;
+    if (affinity.repels.length > 0) this.antiAffinityCount += sign;
   }
 
   /** Releases expired reservations. Returns true if there were any. */
   private dropExpired(): boolean {
     const now = this.clock.monotonic();
     const before = this.reservations.size;
-    for (const [uid, { until }] of this.reservations)
+    for (const [uid, { expiresAt: until }] of this.reservations)
       if (until !== undefined && until <= now) this.release(uid);
     return this.reservations.size < before;
   }

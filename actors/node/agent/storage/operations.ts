@@ -4,20 +4,20 @@ import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { durationText } from '../container/run.ts';
 
 interface PendingStep {
-  readonly what: string;
+  readonly operation: string;
   readonly since: number;
   readonly done: Promise<void>;
 }
 
 export class VolumeOperations {
   private readonly clock: Clock;
-  private readonly withinMs: number;
+  private readonly timeoutMs: number;
   private readonly queues = new Map<string, Promise<void>>();
   private readonly pending = new Map<string, PendingStep>();
 
-  constructor(clock: Clock, withinMs: number) {
+  constructor(clock: Clock, timeoutMs: number) {
     this.clock = clock;
-    this.withinMs = withinMs;
+    this.timeoutMs = timeoutMs;
   }
 
   /** Runs `work` after all earlier work on this volume. */
@@ -32,11 +32,11 @@ export class VolumeOperations {
   }
 
   /** Runs one step. Rejects on timeout, and also while an earlier step still hangs. */
-  async runStep(volume: string, what: string, work: () => Promise<void>): Promise<void> {
+  async runStep(volume: string, operation: string, work: () => Promise<void>): Promise<void> {
     const before = this.pending.get(volume);
     // The earlier step's outcome is ignored, because steps are retried.
     if (before) await this.withTimeout(volume, { ...before, done: before.done.catch(() => {}) });
-    const step = { what, since: this.clock.monotonic(), done: work() };
+    const step = { operation, since: this.clock.monotonic(), done: work() };
     this.pending.set(volume, step);
     const clear = () => {
       if (this.pending.get(volume) === step) this.pending.delete(volume);
@@ -45,12 +45,12 @@ export class VolumeOperations {
     await this.withTimeout(volume, step);
   }
 
-  private async withTimeout(volume: string, { what, since, done }: PendingStep): Promise<void> {
+  private async withTimeout(volume: string, { operation, since, done }: PendingStep): Promise<void> {
     let timer: Timer | undefined;
     const timeout = new Promise<never>((_, reject) => {
-      timer = this.clock.after(this.withinMs, () => {
+      timer = this.clock.after(this.timeoutMs, () => {
         const duration = durationText(this.clock.monotonic() - since);
-        reject(new Error(`${what} volume "${volume}" timed out after ${duration}`));
+        reject(new Error(`${operation} volume "${volume}" timed out after ${duration}`));
       });
     });
     try {

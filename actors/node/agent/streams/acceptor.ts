@@ -33,7 +33,7 @@ const MAX_RECENT_REQUESTS = 4_096;
 
 export class StreamAcceptor {
   private readonly options: StreamAcceptorOptions;
-  private readonly open = new Map<string, number>();
+  private readonly openCounts = new Map<string, number>();
   private readonly recent = new Set<string>();
 
   constructor(options: StreamAcceptorOptions) {
@@ -59,16 +59,16 @@ export class StreamAcceptor {
     };
     const stream = acceptStream(message, settings);
     if (!stream) return;
-    const open = this.open.get(what) ?? 0;
+    const open = this.openCounts.get(what) ?? 0;
     if (open >= maxOpen) {
       stream.fail(new TroupeError('TOO_MANY_REQUESTS', `node "${node}" has too many ${what} open`));
       return;
     }
-    this.open.set(what, open + 1);
+    this.openCounts.set(what, open + 1);
     serve(stream)
       .then((result) => stream.end(result))
       .catch((error: unknown) => stream.fail(error))
-      .finally(() => this.open.set(what, this.open.get(what)! - 1));
+      .finally(() => this.openCounts.set(what, this.openCounts.get(what)! - 1));
   }
 
   private isDuplicate(reply: string): boolean {

@@ -12,7 +12,7 @@ const DEFAULT_MODE = 0o644;
 
 export interface PayloadView {
   readonly pod: Pod;
-  readonly place: DownwardContext;
+  readonly downwardContext: DownwardContext;
   /** The volume's ServiceAccount tokens by path. */
   readonly tokens?: ReadonlyMap<string, string>;
   /** Returns the object, or undefined if it does not exist. */
@@ -58,7 +58,7 @@ function filesOf(projection: VolumeProjection, defaultMode: number, view: Payloa
 type DownwardFile = NonNullable<NonNullable<VolumeProjection['downwardAPI']>['items']>[number];
 
 function downwardText({ fieldRef, resourceFieldRef }: DownwardFile, view: PayloadView): string {
-  const { pod, place } = view;
+  const { pod, downwardContext: place } = view;
   if (resourceFieldRef) {
     try {
       return resourceText(resourceFieldRef, pod, undefined, place.capacity);

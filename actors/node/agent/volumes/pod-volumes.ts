@@ -71,7 +71,7 @@ export class PodVolumes {
   /** An adopted pod can restart while no host is reachable, and gets a new token later. */
   isAdopted = false;
   private readonly options: PodVolumesOptions;
-  private readonly objects: VolumeSourceWatcher;
+  private readonly sourceWatcher: VolumeSourceWatcher;
   private readonly tokens: PodTokens;
   private isPrepared = false;
   private preparing: Promise<void> | undefined;
@@ -82,7 +82,7 @@ export class PodVolumes {
 
   constructor(options: PodVolumesOptions) {
     this.options = options;
-    this.objects = new VolumeSourceWatcher(options.node.references, () => this.onSourceChange());
+    this.sourceWatcher = new VolumeSourceWatcher(options.node.references, () => this.onSourceChange());
     this.tokens = new PodTokens(options, () => this.onSourceChange());
   }
 
@@ -177,7 +177,7 @@ export class PodVolumes {
   private async setUpAll(): Promise<void> {
     const volumes = mountedVolumes(this.pod);
     // Watches before reading, so that no change is missed.
-    this.objects.follow(volumes.flatMap((volume) => volumeReferences(this.pod, volume)));
+    this.sourceWatcher.watch(volumes.flatMap((volume) => volumeReferences(this.pod, volume)));
     for (let attempt = 1; !this.isPrepared; attempt += 1) {
       this.hasChanges = false;
       const outcomes = await Promise.allSettled(volumes.map((volume) => this.setUp(volume)));
@@ -192,7 +192,7 @@ export class PodVolumes {
 
   private stop(): void {
     this.isStopped = true;
-    this.objects.stop();
+    this.sourceWatcher.stop();
     this.tokens.stop();
   }
 
@@ -274,13 +274,13 @@ export class PodVolumes {
   private async publish(volume: Volume): Promise<void> {
     const { node } = this.options;
     const [stored, tokens] = await Promise.all([
-      this.objects.read(volumeReferences(this.pod, volume)),
+      this.sourceWatcher.read(volumeReferences(this.pod, volume)),
       this.tokens.read(volume),
     ]);
     const object = node.requestToken ? stored : withSimulatedRootCa(stored);
     const payload = payloadOf(volume, {
       pod: this.pod,
-      place: downwardContextOf(node, this.pod, []),
+      downwardContext: downwardContextOf(node, this.pod, []),
       object,
       tokens,
     });
@@ -302,7 +302,7 @@ export class PodVolumes {
   /** Updates projected files from their objects. If an object cannot be read, the files stay unchanged. */
   async refresh(): Promise<void> {
     const { node, signal } = this.options;
-    await this.objects.coalesce(async () => {
+    await this.sourceWatcher.coalesce(async () => {
       for (let attempt = 0; !this.isStopped && !signal().aborted; attempt += 1) {
         const volumes = mountedVolumes(this.pod).filter(isProjectedVolume);
         const outcomes = await Promise.allSettled(volumes.map((volume) => this.publish(volume)));
@@ -340,7 +340,7 @@ export class PodVolumes {
     const watched = {
       node,
       signal: signal(),
-      isOver: () => this.isStopped,
+      isStopped: () => this.isStopped,
       usage: () => this.usage(),
       onExceeded,
     };

@@ -15,14 +15,14 @@ export interface SizeWatch {
   readonly node: Pick<NodeScope, 'clock' | 'limits' | 'trace'>;
   /** Aborted when the agent detaches from the pod. */
   readonly signal: AbortSignal;
-  readonly isOver: () => boolean;
+  readonly isStopped: () => boolean;
   readonly usage: () => Promise<readonly VolumeUsage[]>;
   readonly onExceeded: (message: string) => void;
 }
 
 /** Measures every `volumeLookMs` until the pod terminates or a volume exceeds its limit. Never rejects. */
 export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
-  const { node, signal, isOver, usage, onExceeded } = watch;
+  const { node, signal, isStopped: isOver, usage, onExceeded } = watch;
   const limited = mountedVolumes(pod).filter(isLimited);
   while (limited.length > 0 && !isOver()) {
     await node.clock.sleep(node.limits.volumeLookMs, signal);

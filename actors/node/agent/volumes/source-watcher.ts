@@ -17,7 +17,7 @@ export class VolumeSourceWatcher {
     this.onChange = onChange;
   }
 
-  follow(references: readonly Reference[]): void {
+  watch(references: readonly Reference[]): void {
     for (const reference of references) {
       const key = keyOf(reference);
       if (!this.unwatchers.has(key))

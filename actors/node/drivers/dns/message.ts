@@ -79,7 +79,7 @@ export function writeAnswer(query: Query, answer: Answer, transport: DnsTranspor
     additionals: records(additionals),
   };
   const message = withQuestion(encode(packet), query.rawQuestion);
-  const answerFlags = (answer.isOurs ? AUTHORITATIVE : 0) | (answer.isCut ? FLAG.truncated : 0);
+  const answerFlags = (answer.isOurs ? AUTHORITATIVE : 0) | (answer.needsTcp ? FLAG.truncated : 0);
   dataViewOf(message).setUint16(2, FLAG.response | answerFlags | (answer.rcode & 0xf));
   return finalizeResponse(query, message, transport, answer.rcode >> 4);
 }
@@ -99,7 +99,7 @@ export function finalizeResponse(
   const body = truncateMessage(message, size - (edns ? OPT_BYTES : 0));
   const view = dataViewOf(body);
   view.setUint16(0, id);
-  const echoedFlags = FLAG.desired | FLAG.checkingOff;
+  const echoedFlags = FLAG.desired | FLAG.checkingDisabled;
   view.setUint16(2, (view.getUint16(2) & ~echoedFlags) | (flags & echoedFlags) | FLAG.available);
   // Some clients randomize the case of the name and expect it back unchanged.
   body.set(rawQuestion, HEADER_BYTES);
@@ -117,7 +117,7 @@ export function encodeUpstreamQuery(query: Query, id: number): Uint8Array {
   const out = new Uint8Array(HEADER_BYTES + rawQuestion.length + OPT_BYTES);
   const view = dataViewOf(out);
   view.setUint16(0, id);
-  view.setUint16(2, FLAG.desired | (flags & FLAG.checkingOff));
+  view.setUint16(2, FLAG.desired | (flags & FLAG.checkingDisabled));
   view.setUint16(4, 1);
   view.setUint16(10, 1);
   out.set(rawQuestion, HEADER_BYTES);

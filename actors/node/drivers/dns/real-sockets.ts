@@ -44,10 +44,10 @@ export class RealDnsSockets implements DnsSockets {
     };
     try {
       // Bind TCP first, so that UDP can use the same port when the kernel picks it.
-      const tcp = await listenTcp({ place, answer, limits, onEnd: onFailure });
+      const tcp = await listenTcp({ endpoint: place, responder: answer, limits, onEnd: onFailure });
       closers.push(tcp.close);
       const at = { address: place.address, port: tcp.port };
-      closers.push(await listenUdp({ place: at, answer, limits, onEnd: onFailure }));
+      closers.push(await listenUdp({ endpoint: at, responder: answer, limits, onEnd: onFailure }));
       return { place: at, close };
     } catch (cause) {
       await close();

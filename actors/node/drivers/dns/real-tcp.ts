@@ -6,7 +6,7 @@ import { FrameDecoder, frameMessage } from './real-framing.ts';
 import type { ListenOptions } from './real-udp.ts';
 
 export async function listenTcp(options: ListenOptions): Promise<{ port: number; close(): Promise<void> }> {
-  const { place, limits, onEnd } = options;
+  const { endpoint: place, limits, onEnd } = options;
   const sockets = new Set<Socket>();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     sockets.add(socket);
@@ -33,11 +33,11 @@ export async function listenTcp(options: ListenOptions): Promise<{ port: number;
   };
 }
 
-function serve(socket: Socket, { answer, limits }: ListenOptions): void {
+function serve(socket: Socket, { responder: answer, limits }: ListenOptions): void {
   const decoder = new FrameDecoder();
   const waiting: Uint8Array[] = [];
   let inFlight = 0;
-  let isEnding = false;
+  let isTerminating = false;
   const pump = () => {
     while (inFlight < limits.questionsEach && waiting.length > 0) {
       inFlight += 1;
@@ -45,7 +45,7 @@ function serve(socket: Socket, { answer, limits }: ListenOptions): void {
     }
     if (waiting.length > 0) socket.pause();
     else if (socket.isPaused()) socket.resume();
-    if (isEnding && inFlight === 0) socket.end();
+    if (isTerminating && inFlight === 0) socket.end();
   };
   const done = (message: Uint8Array | undefined) => {
     inFlight -= 1;
@@ -61,7 +61,7 @@ function serve(socket: Socket, { answer, limits }: ListenOptions): void {
     pump();
   });
   socket.on('end', () => {
-    isEnding = true;
+    isTerminating = true;
     pump();
   });
 }

@@ -5,16 +5,16 @@ import type { DnsEndpoint, DnsResponder } from '../../ports/dns-sockets.ts';
 import type { DnsLimits } from './limits.ts';
 
 export interface ListenOptions {
-  readonly place: DnsEndpoint;
-  readonly answer: DnsResponder;
+  readonly endpoint: DnsEndpoint;
+  readonly responder: DnsResponder;
   readonly limits: DnsLimits;
   readonly onEnd: (why: string) => void;
 }
 
 /** Resolves to a function that closes the socket. Rejects if it cannot bind. */
 export async function listenUdp({
-  place,
-  answer,
+  endpoint: place,
+  responder: answer,
   limits,
   onEnd,
 }: ListenOptions): Promise<() => Promise<void>> {

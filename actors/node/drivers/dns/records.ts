@@ -54,7 +54,7 @@ export interface Answer {
   /** The answer comes from the cluster zone and not from upstream. Sets the AA flag. */
   readonly isOurs?: boolean;
   /** The full answer needs TCP. Sets the TC flag. */
-  readonly isCut?: boolean;
+  readonly needsTcp?: boolean;
   readonly answers?: readonly DnsRecord[];
   readonly authorities?: readonly DnsRecord[];
   /** Optional records, which are dropped first when the response is too large. */

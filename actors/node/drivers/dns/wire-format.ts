@@ -8,7 +8,7 @@ export const FLAG = {
   truncated: 0x0200,
   desired: 0x0100,
   available: 0x0080,
-  checkingOff: 0x0010,
+  checkingDisabled: 0x0010,
 };
 export const OPT = 41;
 export const SOA = 6;
@@ -124,18 +124,18 @@ export function truncateMessage(message: Uint8Array, maxBytes: number): Uint8Arr
  * Returns how long a response may be cached: the lowest TTL of its records, for a negative response capped by the SOA
  * minimum. Returns undefined if it must not be cached.
  */
-export function cacheLifetimeOf(message: Uint8Array): { seconds: number; isDenial: boolean } | undefined {
+export function cacheLifetimeOf(message: Uint8Array): { seconds: number; isNegative: boolean } | undefined {
   const view = dataViewOf(message);
   const allRecords = [...scanRecords(message)].filter(({ type }) => type !== OPT);
   const answers = allRecords.filter(({ section }) => section === 0);
   const ttl = ({ ttlAt }: RecordOffsets) => view.getUint32(ttlAt);
   const rcode = view.getUint16(2) & 0xf;
   if (rcode === 0 && answers.length > 0)
-    return { seconds: Math.min(...allRecords.map(ttl)), isDenial: false };
+    return { seconds: Math.min(...allRecords.map(ttl)), isNegative: false };
   const authority = allRecords.find(({ section, type }) => section === 1 && type === SOA);
   if ((rcode !== 0 && rcode !== 3) || !authority) return undefined;
   const minimum = view.getUint32(authority.end - 4);
-  return { seconds: Math.min(minimum, ...allRecords.map(ttl)), isDenial: true };
+  return { seconds: Math.min(minimum, ...allRecords.map(ttl)), isNegative: true };
 }
 
 /** Subtracts the elapsed seconds from the TTL of every record, in place. */

@@ -21,14 +21,14 @@ export interface AnnouncedAddresses {
 }
 
 export class MemoryAnnouncedAddresses implements AnnouncedAddresses {
-  held: readonly string[] = [];
+  announced: readonly string[] = [];
   /** If set, adding a new address fails with this message. */
   failure: string | undefined;
 
   async keep(addresses: readonly string[]): Promise<void> {
-    const isRefused = (ip: string) => this.failure !== undefined && !this.held.includes(ip);
+    const isRefused = (ip: string) => this.failure !== undefined && !this.announced.includes(ip);
     const refused = addresses.filter(isRefused);
-    this.held = addresses.filter((ip) => !isRefused(ip));
+    this.announced = addresses.filter((ip) => !isRefused(ip));
     if (refused.length > 0) await this.check();
   }
 

@@ -4,33 +4,33 @@ import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 
 export interface ForwardingPaths {
-  readonly switchFile: string;
+  readonly sysctlFile: string;
   /** The state directory. All nodes on the machine share it, and a reboot resets it along with the sysctl. */
   readonly memory: string;
 }
 
 const DEFAULT_PATHS: ForwardingPaths = {
-  switchFile: '/proc/sys/net/ipv4/ip_forward',
+  sysctlFile: '/proc/sys/net/ipv4/ip_forward',
   memory: '/run/troupe/forwarding',
 };
 
 /** Enables forwarding on behalf of `user`, a name that is unique on this machine. Idempotent. */
 export async function acquireForwarding(user: string, paths = DEFAULT_PATHS): Promise<void> {
-  const { switchFile, memory } = paths;
+  const { sysctlFile, memory } = paths;
   await mkdir(path.join(memory, 'users'), { recursive: true, mode: 0o700 });
   await writeFile(path.join(memory, 'users', user), '', { mode: 0o600 });
-  const value = await readFile(switchFile, 'utf8');
+  const value = await readFile(sysctlFile, 'utf8');
   await writeFile(path.join(memory, 'former'), value, { flag: 'wx', mode: 0o600 }).catch(
     (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
     },
   );
-  if (value.trim() !== '1') await writeFile(switchFile, '1\n');
+  if (value.trim() !== '1') await writeFile(sysctlFile, '1\n');
 }
 
 /** Unregisters `user`, and restores the original value if it was the last user. Idempotent. */
 export async function releaseForwarding(user: string, paths = DEFAULT_PATHS): Promise<void> {
-  const { switchFile, memory } = paths;
+  const { sysctlFile, memory } = paths;
   await rm(path.join(memory, 'users', user), { force: true });
   const isLast = await rmdir(path.join(memory, 'users')).then(
     () => true,
@@ -38,8 +38,8 @@ export async function releaseForwarding(user: string, paths = DEFAULT_PATHS): Pr
   );
   if (!isLast) return;
   const former = await readFile(path.join(memory, 'former'), 'utf8').catch(() => undefined);
-  if (former !== undefined && former !== (await readFile(switchFile, 'utf8'))) {
-    await writeFile(switchFile, former);
+  if (former !== undefined && former !== (await readFile(sysctlFile, 'utf8'))) {
+    await writeFile(sysctlFile, former);
   }
   await rm(memory, { recursive: true, force: true });
   // The parent directory may have other contents.

@@ -29,7 +29,7 @@ export class Masquerade {
   }
 
   /** Rewrites the table in one transaction unless it is known to be current. Errors: `SETUP`. */
-  async keep(podCIDR: string): Promise<void> {
+  async apply(podCIDR: string): Promise<void> {
     if (this.applied?.podCIDR === podCIDR) return;
     const text = masqueradeTable({ bridge: this.bridge, podCIDR, podNetwork: this.podNetwork });
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);

@@ -16,7 +16,7 @@ export class NodeRules implements PacketRules {
     // A failure of one must not prevent writing the other.
     const [serviceResult, masqueradeResult] = await Promise.allSettled([
       this.services.keep(own, routes),
-      this.masquerade.keep(own),
+      this.masquerade.apply(own),
     ]);
     if (serviceResult.status === 'rejected') {
       // The ruleset may have been flushed. Check the masquerade table, so that the next attempt rewrites both.

@@ -32,9 +32,9 @@ export interface PacketRulesOptions extends ProxyChoice {
 export interface SelectedPacketRules {
   readonly rules: PacketRules;
   /** The selected mode, with the reason if IPVS is unavailable: `nftables (the kernel has no ip_vs)`. */
-  readonly leader: string;
+  readonly description: string;
   /** False if a scheduler was requested but IPVS is not in use. */
-  readonly isAsAsked: boolean;
+  readonly isAsRequested: boolean;
 }
 
 /** Errors: `SETUP` if the mode is `ipvs` and IPVS is unavailable. */
@@ -45,15 +45,15 @@ export async function selectPacketRules(options: PacketRulesOptions): Promise<Se
   const problem = mode === 'nftables' ? undefined : await kernel.acquire({ isShared: isIpvsRequested });
   if (mode !== 'nftables' && !problem) {
     const rules = new IpvsPacketRules({ bridge, podNetwork, scheduler, run });
-    return { rules, leader: `ip_vs (${scheduler})`, isAsAsked: true };
+    return { rules, description: `ip_vs (${scheduler})`, isAsRequested: true };
   }
   // A previous agent may have used IPVS.
   await kernel.remove();
   if (mode === 'ipvs') throw ipvsProblemError(problem!);
   return {
     rules: new RealPacketRules({ bridge, podNetwork, directory, run }),
-    leader: problem ? `nftables (${problem.found})` : 'nftables',
-    isAsAsked: options.scheduler === undefined,
+    description: problem ? `nftables (${problem.reason})` : 'nftables',
+    isAsRequested: options.scheduler === undefined,
   };
 }
 

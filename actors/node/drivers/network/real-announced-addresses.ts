@@ -21,7 +21,7 @@ socket.bind(0, from, () => socket.send('', 9, to, () => socket.close()));`;
 interface Address {
   readonly device: string;
   readonly ip: string;
-  readonly isOurs: boolean;
+  readonly isManaged: boolean;
 }
 
 export class RealAnnouncedAddresses implements AnnouncedAddresses {
@@ -42,8 +42,8 @@ export class RealAnnouncedAddresses implements AnnouncedAddresses {
   async keep(addresses: readonly string[]): Promise<void> {
     // Ignore the IPVS dummy interface, whose addresses are not announced on the link.
     const existing = (await this.list()).filter(({ device }) => !isServiceDevice(device));
-    const ours = existing.filter(({ isOurs }) => isOurs);
-    const announced = addresses.filter((ip) => !existing.some((one) => one.ip === ip && !one.isOurs));
+    const ours = existing.filter(({ isManaged: isOurs }) => isOurs);
+    const announced = addresses.filter((ip) => !existing.some((one) => one.ip === ip && !one.isManaged));
     // Remove stale addresses first, whatever fails later, because another machine may announce them already.
     await this.remove(ours.filter(({ ip }) => !addresses.includes(ip)));
     await this.writeRejectRules(announced);
@@ -90,7 +90,11 @@ export class RealAnnouncedAddresses implements AnnouncedAddresses {
     const { stdout } = await this.run('ip', ['-j', '-4', 'address', 'show']);
     const links = JSON.parse(stdout || '[]') as readonly Link[];
     return links.flatMap(({ ifname = '', addr_info = [] }) =>
-      addr_info.map(({ local, metric }) => ({ device: ifname, ip: local, isOurs: metric === this.metric })),
+      addr_info.map(({ local, metric }) => ({
+        device: ifname,
+        ip: local,
+        isManaged: metric === this.metric,
+      })),
     );
   }
 

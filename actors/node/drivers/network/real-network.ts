@@ -53,7 +53,7 @@ export class RealPodNetwork implements PodRoutes {
     this.podCIDR = podCIDR;
     await this.configure(await this.routes.list());
     await ensureBridge({ bridge, podCIDR });
-    await this.masquerade.keep(podCIDR);
+    await this.masquerade.apply(podCIDR);
   }
 
   segments(): Promise<string[]> {

@@ -28,7 +28,11 @@ export function realPendingConnections(run: Run = runProgram): PendingConnection
       if (parseListenDrops(counters!) === 0) return false;
       const { stdout: seconds } = await run('cat', [SYN_SENT_TIMEOUT_SYSCTL]);
       const { stdout: flows } = await run('conntrack', ['-L', '-p', 'tcp', '--reply-src', ip]);
-      return hasDroppedClients({ flows, sockets, stillFrom: Number(seconds) - RETRY_WINDOW_SECONDS });
+      return hasDroppedClients({
+        flows,
+        sockets,
+        minRemainingSeconds: Number(seconds) - RETRY_WINDOW_SECONDS,
+      });
     },
   };
 }
@@ -57,14 +61,14 @@ export interface ConnectionTables {
   /** The pod's /proc/net/tcp and /proc/net/tcp6. */
   readonly sockets: string;
   /** A SYN_SENT entry with fewer remaining seconds belongs to a client that has given up. */
-  readonly stillFrom: number;
+  readonly minRemainingSeconds: number;
 }
 
 /** Whether a client is still connecting, or has an established flow for which the pod has no socket. */
-export function hasDroppedClients({ flows, sockets, stillFrom }: ConnectionTables): boolean {
+export function hasDroppedClients({ flows, sockets, minRemainingSeconds }: ConnectionTables): boolean {
   return flows.split('\n').some((line) => {
     const [, left, state = '', address = '', port = ''] = FLOW.exec(line) ?? [];
-    if (state === 'SYN_SENT') return Number(left) >= stillFrom;
+    if (state === 'SYN_SENT') return Number(left) >= minRemainingSeconds;
     return state === 'ESTABLISHED' && !sockets.includes(`${toProcAddress(address)}:${hex(port, 4)} `);
   });
 }

@@ -48,7 +48,7 @@ export interface Uplink {
 interface KernelRouteState {
   readonly routes: readonly KernelRoute[];
   readonly neighbours: readonly { readonly dst: string; readonly lladdr?: string }[];
-  readonly frames: readonly { readonly mac: string; readonly dst?: string }[];
+  readonly fdbEntries: readonly { readonly mac: string; readonly dst?: string }[];
 }
 
 /** The metric that distinguishes a node's routes from the others on its machine. */
@@ -111,7 +111,7 @@ export class RealPodRoutes implements PodRoutes {
   /** Removes this node's routes and VXLAN device, regardless of the cluster. */
   async remove(): Promise<void> {
     if (await this.vxlan()) await this.batch('ip', [`link delete dev ${this.device}`]);
-    const { others } = this.staleEntries({ ...(await this.readState()), neighbours: [], frames: [] }, []);
+    const { others } = this.staleEntries({ ...(await this.readState()), neighbours: [], fdbEntries: [] }, []);
     await this.batch('ip', others);
   }
 
@@ -152,7 +152,7 @@ export class RealPodRoutes implements PodRoutes {
     const marks = ['table', 'main', 'proto', String(ROUTE_PROTOCOL)];
     const routes = await this.read<KernelRoute>('ip', '-4', 'route', 'show', ...marks);
     const ours = routes.filter((route) => route.metric === metric);
-    if (!(await this.vxlan())) return { routes: ours, neighbours: [], frames: [] };
+    if (!(await this.vxlan())) return { routes: ours, neighbours: [], fdbEntries: [] };
     const permanent = ['show', 'dev', device, 'nud', 'permanent'];
     const neighbours = await this.read<KernelRouteState['neighbours'][number]>(
       'ip',
@@ -160,18 +160,18 @@ export class RealPodRoutes implements PodRoutes {
       'neigh',
       ...permanent,
     );
-    const frames = await this.read<KernelRouteState['frames'][number]>(
+    const frames = await this.read<KernelRouteState['fdbEntries'][number]>(
       'bridge',
       'fdb',
       'show',
       'dev',
       device,
     );
-    return { routes: ours, neighbours, frames };
+    return { routes: ours, neighbours, fdbEntries: frames };
   }
 
   /** Returns the usable routes. A VXLAN route also needs its neighbour entry and its FDB entry. */
-  private usableRoutes({ routes, neighbours, frames }: KernelRouteState): PodRoute[] {
+  private usableRoutes({ routes, neighbours, fdbEntries: frames }: KernelRouteState): PodRoute[] {
     const usable = routes.flatMap(({ dst: podCIDR, gateway, dev }): PodRoute[] => {
       if (gateway === undefined) return [];
       if (dev !== this.device) return [{ podCIDR, via: gateway, how: 'direct' }];
@@ -182,7 +182,10 @@ export class RealPodRoutes implements PodRoutes {
     return usable.sort((left, right) => (left.podCIDR < right.podCIDR ? -1 : 1));
   }
 
-  private staleEntries({ routes, neighbours, frames }: KernelRouteState, desired: readonly PodRoute[]) {
+  private staleEntries(
+    { routes, neighbours, fdbEntries: frames }: KernelRouteState,
+    desired: readonly PodRoute[],
+  ) {
     const { device, metric } = this;
     const vxlanRoutes = desired.filter(({ how }) => how === 'vxlan');
     const isDesired = ({ dst, dev }: KernelRoute) =>

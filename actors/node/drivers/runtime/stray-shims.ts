@@ -13,12 +13,12 @@ export interface StrayShimsOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly log: (line: string) => void;
-  readonly lookMs?: number;
+  readonly checkIntervalMs?: number;
 }
 
-/** Checks every `lookMs` until `signal` is aborted. */
+/** Checks every `checkIntervalMs` until `signal` is aborted. */
 export async function reapStrayShims(options: StrayShimsOptions): Promise<void> {
-  const { runtime, socket, clock, signal, log, lookMs: intervalMs = STRAY_SHIM_CHECK_MS } = options;
+  const { runtime, socket, clock, signal, log, checkIntervalMs: intervalMs = STRAY_SHIM_CHECK_MS } = options;
   let suspected: ReadonlySet<number> = new Set();
   while (!signal.aborted) {
     await clock.sleep(intervalMs, signal);

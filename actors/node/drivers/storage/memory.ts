@@ -40,7 +40,7 @@ export class MemoryStorage implements Storage {
     checkProvisionRequest(request);
     const path = pathOf(request);
     const isSized = provisioner === LOOP;
-    if (!this.tree.raw(path)) {
+    if (!this.tree.lstat(path)) {
       const directory = { kind: 'directory', mode: isSized ? 0o755 : 0o777, group: 0 } as const;
       const limitBytes = isSized ? sizeBytes : undefined;
       this.tree.put(path, volumeMode === 'Block' ? { kind: 'blockDevice' } : { ...directory, limitBytes });
@@ -56,7 +56,7 @@ export class MemoryStorage implements Storage {
   async expand(request: Parameters<Storage['expand']>[0]) {
     this.checkProvisioner(request.provisioner);
     const path = pathOf(request);
-    const found = this.tree.raw(path);
+    const found = this.tree.lstat(path);
     if (!found) throw missingPath(path);
     if (found.kind === 'directory' && found.limitBytes !== undefined) {
       this.tree.put(path, { ...found, limitBytes: Math.max(found.limitBytes, request.sizeBytes) });
@@ -81,9 +81,9 @@ export class MemoryStorage implements Storage {
   async stage({ name, source }: MachineVolume): Promise<void> {
     const path = this.sourcePathOf(source);
     const type = source.hostPath && ((source.hostPath.type || 'DirectoryOrCreate') as HostPathType);
-    if (type && !(type === 'DirectoryOrCreate' && this.tree.at(path)))
+    if (type && !(type === 'DirectoryOrCreate' && this.tree.stat(path)))
       await this.volumes.checkHostPath(path, type);
-    if (!this.tree.at(path)) throw missingPath(path);
+    if (!this.tree.stat(path)) throw missingPath(path);
     this.tree.mount(this.stagedAt(name), path);
   }
 
@@ -94,7 +94,7 @@ export class MemoryStorage implements Storage {
   ): Promise<void> {
     if (!this.isStaged(name)) throw new Error(`volume ${name} is not staged`);
     const sourcePath = this.sourcePathOf(source);
-    const found = this.tree.at(sourcePath);
+    const found = this.tree.stat(sourcePath);
     if (!found) throw missingPath(sourcePath);
     if (found.kind === 'directory' && group !== undefined && !isReadOnly) {
       this.tree.put(sourcePath, { ...found, group, mode: directoryMode(found.mode, group) });

@@ -99,7 +99,7 @@ class RealStorage implements Storage {
       for (const changed of this.listeners) changed();
     };
     this.drivers = new CsiDrivers({ directory: registry, clock, trace, onChange });
-    this.csi = new CsiVolumes((name) => this.drivers.named(name), this.secrets);
+    this.csi = new CsiVolumes((name) => this.drivers.byName(name), this.secrets);
   }
 
   open(): Promise<void> {
@@ -176,11 +176,11 @@ class RealStorage implements Storage {
   }
 
   async snapshot(request: TakeSnapshot): Promise<SnapshotAnswer> {
-    return takeSnapshot(this.drivers.named(request.driver), request);
+    return takeSnapshot(this.drivers.byName(request.driver), request);
   }
 
   async unsnapshot(request: RemoveSnapshot): Promise<void> {
-    await removeSnapshot(this.drivers.named(request.driver), request);
+    await removeSnapshot(this.drivers.byName(request.driver), request);
   }
 
   nameFor({ source }: MachineVolume): string | undefined {

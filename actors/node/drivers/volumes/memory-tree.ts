@@ -17,13 +17,13 @@ export class MemoryTree {
   private detached = 0;
 
   /** Returns the node at a path, following symbolic links. */
-  at(path: string): TreeNode | undefined {
+  stat(path: string): TreeNode | undefined {
     const real = this.realPath(path);
     return real === undefined ? undefined : this.nodes.get(real);
   }
 
   /** Returns the node at a path without following symbolic links. */
-  raw(path: string): TreeNode | undefined {
+  lstat(path: string): TreeNode | undefined {
     return this.nodes.get(this.resolveMounts(path));
   }
 
@@ -116,7 +116,7 @@ export class MemoryTree {
         continue;
       }
       const next = `${current}/${name}`;
-      const node = this.raw(next);
+      const node = this.lstat(next);
       if (node?.kind === 'link') {
         links += 1;
         if (node.target.startsWith('/') || links > MAX_SYMLINKS) throw escapeError();

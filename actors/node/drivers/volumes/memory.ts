@@ -52,14 +52,14 @@ export class MemoryVolumes implements Volumes {
 
   async makeDirectory(path: string, { mode, group }: Owner): Promise<boolean> {
     const target = this.absolute(path);
-    if (this.tree.raw(target)?.kind === 'directory') return false;
+    if (this.tree.lstat(target)?.kind === 'directory') return false;
     this.tree.put(target, { kind: 'directory', mode: directoryMode(mode, group), group: group ?? 0 });
     return true;
   }
 
   async mountMemory(path: string, { mode, group }: Owner, sizeBytes?: number): Promise<boolean> {
     const target = this.absolute(path);
-    const found = this.tree.raw(target);
+    const found = this.tree.lstat(target);
     if (found?.kind === 'directory' && found.limitBytes !== undefined) return false;
     const limitBytes = sizeBytes ?? Number.POSITIVE_INFINITY;
     this.tree.put(target, {
@@ -81,7 +81,7 @@ export class MemoryVolumes implements Volumes {
     if (this.matchesPayload(`${root}/${DATA}`, payload, group)) return false;
     this.generation += 1;
     const next = `..${this.generation}`;
-    const before = this.tree.raw(`${root}/${DATA}`);
+    const before = this.tree.lstat(`${root}/${DATA}`);
     this.tree.put(`${root}/${next}`, {
       kind: 'directory',
       mode: directoryMode(0o755, group),
@@ -93,7 +93,7 @@ export class MemoryVolumes implements Volumes {
     this.tree.put(`${root}/${DATA}`, { kind: 'link', target: next });
     const names = topNames(payload.keys());
     for (const name of this.tree.names(root)) {
-      const isLink = this.tree.raw(`${root}/${name}`)?.kind === 'link';
+      const isLink = this.tree.lstat(`${root}/${name}`)?.kind === 'link';
       if (isLink && !name.startsWith('..') && !names.includes(name)) this.tree.remove(`${root}/${name}`);
     }
     for (const name of names) this.tree.put(`${root}/${name}`, { kind: 'link', target: `${DATA}/${name}` });
@@ -119,14 +119,14 @@ export class MemoryVolumes implements Volumes {
 
   async checkHostPath(path: string, type: HostPathType): Promise<void> {
     if (type === '') return;
-    const found = this.tree.at(path);
+    const found = this.tree.stat(path);
     if (!found && type === 'DirectoryOrCreate') {
       this.tree.put(path, { kind: 'directory', mode: 0o755, group: 0 });
       return;
     }
     if (!found && type === 'FileOrCreate') {
       const folder = path.slice(0, path.lastIndexOf('/'));
-      if (folder !== '' && !this.tree.at(folder)) {
+      if (folder !== '' && !this.tree.stat(folder)) {
         throw new VolumeProblem(`cannot create hostPath: ${path}: ENOENT`);
       }
       this.tree.put(path, fileOf(new Uint8Array(0), 0o644));
@@ -174,7 +174,7 @@ export class MemoryVolumes implements Volumes {
     const real = this.tree.realPath(location.path)!;
     const content = new TextEncoder().encode(text);
     const limit = this.tree.enclosingLimit(real);
-    const before = this.tree.at(real)?.kind === 'file' ? this.tree.sizeBytes(real) : 0;
+    const before = this.tree.stat(real)?.kind === 'file' ? this.tree.sizeBytes(real) : 0;
     if (limit && this.tree.sizeBytes(limit.path) - before + content.length > limit.limitBytes) {
       throw new Error('No space left on device');
     }
@@ -182,15 +182,15 @@ export class MemoryVolumes implements Volumes {
   }
 
   private content(path: string): Uint8Array | undefined {
-    const node = this.tree.at(path);
+    const node = this.tree.stat(path);
     return node?.kind === 'file' ? node.content.slice() : undefined;
   }
 
   private matchesPayload(data: string, payload: Payload, group: number | undefined): boolean {
-    const real = this.tree.raw(data)?.kind === 'link' ? this.tree.realPath(data) : undefined;
+    const real = this.tree.lstat(data)?.kind === 'link' ? this.tree.realPath(data) : undefined;
     if (real === undefined || this.filesBelow(real).length !== payload.size) return false;
     return [...payload].every(([name, { content, mode }]) => {
-      const node = this.tree.at(`${real}/${name}`);
+      const node = this.tree.stat(`${real}/${name}`);
       if (node?.kind !== 'file' || node.mode !== fileMode(mode, group)) return false;
       return node.content.length === content.length && node.content.every((byte, i) => byte === content[i]);
     });
@@ -199,7 +199,7 @@ export class MemoryVolumes implements Volumes {
   private filesBelow(path: string): string[] {
     return this.tree.names(path).flatMap((name) => {
       const one = `${path}/${name}`;
-      return this.tree.raw(one)?.kind === 'directory' ? this.filesBelow(one) : [one];
+      return this.tree.lstat(one)?.kind === 'directory' ? this.filesBelow(one) : [one];
     });
   }
 }

@@ -19,7 +19,7 @@ export class QueuedPod {
   readonly key: string;
   readonly revision: number;
   /** The pod is being scheduled now. It cannot be requeued, and it keeps its position in the queue. */
-  readonly isPlacing: boolean;
+  readonly isBeingScheduled: boolean;
   readonly priority: number;
   readonly mayPreempt: boolean;
   readonly createdAt: string;
@@ -45,20 +45,20 @@ export class QueuedPod {
     this.key = key;
     this.revision = revision;
     this.object = object;
-    this.isPlacing = actor.value === 'placing';
-    this.isParked = !this.isPlacing && isParked(actor.context);
+    this.isBeingScheduled = actor.value === 'placing';
+    this.isParked = !this.isBeingScheduled && isParked(actor.context);
     this.attempts = attempts;
     this.priority = priority;
     this.mayPreempt = preemptionPolicy !== 'Never';
     this.createdAt = object.metadata.creationTimestamp ?? '';
     this.wasRefused = Object.keys(asked).length > 0;
-    this.helpedBy = this.isPlacing
+    this.helpedBy = this.isBeingScheduled
       ? ALL_TRIGGERS
       : triggersFor(helpedBy as TriggerKind[] | undefined, this.wasRefused);
     // The attempt may have missed concurrent changes, so evaluate all nodes. After a refusal by a node, only recorded
     // changes count.
-    this.nodesToCheck = this.wasRefused || this.isPlacing ? before?.nodesToCheck : 'everywhere';
-    if (this.isPlacing && !before?.isPlacing) this.nodesToCheck = undefined;
+    this.nodesToCheck = this.wasRefused || this.isBeingScheduled ? before?.nodesToCheck : 'everywhere';
+    if (this.isBeingScheduled && !before?.isBeingScheduled) this.nodesToCheck = undefined;
   }
 
   get podInfo(): PodInfo {
@@ -116,9 +116,10 @@ export class QueuedPods {
   /** Returns the pods to evaluate, together with those already being scheduled: highest priority first, then oldest. */
   queue(): QueuedPod[] {
     const all = [...this.pods.values()];
-    if (!all.some(({ isPlacing, nodesToCheck }) => !isPlacing && nodesToCheck !== undefined)) return [];
+    if (!all.some(({ isBeingScheduled, nodesToCheck }) => !isBeingScheduled && nodesToCheck !== undefined))
+      return [];
     return all
-      .filter(({ isPlacing, nodesToCheck }) => isPlacing || nodesToCheck !== undefined)
+      .filter(({ isBeingScheduled, nodesToCheck }) => isBeingScheduled || nodesToCheck !== undefined)
       .sort(byQueueOrder);
   }
 }

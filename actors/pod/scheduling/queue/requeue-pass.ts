@@ -34,7 +34,7 @@ export class RequeuePass {
   next(requeued: ReadonlyMap<string, unknown>): RequeueResult {
     const { value: pod, done } = this.queue.next();
     if (done) return 'all';
-    const isScheduling = pod.isPlacing || requeued.has(pod.key);
+    const isScheduling = pod.isBeingScheduled || requeued.has(pod.key);
     const node = isScheduling ? this.firstFeasibleNode(pod, this.table.nodes) : this.findCandidateNode(pod);
     if (node !== undefined) this.reserve(node, pod);
     else if (!isScheduling) pod.nodesToCheck = undefined;
@@ -78,7 +78,7 @@ export class RequeuePass {
   ): string | undefined {
     if (!mayPreempt) return undefined;
     for (const node of nodes) {
-      const podsOnNode = [...this.table.on(node.name)];
+      const podsOnNode = [...this.table.podsOn(node.name)];
       if (!podsOnNode.some((other) => other.priority < priority)) continue;
       if (victimsOn(podInfo, this.snapshot, node, podsOnNode, [])) return node.name;
     }

@@ -44,7 +44,7 @@ export class SchedulingQueue {
   private readonly notify: Notify;
   private readonly limits: SchedulingQueueLimits;
   private readonly table: NodeTable;
-  private readonly waiting = new QueuedPods();
+  private readonly queuedPods = new QueuedPods();
   private readonly triggers = new RequeueTriggers();
   /** Monotonic requeue times of the pods whose result the view does not show yet. */
   private readonly requeued = new Map<string, number>();
@@ -61,7 +61,7 @@ export class SchedulingQueue {
     this.table = nodeTableOf(host.view);
     // The table applies a change before it emits the trigger.
     const offTable = this.table.onRequeueTrigger((trigger) => {
-      if (this.waiting.size === 0) return;
+      if (this.queuedPods.size === 0) return;
       this.triggers.add(trigger);
       this.schedulePass();
     });
@@ -77,9 +77,9 @@ export class SchedulingQueue {
   }
 
   private onPodChange(key: string, now: ViewEntry<Pod> | undefined): void {
-    const pod = this.waiting.applyChange(key, now);
-    if (!pod?.isPlacing && this.requeued.delete(key)) this.schedulePass();
-    if (!pod || pod.isPlacing) return;
+    const pod = this.queuedPods.applyChange(key, now);
+    if (!pod?.isBeingScheduled && this.requeued.delete(key)) this.schedulePass();
+    if (!pod || pod.isBeingScheduled) return;
     if (pod.isParked) pod.recheckAt = this.host.world.clock.monotonic() + schedulingBackOffMs(pod);
     pod.isOwned = this.host.owns(idOfKey(key));
     if (pod.nodesToCheck !== undefined) this.schedulePass();
@@ -95,10 +95,10 @@ export class SchedulingQueue {
   }
 
   private startPass(): void {
-    this.waiting.applyTriggers(this.triggers);
+    this.queuedPods.applyTriggers(this.triggers);
     this.triggers.clear();
     if (this.requeued.size >= this.limits.maxInFlight) return;
-    const queue = this.waiting.queue();
+    const queue = this.queuedPods.queue();
     if (queue.length === 0) return;
     this.pass = new RequeuePass(queue, this.table);
     this.continuePass();
@@ -123,7 +123,7 @@ export class SchedulingQueue {
 
   private requeue(pod: QueuedPod): void {
     // The pod's record may have changed since the pass started.
-    if (this.waiting.get(pod.key) !== pod) return;
+    if (this.queuedPods.get(pod.key) !== pod) return;
     const id = idOfKey(pod.key);
     if (!this.host.owns(id)) return;
     pod.nodesToCheck = undefined;
@@ -133,17 +133,17 @@ export class SchedulingQueue {
 
   /** True when the pod, as stored at `revision`, is due to be scheduled again. */
   isRequeued(key: string, revision: number): boolean {
-    const pod = this.requeued.has(key) ? this.waiting.get(key) : undefined;
-    return pod?.revision === revision && !pod.isPlacing;
+    const pod = this.requeued.has(key) ? this.queuedPods.get(key) : undefined;
+    return pod?.revision === revision && !pod.isBeingScheduled;
   }
 
   isRecheckDue(key: string, revision: number): boolean {
-    const pod = this.waiting.get(key);
+    const pod = this.queuedPods.get(key);
     return pod?.revision === revision && pod.recheckAt <= this.host.world.clock.monotonic();
   }
 
   postponeRecheck(key: string): void {
-    const pod = this.waiting.get(key)!;
+    const pod = this.queuedPods.get(key)!;
     pod.attempts += 1;
     pod.recheckAt = this.host.world.clock.monotonic() + schedulingBackOffMs(pod);
   }
@@ -153,7 +153,7 @@ export class SchedulingQueue {
     this.checkTimer = this.host.world.clock.after(this.limits.checkMs, () => {
       this.checkTimer = undefined;
       this.check();
-      if (this.waiting.size > 0) this.scheduleCheck();
+      if (this.queuedPods.size > 0) this.scheduleCheck();
     });
   }
 
@@ -166,7 +166,7 @@ export class SchedulingQueue {
     for (const [key, since] of this.requeued) {
       if (now - since >= this.limits.requeueTimeoutMs) this.requeued.delete(key);
     }
-    for (const pod of this.waiting.all()) {
+    for (const pod of this.queuedPods.all()) {
       const isOwned = this.host.owns(idOfKey(pod.key));
       if (isOwned && !pod.isOwned) pod.nodesToCheck = 'everywhere';
       pod.isOwned = isOwned;

@@ -33,13 +33,13 @@ async function setup(spec: Partial<TokenSpec> = {}) {
       signed.push(`${role}/${name}`);
       return `jwt of ${publicKey} until ${expiresAt}`;
     },
-    spread: async (all) => {
+    publishRevocations: async (all) => {
       revoked.push(...all.map(({ publicKey }) => publicKey));
       return ['s1'];
     },
     signSystem: async ({ name }, publicKey, expiresAt) =>
       `system jwt of ${name}, ${publicKey} until ${expiresAt}`,
-    share: (sealTo) => ({ text: `keys for ${sealTo}`, by: 'desk' }),
+    encryptKeysFor: (sealTo) => ({ text: `keys for ${sealTo}`, by: 'desk' }),
     servers: ['tls://a:1', 'tls://b:1'],
   });
   const token = {
@@ -162,7 +162,9 @@ test("reserves a host's name while its credential is valid", async () => {
 
 test('reserves the name of the first host, which never joined, while it responds', async () => {
   const { join, host, used } = await setup({ role: 'host' });
-  const presence = host.subscribe(subjects.hostHere('h1'), (message) => message.respond(new Uint8Array(0)));
+  const presence = host.subscribe(subjects.hostPresence('h1'), (message) =>
+    message.respond(new Uint8Array(0)),
+  );
   expect((await join('h1', newKey(), 'host')).message).toBe('host "h1" already exists');
   expect(await used()).toBe(0);
   presence.unsubscribe();

@@ -32,7 +32,7 @@ async function setup() {
     clock,
     trace: silentTrace,
     sign: async ({ role, name }, publicKey) => `jwt of ${role} ${name} for ${publicKey}`,
-    spread: async (revoked) => {
+    publishRevocations: async (revoked) => {
       const failure = failures.shift();
       if (failure) throw failure;
       revocationLists.push(Object.fromEntries(revoked.map(({ publicKey, upTo }) => [publicKey, upTo])));

@@ -14,7 +14,7 @@ const settings: ContainerSettings = {
   hasStartupProbe: true,
   hasReadinessProbe: true,
   backOffBaseMs: 10_000,
-  backOffMostMs: 300_000,
+  backOffMaxMs: 300_000,
   noticeMs: 1_000,
   podLabel: 'web_default(u)',
   name: 'main',
@@ -139,7 +139,7 @@ test('keeps probe results that arrive while a reported exit is being inspected',
     graceSeconds: 4,
     at: 9,
   } as never);
-  expect([unhealthy.value, unhealthy.context.graceSeconds, unhealthy.context.endBy]).toEqual([
+  expect([unhealthy.value, unhealthy.context.graceSeconds, unhealthy.context.graceEndsAt]).toEqual([
     'preStopping',
     4,
     4_009,
@@ -152,7 +152,7 @@ test('does not restart a container that is stopped while a liveness failure is t
     { type: 'probe.turned', probe: 'liveness', ok: false, graceSeconds: 30, at: 3 },
   ];
   let now = stepper.step(walk(unhealthy), { ...STOP, by: 90_000 } as never);
-  expect([now.value, now.context.endBy]).toEqual(['preStopping', 30_003]);
+  expect([now.value, now.context.graceEndsAt]).toEqual(['preStopping', 30_003]);
   for (const type of ['runPreStop', 'stopContainer', 'inspect'])
     now = stepper.step(now, EFFECT_RESULTS[type] as never);
   expect(now.value).toBe('terminated');

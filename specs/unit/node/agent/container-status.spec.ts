@@ -25,6 +25,6 @@ test('a running container stays ready while a reported exit is being inspected',
 });
 
 test('a stopping container is not ready, even while its exit is being inspected', () => {
-  expect(ready('stopping', { endBy: 1 })).toBe(false);
-  expect(ready('inspecting', { endBy: 1 })).toBe(false);
+  expect(ready('stopping', { graceEndsAt: 1 })).toBe(false);
+  expect(ready('inspecting', { graceEndsAt: 1 })).toBe(false);
 });

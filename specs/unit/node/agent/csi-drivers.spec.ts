@@ -80,7 +80,7 @@ afterEach(async () => {
 
 test('a node plugin alone only mounts volumes, and can provision and attach once its controller registers', async () => {
   expect(statuses).toEqual([{ pluginRegistered: true, error: '' }]);
-  const volumes = new CsiVolumes((name) => drivers.named(name), new DriverSecrets());
+  const volumes = new CsiVolumes((name) => drivers.byName(name), new DriverSecrets());
   const volume = {
     name: 'pv',
     source: { csi: { driver: NAME, volumeHandle: 'v' } },

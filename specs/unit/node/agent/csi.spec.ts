@@ -38,7 +38,7 @@ let root: string;
 let server: Server;
 let driver: CsiDriver;
 /** The driver's current capabilities. */
-let can: CsiDriver['can'];
+let can: CsiDriver['capabilities'];
 let volumes: CsiVolumes;
 /** The calls that the driver received, in order. */
 let requests: [string, Message][];
@@ -123,8 +123,8 @@ beforeEach(() => {
       return exists ? { apiVersion: 'v1', kind: 'Secret', metadata: { name }, data } : undefined;
     },
   });
-  can = driver.can;
-  volumes = new CsiVolumes(() => ({ ...driver, can }), reader);
+  can = driver.capabilities;
+  volumes = new CsiVolumes(() => ({ ...driver, capabilities: can }), reader);
 });
 
 const reference = (name: string) => ({ name, namespace: 'default' });
@@ -190,7 +190,7 @@ test('expands the file system at the staging path, or at the target path if the 
   await expandAt(at);
   expect(expansions()).toEqual([[at.staged, at.staged, 100]]);
 
-  can = new Set([...driver.can].filter((one) => one !== 'node/STAGE_UNSTAGE_VOLUME'));
+  can = new Set([...driver.capabilities].filter((one) => one !== 'node/STAGE_UNSTAGE_VOLUME'));
   await volumes.stage(plain, at);
   expect(expansions()).toEqual([]);
   await volumes.publish(plain, at, { isReadOnly: false });

@@ -79,7 +79,7 @@ test('stops main containers first, then sidecars in reverse order, and all at on
   const context = {
     ...walk(RUNNING).context,
     settings: { ...settings, sidecars: ['a', 'b', 'c'] },
-    endBy: 1_000,
+    graceEndsAt: 1_000,
     at: 0,
   };
   expect(containersToStopNow({ ...context, live: ['a', 'b', 'c', 'main'] })).toEqual(['main']);
@@ -95,7 +95,7 @@ test('deleting a pod that is already finishing does not extend its deadline', ()
     by: 99_000,
     at: 2_000,
   } as never);
-  expect([now.value, now.context.endBy]).toEqual(['stopping', 31_000]);
+  expect([now.value, now.context.graceEndsAt]).toEqual(['stopping', 31_000]);
 });
 
 test("stops retrying sandbox creation after the pod's active deadline", () => {

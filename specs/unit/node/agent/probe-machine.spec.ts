@@ -76,7 +76,7 @@ test('a probe error counts as neither success nor failure', () => {
   const probing = stepper.step(probe('readiness', { failures: 1 }, true), { type: delay });
   const unknown = stepper.step(probing, { type: 'probe.failed', output: 'the runtime is away' });
   expect(unknown.effects).toEqual([
-    { type: 'noteFailure', params: { output: 'the runtime is away', isUnknown: true } },
+    { type: 'recordFailure', params: { output: 'the runtime is away', isUnknown: true } },
   ]);
   expect(stepper.step(unknown, { type: period }).effects.map(({ type }) => type)).toEqual(['ask']);
 });

@@ -117,7 +117,7 @@ test('keeps a Secret only in memory, applies its modes, and leaks its value to n
     readonly: true,
     hostPath: '/memory/volumes/memory/uid-web/key',
   });
-  const at = (file: string) => volumes.tree.at(`/memory/volumes/memory/uid-web/key/${file}`);
+  const at = (file: string) => volumes.tree.stat(`/memory/volumes/memory/uid-web/key/${file}`);
   expect(at('t')).toMatchObject({ mode: 0o640, group: 3000 });
   expect(at('m')).toMatchObject({ mode: 0o440, group: 3000 });
   host.put('secrets', 'key', { data: {} });

@@ -17,7 +17,7 @@ test('containers share an emptyDir, which is deleted with the pod', async () => 
   write('main', '/a/f', 'shared');
   expect(read('other', '/b/f')).toBe('shared');
   expect(() => write('other', '/b/f', 'no')).toThrow('Read-only file system');
-  expect(volumes.tree.at(volumes.absolute('pods/uid-web/volumes/data'))).toMatchObject({
+  expect(volumes.tree.stat(volumes.absolute('pods/uid-web/volumes/data'))).toMatchObject({
     mode: 0o2777,
     group: 2000,
   });

@@ -43,7 +43,7 @@ test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
   const scope = { ...own, services, resolver: NO_RESOLVER, note: () => {} };
   const server = new NameServer(scope, world.random, sockets);
   services.start();
-  await clock.until(services.known(signal));
+  await clock.until(services.waitForSync(signal));
   await clock.until(server.open(ADDRESS));
 
   const resolve = () => clock.until(resolveService(sockets, ADDRESS, 'web.default'));

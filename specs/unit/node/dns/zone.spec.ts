@@ -209,6 +209,6 @@ test('a change to one of 1,000 Services reads only that Service', () => {
 });
 
 test('returns SERVFAIL instead of NXDOMAIN before the Services are synced', () => {
-  services.view.isKnown = false;
+  services.view.hasSynced = false;
   expect(lookup(at('none'))).toEqual(['code 2']);
 });

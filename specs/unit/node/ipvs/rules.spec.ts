@@ -145,14 +145,14 @@ describe('proxy mode selection', () => {
   const choose = async (choice: ProxyChoice) => {
     const {
       rules: chosen,
-      leader,
-      isAsAsked,
+      description: leader,
+      isAsRequested,
     } = await selectPacketRules({
       bridge: BRIDGE,
       run: machine.run,
       ...choice,
     });
-    return [chosen.constructor.name, leader, isAsAsked];
+    return [chosen.constructor.name, leader, isAsRequested];
   };
 
   beforeEach(() => {

@@ -151,7 +151,7 @@ describe('nftables filter for IPVS', () => {
     bridge: 't',
     podNetwork: '10.244.0.0/16',
     own: '10.244.1.0/24',
-    seesBridged: true,
+    hasBridgeNetfilter: true,
   };
   const text = (...routes: PortRoute[]) => {
     const virtuals = desired(routes);

@@ -25,8 +25,8 @@ class View {
   service_: any = SERVICE;
   slice: any;
   private listener: (key: string) => void = () => {};
-  readonly isKnown = true;
-  known = async () => {};
+  readonly hasSynced = true;
+  waitForSync = async () => {};
   keys = () => [KEY];
   service = () => this.service_;
   slices = () => (this.slice ? [this.slice] : []);

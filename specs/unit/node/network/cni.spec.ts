@@ -28,15 +28,15 @@ test.each(['', 'much-too-long-name', 'Upper', 'a b', '1st', '../x'])(
 
 describe('IP forwarding', () => {
   const paths = () => ({
-    switchFile: path.join(directory, 'switch'),
+    sysctlFile: path.join(directory, 'switch'),
     memory: path.join(directory, 'run', 'memory'),
   });
-  const value = () => readFile(paths().switchFile, 'utf8');
+  const value = () => readFile(paths().sysctlFile, 'utf8');
 
   test.each(['0\n', '1\n'])(
     'restores the original value %j only after the last node is removed',
     async (before) => {
-      await writeFile(paths().switchFile, before);
+      await writeFile(paths().sysctlFile, before);
       for (const user of ['a', 'b', 'a']) await acquireForwarding(user, paths());
       expect(await value()).toBe('1\n');
       await releaseForwarding('a', paths());

@@ -38,5 +38,5 @@ test.each([
   ['does not exist', '', false],
 ])('pending connections in conntrack: a client that %s', (_, flows, expected) => {
   const sockets = socket('0900F40A:9C40', '01', '00000000');
-  expect(hasDroppedClients({ flows, sockets, stillFrom: 110 })).toBe(expected);
+  expect(hasDroppedClients({ flows, sockets, minRemainingSeconds: 110 })).toBe(expected);
 });

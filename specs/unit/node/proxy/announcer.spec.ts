@@ -35,24 +35,24 @@ test('announces only its assigned IPs, and follows reassignments', async () => {
   const { clock, host, addressesHeld, start } = await setup();
   const agent = await start();
   await clock.advance(backMs);
-  expect(addressesHeld.held).toEqual(['192.0.2.7']);
+  expect(addressesHeld.announced).toEqual(['192.0.2.7']);
   host.setServiceObject(balancer('two', 'n1', '192.0.2.8'));
   await clock.advance(10);
-  expect(addressesHeld.held).toEqual(['192.0.2.7', '192.0.2.8']);
+  expect(addressesHeld.announced).toEqual(['192.0.2.7', '192.0.2.8']);
   host.setServiceObject(balancer('one', 'n3', '192.0.2.7'));
   await clock.advance(10);
-  expect(addressesHeld.held).toEqual(['192.0.2.8']);
+  expect(addressesHeld.announced).toEqual(['192.0.2.8']);
   await agent.stop({ leavePods: true });
-  expect([addressesHeld.held, clock.armed]).toEqual([['192.0.2.8'], 0]);
+  expect([addressesHeld.announced, clock.armed]).toEqual([['192.0.2.8'], 0]);
 });
 
 test('restores an address that another program removed', async () => {
   const { clock, addressesHeld, start } = await setup();
   const agent = await start();
   await clock.advance(backMs);
-  addressesHeld.held = [];
+  addressesHeld.announced = [];
   await clock.advance(packetsLookMs);
-  expect(addressesHeld.held).toEqual(['192.0.2.7']);
+  expect(addressesHeld.announced).toEqual(['192.0.2.7']);
   await agent.stop({ leavePods: true });
   expect(clock.armed).toBe(0);
 });
@@ -72,15 +72,15 @@ test('releases its addresses during a long partition, and restores those still a
   await clock.advance(awayMs - 1_000);
   heal('agent-1');
   await clock.advance(awayMs);
-  expect(addressesHeld.held).toHaveLength(2);
+  expect(addressesHeld.announced).toHaveLength(2);
   partition('agent-1');
   await clock.advance(awayMs);
-  expect(addressesHeld.held).toEqual([]);
+  expect(addressesHeld.announced).toEqual([]);
   host.setServiceObject(balancer('one', 'n2', '192.0.2.7'));
   const keep = jest.spyOn(addressesHeld, 'keep');
   heal('agent-1');
   await clock.advance(20_000);
-  expect(addressesHeld.held).toEqual(['192.0.2.8']);
+  expect(addressesHeld.announced).toEqual(['192.0.2.8']);
   expect(keep.mock.calls.flat(2)).not.toContain('192.0.2.7');
   await agent.stop({ leavePods: true });
 });
@@ -94,7 +94,7 @@ test('a restarted agent keeps its addresses until it has synced the assignments'
   const keep = jest.spyOn(addressesHeld, 'keep');
   const second = await start();
   await clock.advance(backMs - 500);
-  expect(addressesHeld.held).toEqual(['192.0.2.7']);
+  expect(addressesHeld.announced).toEqual(['192.0.2.7']);
   await clock.advance(1_000);
   expect(keep.mock.calls).toEqual([[[]]]);
   await second.stop({ leavePods: true });
@@ -134,7 +134,7 @@ describe('when the machine cannot add an address', () => {
     addressesHeld.failure = undefined;
     await clock.advance(packetsLookMs);
     expect(condition()).toMatchObject({ status: 'False', reason: 'AddressesKept' });
-    expect(addressesHeld.held).toEqual(['192.0.2.7', '192.0.2.8']);
+    expect(addressesHeld.announced).toEqual(['192.0.2.7', '192.0.2.8']);
     await stop();
   });
 
@@ -145,12 +145,12 @@ describe('when the machine cannot add an address', () => {
     host.setServiceObject(balancer('one', 'n2', '192.0.2.7'));
     host.setServiceObject(balancer('two', 'n2', '192.0.2.8'));
     await clock.advance(10);
-    expect(addressesHeld.held).toEqual([]);
+    expect(addressesHeld.announced).toEqual([]);
     await clock.advance(60_000);
     expect(condition()).toMatchObject({ status: 'True', message: 'no link' });
     addressesHeld.failure = undefined;
     await clock.advance(packetsLookMs);
-    expect([condition().status, addressesHeld.held]).toEqual(['False', []]);
+    expect([condition().status, addressesHeld.announced]).toEqual(['False', []]);
     await stop();
   });
 });

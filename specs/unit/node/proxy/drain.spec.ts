@@ -40,7 +40,7 @@ function setup(names: readonly string[], onMessage?: () => MessageFate) {
       subjects: subjectsOf('dev'),
       services: services.view,
       limits: AGENT_LIMITS,
-      others: () => names.filter((name) => name !== node),
+      otherNodes: () => names.filter((name) => name !== node),
       settled: async () => {},
     };
     const drain = new ServiceDrainer(options);
@@ -56,7 +56,7 @@ function setup(names: readonly string[], onMessage?: () => MessageFate) {
   const leave = (uid = 'u1', maxMs = Number.POSITIVE_INFINITY) => {
     const since = clock.monotonic();
     const result: { afterMs?: number } = {};
-    void nodes[0]!.drain.leave('default', uid, maxMs).then(() => {
+    void nodes[0]!.drain.drainPod('default', uid, maxMs).then(() => {
       result.afterMs = clock.monotonic() - since;
     });
     return result;
@@ -123,7 +123,7 @@ test('waits the full timeout again as soon as an unresponsive node sends any dra
   const late = leave();
   await clock.advance(drainSilentMs - 1);
   three.services.slice(sliceOf('other', [endpoint('u3')]));
-  void three.drain.leave('default', 'u3', drainMs);
+  void three.drain.drainPod('default', 'u3', drainMs);
   await clock.advance(1_000);
   expect(late.afterMs).toBeUndefined();
   three.seeTerminating();

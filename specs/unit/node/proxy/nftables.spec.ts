@@ -115,7 +115,7 @@ describe('stale UDP flows', () => {
       now: udpFrontendsOf(routesById(now)),
       node: ['192.0.2.1'],
     };
-    return staleFlows(`${line}\n`, change).map(({ answerer }) => answerer);
+    return staleFlows(`${line}\n`, change).map(({ replySource: answerer }) => answerer);
   };
 
   test.each([

@@ -129,7 +129,7 @@ test("routes to the new zone's pods when the node's zone changes", async () => {
 test("leaves a previous agent's rules in place until the Services are synced", async () => {
   const { clock, services, keep, proxy, stop } = setup();
   let markSynced = () => {};
-  services.view.known = () =>
+  services.view.waitForSync = () =>
     new Promise((resolve) => {
       markSynced = resolve;
     });

@@ -58,7 +58,7 @@ afterEach(() => controller.abort());
 test('notifies once per change to a Service or slice, keyed by the Service', async () => {
   await world.clock.until(client.create(service('web')));
   const one = startInformer();
-  await world.clock.until(one.informer.known(controller.signal));
+  await world.clock.until(one.informer.waitForSync(controller.signal));
   expect(keysOf(one)).toEqual(['default/web']);
   expect(one.informer.service('default/web')?.spec?.clusterIP).toMatch(/^10\./);
   one.changedKeys.length = 0;
@@ -86,7 +86,7 @@ test('a restarted agent starts from its cache on disk, then catches up with chan
   await world.clock.until(client.create(slice('s', 'old', '10.0.0.1')));
   await world.clock.until(client.create(slice('t', 'web', '10.0.0.2')));
   const before = startInformer();
-  await world.clock.until(before.informer.known(controller.signal));
+  await world.clock.until(before.informer.waitForSync(controller.signal));
   await world.clock.advance(AGENT_LIMITS.servicesKeptMs + 10);
   controller.abort();
   controller = new AbortController();
@@ -94,11 +94,11 @@ test('a restarted agent starts from its cache on disk, then catches up with chan
 
   const next = startInformer(before.disk, 'n2');
   const empty = startInformer(files(), 'n3');
-  expect(empty.informer.isKnown).toBe(false);
+  expect(empty.informer.hasSynced).toBe(false);
   await Promise.resolve();
   await world.clock.advance(0);
   expect(addresses(next, 'default/web')).toEqual(['10.0.0.2']);
-  await world.clock.until(empty.informer.known(controller.signal));
+  await world.clock.until(empty.informer.waitForSync(controller.signal));
   await world.clock.advance(50);
   expect(keysOf(next)).toEqual(['default/web']);
 });
@@ -106,7 +106,7 @@ test('a restarted agent starts from its cache on disk, then catches up with chan
 test('keeps its state while no host responds, and catches up afterwards', async () => {
   await world.clock.until(client.create(slice('s', 'web', '10.0.0.1')));
   const one = startInformer();
-  await world.clock.until(one.informer.known(controller.signal));
+  await world.clock.until(one.informer.waitForSync(controller.signal));
   await world.clock.until(host.stop());
   await world.clock.advance(60_000);
   expect(addresses(one, 'default/web')).toEqual(['10.0.0.1']);

@@ -180,13 +180,13 @@ test('the victims are always sufficient and minimal', () => {
           podInfo,
           fixture.table,
           fixture.table.node('n')!,
-          [...fixture.table.on('n')],
+          [...fixture.table.podsOn('n')],
           [],
         );
         const sum = (some: readonly { requests: { cpuMillis: number } }[]) =>
           some.reduce((total, { requests }) => total + requests.cpuMillis, 0);
         const free = 4_000 - used * 100;
-        const lower = [...fixture.table.on('n')].filter((one) => one.priority < priority);
+        const lower = [...fixture.table.podsOn('n')].filter((one) => one.priority < priority);
         if (!found) {
           expect(cpu * 100 <= free || cpu * 100 > free + sum(lower)).toBe(true);
           return;

@@ -49,7 +49,7 @@ export class AnswerCache {
     const { longestSeconds, longestDenialSeconds, entries, bytes } = this.limits;
     const lifetime = cacheLifetimeOf(message);
     if (!lifetime) return;
-    const seconds = Math.min(lifetime.seconds, lifetime.isDenial ? longestDenialSeconds : longestSeconds);
+    const seconds = Math.min(lifetime.seconds, lifetime.isNegative ? longestDenialSeconds : longestSeconds);
     if (seconds <= 0) return;
     this.drop(key);
     const storedMs = this.clock.monotonic();

@@ -37,7 +37,7 @@ export class Forwarder {
    * Returns an upstream or cached response, or undefined if no server responded in time. The caller must rewrite its ID
    * and flags.
    */
-  async ask(query: Query, transport: DnsTransport): Promise<Uint8Array | undefined> {
+  async forward(query: Query, transport: DnsTransport): Promise<Uint8Array | undefined> {
     const key = cacheKeyOf(query);
     const cached = this.cache.get(key);
     if (cached) return cached;
@@ -115,7 +115,7 @@ export class Forwarder {
 
 function cacheKeyOf({ rawQuestion, flags, edns }: Query): string {
   const question = Buffer.from(rawQuestion).toString('latin1').toLowerCase();
-  return `${edns?.isDnssec === true} ${flags & FLAG.checkingOff} ${question}`;
+  return `${edns?.isDnssec === true} ${flags & FLAG.checkingDisabled} ${question}`;
 }
 
 /** Whether the message is a response with the same ID and the same question, ignoring case. */

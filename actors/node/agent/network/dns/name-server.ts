@@ -82,7 +82,7 @@ export class NameServer {
       const endpoint = { address, port: this.limits.port };
       const listener = await sockets.listen(
         endpoint,
-        (bytes, way) => this.handler.answer(bytes, way),
+        (bytes, transport) => this.handler.answer(bytes, transport),
         (reason) => this.onListenerLost(address, reason),
       );
       if (!this.shouldListenOn(address)) await listener.close();

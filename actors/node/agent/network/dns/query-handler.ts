@@ -20,7 +20,7 @@ const REFUSED_TYPES: ReadonlySet<string> = new Set(['AXFR', 'IXFR']);
 
 export interface DnsQueryHandlerOptions {
   readonly zone: Pick<Zone, 'answer'>;
-  readonly forwarder: Pick<Forwarder, 'ask'>;
+  readonly forwarder: Pick<Forwarder, 'forward'>;
   readonly trace: Trace;
 }
 
@@ -60,7 +60,7 @@ export class DnsQueryHandler {
   }
 
   private async forwardUpstream(query: Query, transport: DnsTransport): Promise<Uint8Array> {
-    const message = await this.options.forwarder.ask(query, transport);
+    const message = await this.options.forwarder.forward(query, transport);
     if (!message) return writeAnswer(query, { rcode: RCODE.SERVFAIL }, transport);
     return finalizeResponse(query, message, transport);
   }
@@ -74,10 +74,10 @@ export class DnsQueryHandler {
     zoneAnswer: Answer,
     transport: DnsTransport,
   ): Promise<Answer> {
-    const message = await this.options.forwarder.ask(withQueryName(query, name), transport);
+    const message = await this.options.forwarder.forward(withQueryName(query, name), transport);
     if (!message) return zoneAnswer;
     const answers = [...(zoneAnswer.answers ?? []), ...cnameTargetRecords(message)];
-    return { ...zoneAnswer, answers, isCut: isTruncated(message) };
+    return { ...zoneAnswer, answers, needsTcp: isTruncated(message) };
   }
 }
 

@@ -75,7 +75,7 @@ export class Zone {
     if (name.endsWith(REVERSE)) return this.resolveReverse(question, name);
     if (name !== domain && !name.endsWith(`.${domain}`)) return undefined;
     // NXDOMAIN could be wrong until the view has synced.
-    return this.options.view.isKnown ? this.resolveName(question) : { rcode: RCODE.SERVFAIL };
+    return this.options.view.hasSynced ? this.resolveName(question) : { rcode: RCODE.SERVFAIL };
   }
 
   private updateService(key: string): void {

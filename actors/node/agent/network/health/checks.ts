@@ -15,9 +15,9 @@ export class HealthChecks {
   private readonly listeners: HealthServers;
   private readonly delivery: Delivery;
   /** Service keys by port. */
-  private readonly wanted = new Map<number, string>();
-  private readonly ports = new Map<string, number>();
-  private readonly open = new Map<number, HealthServer>();
+  private readonly servicesByPort = new Map<number, string>();
+  private readonly portsByService = new Map<string, number>();
+  private readonly openServers = new Map<number, HealthServer>();
   private stopListening: () => void = () => {};
   private lastFailure = '';
 
@@ -37,35 +37,38 @@ export class HealthChecks {
   async stop(): Promise<void> {
     this.stopListening();
     this.delivery.stop();
-    this.wanted.clear();
-    await Promise.all([...this.open.values()].map((listener) => listener.close()));
-    this.open.clear();
+    this.servicesByPort.clear();
+    await Promise.all([...this.openServers.values()].map((listener) => listener.close()));
+    this.openServers.clear();
   }
 
   private onServiceChange(key: string): void {
     const port = healthCheckPortOf(this.scope.services.service(key));
-    const before = this.ports.get(key);
+    const before = this.portsByService.get(key);
     if (port === before) return;
-    if (before !== undefined && this.wanted.get(before) === key) this.wanted.delete(before);
-    if (port === undefined) this.ports.delete(key);
+    if (before !== undefined && this.servicesByPort.get(before) === key) this.servicesByPort.delete(before);
+    if (port === undefined) this.portsByService.delete(key);
     else {
-      this.ports.set(key, port);
-      this.wanted.set(port, key);
+      this.portsByService.set(key, port);
+      this.servicesByPort.set(port, key);
     }
     this.delivery.changed(0);
   }
 
   private async reconcile(): Promise<void> {
-    for (const [port, listener] of this.open) {
-      if (this.wanted.has(port)) continue;
-      this.open.delete(port);
+    for (const [port, listener] of this.openServers) {
+      if (this.servicesByPort.has(port)) continue;
+      this.openServers.delete(port);
       await listener.close();
     }
     const failures: string[] = [];
-    for (const port of [...this.wanted.keys()]) {
-      if (this.open.has(port)) continue;
+    for (const port of [...this.servicesByPort.keys()]) {
+      if (this.openServers.has(port)) continue;
       try {
-        this.open.set(port, await this.listeners.open(port, () => this.buildResponse(this.wanted.get(port))));
+        this.openServers.set(
+          port,
+          await this.listeners.open(port, () => this.buildResponse(this.servicesByPort.get(port))),
+        );
       } catch (error) {
         failures.push((error as Error).message);
       }

@@ -13,7 +13,7 @@ import {
 } from '../../../../../schemas/service/subject.ts';
 
 export interface SubjectBackend {
-  readonly way: SubjectProtocol;
+  readonly protocol: SubjectProtocol;
   readonly uid: string;
   readonly pod: string;
   readonly host: string;
@@ -26,15 +26,15 @@ export function subjectBackendsOn(
   slices: readonly EndpointSlice[],
 ): SubjectBackend[] {
   const port = service && subjectPort(service);
-  const way = service && subjectProtocolOf(service);
-  if (!port || !way || service.metadata.deletionTimestamp) return [];
+  const protocol = service && subjectProtocolOf(service);
+  if (!port || !protocol || service.metadata.deletionTimestamp) return [];
   return slices.flatMap(({ endpoints, ports = [] }) => {
     const number = ports.find((one) => (one.name ?? '') === (port.name ?? ''))?.port;
     if (number === undefined) return [];
     return endpoints.filter(isServing).flatMap(({ addresses, nodeName, targetRef }) => {
       const isLocal = nodeName === node && targetRef?.kind === 'Pod';
       if (!isLocal || !targetRef.uid || !targetRef.name) return [];
-      return [{ way, uid: targetRef.uid, pod: targetRef.name, host: addresses[0]!, port: number }];
+      return [{ protocol, uid: targetRef.uid, pod: targetRef.name, host: addresses[0]!, port: number }];
     });
   });
 }

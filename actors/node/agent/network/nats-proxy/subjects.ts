@@ -28,7 +28,7 @@ export interface ServiceSubjectsOptions {
 export class ServiceSubjects {
   private readonly options: ServiceSubjectsOptions;
   /** By Service key, then by backend. */
-  private readonly open = new Map<string, Map<string, Subscription>>();
+  private readonly subscriptions = new Map<string, Map<string, Subscription>>();
   private stopListening: () => void = () => {};
   private inFlight = 0;
 
@@ -44,8 +44,9 @@ export class ServiceSubjects {
 
   stop(): void {
     this.stopListening();
-    for (const members of this.open.values()) for (const member of members.values()) void member.drain();
-    this.open.clear();
+    for (const members of this.subscriptions.values())
+      for (const member of members.values()) void member.drain();
+    this.subscriptions.clear();
   }
 
   private reconcile(key: string): void {
@@ -56,15 +57,15 @@ export class ServiceSubjects {
         one,
       ]),
     );
-    const members = this.open.get(key) ?? new Map<string, Subscription>();
+    const members = this.subscriptions.get(key) ?? new Map<string, Subscription>();
     for (const [name, member] of members) {
       if (wanted.has(name)) continue;
       members.delete(name);
       void member.drain();
     }
     for (const [name, one] of wanted) if (!members.has(name)) members.set(name, this.serve(key, one));
-    if (members.size > 0) this.open.set(key, members);
-    else this.open.delete(key);
+    if (members.size > 0) this.subscriptions.set(key, members);
+    else this.subscriptions.delete(key);
   }
 
   private serve(key: string, backend: SubjectBackend): Subscription {
@@ -74,7 +75,7 @@ export class ServiceSubjects {
     const description = {
       name: `svc_${namespace}_${name}`,
       version: VERSION,
-      description: `The Service ${key} over ${backend.way.toUpperCase()}, as pod ${backend.pod} on node ${node}`,
+      description: `The Service ${key} over ${backend.protocol.toUpperCase()}, as pod ${backend.pod} on node ${node}`,
       metadata: { service: key, pod: backend.pod, node },
       endpoints: [
         { name: 'root', subject: root },
@@ -113,7 +114,7 @@ export class ServiceSubjects {
         timeoutMs: this.timeoutOf(message),
         mostBytes,
       };
-      if (backend.way === 'nats') {
+      if (backend.protocol === 'nats') {
         const { body, headers } = await requests.ask({ ...toPodMessage(message, root), ...target });
         message.respond(body, headers);
         return;

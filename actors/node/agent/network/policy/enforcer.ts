@@ -65,8 +65,8 @@ export class PolicyEnforcer {
   }
 
   /** Resolves when the pod's rules are in place. Returns undefined if no policy can apply to it. */
-  protect(worker: PodWorker): Promise<void> | undefined {
-    if (this.starting) return this.starting.then(() => this.protect(worker));
+  enforceFor(worker: PodWorker): Promise<void> | undefined {
+    if (this.starting) return this.starting.then(() => this.enforceFor(worker));
     if (worker.pod.spec?.hostNetwork) return undefined;
     const isStale = (worker.checkpoint.policyRevision ?? 0) > (this.policies?.revision ?? 0);
     if (!isStale && !this.isolationOf(worker)) return undefined;

@@ -27,7 +27,7 @@ export class LoadBalancerAnnouncer {
   /** The assigned addresses by Service key. */
   private readonly assigned = new Map<string, readonly string[]>();
   /** Undefined at first, so that the previous agent's addresses stay until the assignments are known. */
-  private isMember: boolean | undefined;
+  private isConnected: boolean | undefined;
   private timer: Timer | undefined;
   private failures = 0;
   private failure: string | undefined;
@@ -42,7 +42,7 @@ export class LoadBalancerAnnouncer {
   async start(): Promise<void> {
     const { scope, bus } = this.options;
     const { services, signal, clock, limits } = scope;
-    await services.known(signal);
+    await services.waitForSync(signal);
     if (signal.aborted) return;
     this.closers.push(
       services.onChange((key) => {
@@ -55,7 +55,7 @@ export class LoadBalancerAnnouncer {
     while (!signal.aborted) {
       await clock.sleep(limits.packetsLookMs, signal);
       this.isCheckDue = this.failure !== undefined;
-      if (this.isMember && (this.assigned.size > 0 || this.isCheckDue)) this.delivery.changed(0);
+      if (this.isConnected && (this.assigned.size > 0 || this.isCheckDue)) this.delivery.changed(0);
     }
   }
 
@@ -81,11 +81,11 @@ export class LoadBalancerAnnouncer {
   private onConnectionChange(): void {
     const { scope, bus } = this.options;
     const { clock, limits } = scope;
-    const isMember = bus.status === 'connected';
+    const isConnected = bus.status === 'connected';
     this.timer?.cancel();
-    if (isMember === this.isMember) return;
-    this.timer = clock.after(isMember ? limits.backMs : limits.awayMs, () => {
-      this.isMember = isMember;
+    if (isConnected === this.isConnected) return;
+    this.timer = clock.after(isConnected ? limits.backMs : limits.awayMs, () => {
+      this.isConnected = isConnected;
       this.scheduleSync(0);
     });
   }
@@ -98,8 +98,8 @@ export class LoadBalancerAnnouncer {
 
   private async sync(): Promise<void> {
     const { addresses } = this.options;
-    if (this.isMember === undefined) return;
-    const wanted = this.isMember ? [...new Set([...this.assigned.values()].flat())].sort() : [];
+    if (this.isConnected === undefined) return;
+    const wanted = this.isConnected ? [...new Set([...this.assigned.values()].flat())].sort() : [];
     try {
       await addresses.keep(wanted);
       if (this.failure !== undefined && wanted.length === 0) {

@@ -34,7 +34,7 @@ export interface DrainOptions {
    * The other nodes, except those marked as lost. Unconfirmed nodes get the request again every `drainAgainMs`.
    * `drainSilentMs` is the shorter timeout for unresponsive ones.
    */
-  readonly others: () => readonly string[];
+  readonly otherNodes: () => readonly string[];
   /** Resolves when this node's rules reflect all changes known so far. */
   readonly settled: () => Promise<void>;
 }
@@ -47,7 +47,7 @@ export class ServiceDrainer {
   /** Drain requests that this node is handling, keyed by requesting node and pod UID. */
   private readonly pendingRequests = new Set<string>();
   /** Nodes that missed the timeout and have sent nothing since. */
-  private readonly silent = new Set<string>();
+  private readonly unresponsiveNodes = new Set<string>();
 
   constructor(options: DrainOptions) {
     this.options = options;
@@ -59,7 +59,7 @@ export class ServiceDrainer {
       bus.subscribe(subjects.fromNodes.drain, (message) => void this.handleRequest(message)),
       bus.subscribe(subjects.fromNodes.drained(node), ({ subject }) => {
         const { node: other, uid } = parseDrain(subject);
-        this.silent.delete(other);
+        this.unresponsiveNodes.delete(other);
         this.confirmCallbacks.get(uid)?.(other);
       }),
     );
@@ -74,16 +74,18 @@ export class ServiceDrainer {
    * Resolves when no node routes new connections to the pod, or after `maxMs` or `drainMs`, whichever is shorter.
    * Resolves to false immediately if the pod is in no Service.
    */
-  async leave(namespace: string, uid: string, maxMs: number): Promise<boolean> {
-    const { node, bus, clock, trace, subjects, limits, others } = this.options;
+  async drainPod(namespace: string, uid: string, maxMs: number): Promise<boolean> {
+    const { node, bus, clock, trace, subjects, limits, otherNodes: others } = this.options;
     const services = this.servicesOf(namespace, uid);
     if (services.length === 0 || this.subscriptions.length === 0) return false;
     const withinMs = Math.min(maxMs, limits.drainMs);
     const since = clock.monotonic();
     const unconfirmed = new Set([node, ...others()]);
     const remainingMs = () => {
-      const isSilent = [...unconfirmed].every((other) => this.silent.has(other));
-      return since + (isSilent ? Math.min(withinMs, limits.drainSilentMs) : withinMs) - clock.monotonic();
+      const areAllUnresponsive = [...unconfirmed].every((other) => this.unresponsiveNodes.has(other));
+      return (
+        since + (areAllUnresponsive ? Math.min(withinMs, limits.drainSilentMs) : withinMs) - clock.monotonic()
+      );
     };
     const done = new AbortController();
     const confirm = (by: string) => {
@@ -100,8 +102,8 @@ export class ServiceDrainer {
     if (unconfirmed.size === 0) return true;
     // If this node has not seen the change either, as with unmanaged endpoints, the other nodes are not marked as
     // unresponsive.
-    const isSilence = !unconfirmed.has(node) && withinMs >= limits.drainMs;
-    if (isSilence) for (const other of unconfirmed) this.silent.add(other);
+    const hasPeerTimedOut = !unconfirmed.has(node) && withinMs >= limits.drainMs;
+    if (hasPeerTimedOut) for (const other of unconfirmed) this.unresponsiveNodes.add(other);
     trace.log('warn', 'terminating a pod that may still receive Service traffic', {
       pod: uid,
       by: [...unconfirmed].join(),
@@ -113,7 +115,7 @@ export class ServiceDrainer {
     const { node, bus, subjects, limits } = this.options;
     const { node: requester, uid } = parseDrain(subject);
     const key = `${requester} ${uid}`;
-    this.silent.delete(requester);
+    this.unresponsiveNodes.delete(requester);
     if (requester === node || this.pendingRequests.has(key) || this.pendingRequests.size >= limits.drains)
       return;
     this.pendingRequests.add(key);

@@ -41,7 +41,7 @@ export class ServiceProxy {
   private lastCheckMs = 0;
   private isApplied = false;
   private failure: string | undefined;
-  private unapplied = '';
+  private lastWarnings = '';
 
   constructor(options: ServiceProxyOptions) {
     const { clock, limits } = options.scope;
@@ -89,7 +89,7 @@ export class ServiceProxy {
 
   private async begin(): Promise<void> {
     const { services, signal, clock, limits } = this.options.scope;
-    await services.known(signal);
+    await services.waitForSync(signal);
     if (signal.aborted) return;
     this.stopListening = services.onChange((key) => {
       this.changed.add(key);
@@ -167,9 +167,9 @@ export class ServiceProxy {
     this.isApplied = false;
     const unapplied = (await this.options.rules.keep(this.podCIDR!, this.table.routes())).join('; ');
     this.isApplied = true;
-    if (unapplied !== '' && unapplied !== this.unapplied)
+    if (unapplied !== '' && unapplied !== this.lastWarnings)
       this.recordWarning('ServiceRulesIncomplete', unapplied);
-    this.unapplied = unapplied;
+    this.lastWarnings = unapplied;
   }
 
   private reportFailure(failure: string | undefined): void {

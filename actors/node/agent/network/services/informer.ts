@@ -49,12 +49,12 @@ export class ServiceInformer implements ServiceView {
     void this.run();
   }
 
-  get isKnown(): boolean {
+  get hasSynced(): boolean {
     return this.isCacheLoaded || this.synced.size === PLURALS.length;
   }
 
-  async known(signal: AbortSignal): Promise<void> {
-    if (this.isKnown || signal.aborted) return;
+  async waitForSync(signal: AbortSignal): Promise<void> {
+    if (this.hasSynced || signal.aborted) return;
     await new Promise<void>((resolve) => {
       const end = () => {
         this.waiting.delete(end);
@@ -149,7 +149,7 @@ export class ServiceInformer implements ServiceView {
   }
 
   private resolveWaiters(): void {
-    if (this.isKnown) for (const end of [...this.waiting]) end();
+    if (this.hasSynced) for (const end of [...this.waiting]) end();
   }
 
   private notify(keys: readonly string[]): void {

@@ -19,12 +19,12 @@ import { applyIpvsSettings, hasIpvsSettings, type IpvsSetting, REQUIRED_SETTINGS
 
 const BRIDGE_NETFILTER_SYSCTL = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 const USED_BY_ANOTHER_NODE: IpvsProblem = {
-  found: 'another node on this machine proxies Services with ip_vs, whose table is shared',
-  cure: 'use --proxy-mode nftables for one of them',
+  reason: 'another node on this machine proxies Services with ip_vs, whose table is shared',
+  fix: 'use --proxy-mode nftables for one of them',
 };
 const USED_BY_ANOTHER_PROGRAM: IpvsProblem = {
-  found: 'another program on this machine uses ip_vs',
-  cure: 'use --proxy-mode ipvs to share ip_vs with it',
+  reason: 'another program on this machine uses ip_vs',
+  fix: 'use --proxy-mode ipvs to share ip_vs with it',
 };
 
 export interface AppliedFilter {

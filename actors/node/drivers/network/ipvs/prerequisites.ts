@@ -3,17 +3,17 @@ import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Run } from '../real-routes.ts';
 
 export interface IpvsProblem {
-  readonly found: string;
-  readonly cure: string;
+  readonly reason: string;
+  readonly fix: string;
 }
 
 const LISTING = '/proc/net/ip_vs';
 
 const NO_KERNEL: IpvsProblem = {
-  found: 'the kernel has no ip_vs',
-  cure: 'boot one with CONFIG_IP_VS, or use --proxy-mode nftables',
+  reason: 'the kernel has no ip_vs',
+  fix: 'boot one with CONFIG_IP_VS, or use --proxy-mode nftables',
 };
-const NO_PROGRAM: IpvsProblem = { found: 'ipvsadm is not installed', cure: 'apt-get install ipvsadm' };
+const NO_PROGRAM: IpvsProblem = { reason: 'ipvsadm is not installed', fix: 'apt-get install ipvsadm' };
 
 /** Returns the missing prerequisite, or undefined if there is none. Loads the ip_vs module if ipvsadm is installed. */
 export async function checkIpvsPrerequisites(run: Run): Promise<IpvsProblem | undefined> {
@@ -27,6 +27,6 @@ export async function checkIpvsPrerequisites(run: Run): Promise<IpvsProblem | un
   return hasProgram ? undefined : NO_PROGRAM;
 }
 
-export function ipvsProblemError({ found, cure }: IpvsProblem): TroupeError {
+export function ipvsProblemError({ reason: found, fix: cure }: IpvsProblem): TroupeError {
   return new TroupeError('SETUP', `Cannot proxy Services with ip_vs: ${found}. Fix: ${cure}`);
 }

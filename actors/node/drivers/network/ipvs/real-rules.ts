@@ -44,7 +44,7 @@ export class IpvsPacketRules implements PacketRules {
   private readonly options: IpvsRulesOptions;
   private readonly kernel: IpvsKernel;
   private readonly flows: UdpFlowCleaner;
-  private seesBridged = false;
+  private hasBridgeNetfilter = false;
   /** The cached kernel state. Undefined if it must be read again. */
   private applied: AppliedState | undefined;
 
@@ -58,7 +58,7 @@ export class IpvsPacketRules implements PacketRules {
     const { kernel, applied } = this;
     // If a step below fails, the next call reads the kernel's state.
     this.applied = undefined;
-    if (!applied) this.seesBridged = await kernel.prepare();
+    if (!applied) this.hasBridgeNetfilter = await kernel.prepare();
     const hasExternalIPs = [...routes.values()].some(hasExternalAddress);
     if (hasExternalIPs !== applied?.hasExternalIPs) await kernel.configure(hasExternalIPs);
     const { node, services } = applied ?? (await kernel.addresses());
@@ -71,7 +71,7 @@ export class IpvsPacketRules implements PacketRules {
       bridge: this.options.bridge,
       podNetwork: this.options.podNetwork ?? POD_NETWORK,
       own,
-      seesBridged: this.seesBridged,
+      hasBridgeNetfilter: this.hasBridgeNetfilter,
     };
     const text = ipvsFilterScript(filterOptions, { routes, virtuals, addresses });
     const filter = text === applied?.filter.text ? applied.filter : await kernel.writeFilter(text);

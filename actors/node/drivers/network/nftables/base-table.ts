@@ -18,7 +18,7 @@ export interface BaseTableOptions {
   /** The node's pod CIDR. */
   readonly own: string;
   /** False if the kernel does not pass bridged packets to nftables. */
-  readonly seesBridged: boolean;
+  readonly hasBridgeNetfilter: boolean;
 }
 
 /** The table is named after the node's bridge, which is unique on a machine. */
@@ -49,7 +49,11 @@ export interface BaseChain extends Chain {
  * Returns the base chains by name. `lead-incoming` and `lead-own` route incoming and locally generated packets to
  * Services, and `refuse-incoming` and `refuse-own` reject them.
  */
-export function baseChains({ bridge, own, seesBridged }: BaseTableOptions): ReadonlyMap<string, BaseChain> {
+export function baseChains({
+  bridge,
+  own,
+  hasBridgeNetfilter,
+}: BaseTableOptions): ReadonlyMap<string, BaseChain> {
   const foreign = `${matchOtherBridges(bridge)} accept`;
   const toNode = 'fib daddr type local ip daddr != 127.0.0.0/8 meta l4proto . th dport';
   const toService = 'ip daddr . meta l4proto . th dport';
@@ -72,7 +76,9 @@ export function baseChains({ bridge, own, seesBridged }: BaseTableOptions): Read
     [
       'translate-sources',
       [
-        ...(seesBridged ? [] : [`ip saddr ${own} ip daddr ${own} ct status dnat masquerade fully-random`]),
+        ...(hasBridgeNetfilter
+          ? []
+          : [`ip saddr ${own} ip daddr ${own} ct status dnat masquerade fully-random`]),
         'ip saddr . ip daddr @hairpin ct status dnat masquerade fully-random',
         `meta mark & ${MARK} == ${MARK} meta mark set meta mark ^ ${MARK} masquerade fully-random`,
       ],

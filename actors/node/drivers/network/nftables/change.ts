@@ -7,7 +7,9 @@ const MAX_ELEMENTS_PER_LINE = 256;
 
 /** Returns an empty string if nothing differs. Objects are created before their references and deleted after them. */
 export function nftChangeScript(table: string, current: TableContent, desired: TableContent): string {
-  const newChains = [...desired.chains].filter(([name, { mark }]) => current.chains.get(name)?.mark !== mark);
+  const newChains = [...desired.chains].filter(
+    ([name, { fingerprint: mark }]) => current.chains.get(name)?.fingerprint !== mark,
+  );
   const staleChains = [...current.chains.keys()].filter((name) => !desired.chains.has(name));
   const newSets = [...desired.sets].filter(([name, seconds]) => current.sets.get(name) !== seconds);
   const staleSets = [...current.sets].filter(([name, seconds]) => desired.sets.get(name) !== seconds);

@@ -19,7 +19,7 @@ export type MapName = (typeof MAPS)[number];
 
 export interface Chain {
   /** The count and hash of the chain's rules, stored in the kernel as the comment of the last rule. */
-  readonly mark: string;
+  readonly fingerprint: string;
   /** Undefined for a chain that was read from the kernel. */
   readonly rules?: readonly string[];
 }
@@ -87,7 +87,7 @@ export function* nftUdpFrontends({ elements }: TableContent): Iterable<string> {
 export function fingerprintedChain(rules: readonly string[]): Chain {
   const hash = createHash('sha256').update(rules.join('\n')).digest('hex').slice(0, 16);
   const mark = `${rules.length}:${hash}`;
-  return { mark, rules: [...rules.slice(0, -1), `${rules.at(-1)} comment "${mark}"`] };
+  return { fingerprint: mark, rules: [...rules.slice(0, -1), `${rules.at(-1)} comment "${mark}"`] };
 }
 
 function buildRouteContent(route: PortRoute, { podNetwork, own }: NodeCidrs): RouteContent {

@@ -35,7 +35,7 @@ export class UdpFlowCleaner {
     const { exitCode, stdout } = await run('conntrack', ['-L', '-p', 'udp']);
     if (exitCode === 127) return [NO_CONNTRACK];
     const { node } = parseInterfaceAddresses((await run('ip', ['-j', '-4', 'address', 'show'])).stdout, '');
-    for (const { to, port, answerer } of staleFlows(stdout, { before, now, node, podNetwork })) {
+    for (const { to, port, replySource: answerer } of staleFlows(stdout, { before, now, node, podNetwork })) {
       const selector = ['--orig-dst', to, '--orig-port-dst', String(port), '--reply-src', answerer];
       // It is not an error if the flows have already expired.
       await run('conntrack', ['-D', '-p', 'udp', ...selector]);

@@ -18,7 +18,7 @@ export interface StaleFlow {
   readonly to: string;
   readonly port: number;
   /** The source address of replies. */
-  readonly answerer: string;
+  readonly replySource: string;
 }
 
 export interface FrontendChange {
@@ -61,7 +61,7 @@ export function staleFlows(
 ): StaleFlow[] {
   const stale = new Map<string, StaleFlow>();
   for (const line of listing.split('\n')) {
-    const [, from = '', to = '', port = '', answerer = '', replyPort = ''] = FLOW.exec(line) ?? [];
+    const [, from = '', to = '', port = '', replySource = '', replyPort = ''] = FLOW.exec(line) ?? [];
     const address = `${to}:${port}`;
     const isAddress = now.has(address) || before.has(address);
     const frontend = isAddress ? address : `:${port}`;
@@ -69,13 +69,14 @@ export function staleFlows(
     const route = now.get(frontend);
     // An untranslated flow to a node port number may belong to another machine or to a local program. If it has no
     // reply, it predates the node port, and would stay unrouted for as long as its client sends.
-    const isServiceFlow = answerer !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));
+    const isServiceFlow =
+      replySource !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));
     if (!isServiceFlow) continue;
     const isInCluster = from === to || node.includes(from) || contains(podNetwork, `${from}/32`);
     const targets = route ? targetsAt(route, address, isInCluster) : [];
-    if (targets.some(({ ip, port: at }) => ip === answerer && at === Number(replyPort))) continue;
+    if (targets.some(({ ip, port: at }) => ip === replySource && at === Number(replyPort))) continue;
     // With a Local traffic policy, this also resets in-cluster flows to the same pod.
-    stale.set(`${address} ${answerer}`, { to, port: Number(port), answerer });
+    stale.set(`${address} ${replySource}`, { to, port: Number(port), replySource });
   }
   return [...stale.values()];
 }

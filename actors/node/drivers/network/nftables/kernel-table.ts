@@ -6,7 +6,7 @@ import { type Chain, emptyContent, MAPS, type MapName, type TableContent } from 
 
 export interface KernelTable {
   /** The base chains and maps match what this agent would write. */
-  readonly hasFrame: boolean;
+  readonly hasBaseTable: boolean;
   readonly content: TableContent;
 }
 
@@ -60,19 +60,21 @@ export function parseKernelTable(text: string, options: BaseTableOptions): Kerne
       summary.comment = rule.comment;
     }
   }
-  const frame = baseChains(options);
-  const hasBaseChains = [...frame].every(([name, { mark, hook }]) => {
+  const expectedChains = baseChains(options);
+  const hasBaseChains = [...expectedChains].every(([name, { fingerprint: mark, hook }]) => {
     const actual = chains.get(name);
     const expectedHook = hook ? `${hook.type} ${hook.hook} ${hook.priority}` : '  ';
     return actual !== undefined && fingerprintOf(actual) === mark && actual.hook === expectedHook;
   });
-  const others = [...chains].filter(([name]) => !frame.has(name));
+  const others = [...chains].filter(([name]) => !expectedChains.has(name));
   const content = {
-    chains: new Map(others.map(([name, one]): [string, Chain] => [name, { mark: fingerprintOf(one) }])),
+    chains: new Map(
+      others.map(([name, one]): [string, Chain] => [name, { fingerprint: fingerprintOf(one) }]),
+    ),
     sets,
     elements,
   };
-  return { hasFrame: hasBaseChains && MAPS.every((name) => maps.has(name)), content };
+  return { hasBaseTable: hasBaseChains && MAPS.every((name) => maps.has(name)), content };
 }
 
 /** Returns the fingerprint in the last rule's comment, provided that its rule count matches the chain. */

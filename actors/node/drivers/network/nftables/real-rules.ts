@@ -60,10 +60,10 @@ export class RealPacketRules implements PacketRules {
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
     const base = await this.baseOptionsFor(own);
-    const { hasFrame, content } = await this.currentTable(base);
+    const { hasBaseTable, content } = await this.currentTable(base);
     this.flows.adoptFrontends(nftUdpFrontends(content));
     const desired = buildTableContent(routes, this.cidrs);
-    const text = hasFrame
+    const text = hasBaseTable
       ? nftChangeScript(this.table, content, desired)
       : baseTableScript(base) + nftChangeScript(this.table, emptyContent(), desired);
     if (text !== '') await this.write(text);
@@ -74,8 +74,8 @@ export class RealPacketRules implements PacketRules {
   async isIntact(): Promise<boolean> {
     const { applied: known, base } = this;
     if (!known || !base) return false;
-    const { hasFrame, content } = await this.read(base);
-    const matches = hasFrame && nftChangeScript(this.table, content, known) === '';
+    const { hasBaseTable, content } = await this.read(base);
+    const matches = hasBaseTable && nftChangeScript(this.table, content, known) === '';
     if (!matches) this.applied = undefined;
     return matches;
   }
@@ -86,13 +86,13 @@ export class RealPacketRules implements PacketRules {
     const { bridge } = this.options;
     this.cidrs = { ...this.cidrs, own };
     this.applied = undefined;
-    this.base = { table: this.table, bridge, own, seesBridged: stdout.trim() === '1' };
+    this.base = { table: this.table, bridge, own, hasBridgeNetfilter: stdout.trim() === '1' };
     return this.base;
   }
 
   private async currentTable(base: BaseTableOptions): Promise<KernelTable> {
-    if (this.applied) return { hasFrame: true, content: this.applied };
-    if (this.rejectedWrites >= MAX_REJECTED_WRITES) return { hasFrame: false, content: emptyContent() };
+    if (this.applied) return { hasBaseTable: true, content: this.applied };
+    if (this.rejectedWrites >= MAX_REJECTED_WRITES) return { hasBaseTable: false, content: emptyContent() };
     return this.read(base);
   }
 
@@ -100,7 +100,7 @@ export class RealPacketRules implements PacketRules {
     const { exitCode, stdout, stderr } = await this.run('nft', ['-j', 'list', 'table', 'ip', this.table]);
     if (exitCode === 0) return parseKernelTable(stdout, base);
     if (exitCode === 1 && stderr.includes('No such file or directory')) {
-      return { hasFrame: false, content: emptyContent() };
+      return { hasBaseTable: false, content: emptyContent() };
     }
     throw new TroupeError(
       'SETUP',

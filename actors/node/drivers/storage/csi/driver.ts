@@ -48,7 +48,7 @@ export interface CsiDriver {
   /** The most volumes that this node can have from the driver; 0 means no limit. */
   readonly maxVolumes: number;
   /** CSI capabilities, prefixed with their service: `node/STAGE_UNSTAGE_VOLUME`. */
-  readonly can: ReadonlySet<string>;
+  readonly capabilities: ReadonlySet<string>;
   /** The driver advertises a controller service that this socket does not serve. */
   readonly lacksController: boolean;
   controller(call: string, request: Wire): Promise<Wire>;
@@ -57,7 +57,7 @@ export interface CsiDriver {
 }
 
 /** Whether the driver's volumes are accessible only within a topology. */
-export function hasTopologyConstraints({ topology, can }: CsiDriver): boolean {
+export function hasTopologyConstraints({ topology, capabilities: can }: CsiDriver): boolean {
   return topology !== undefined && can.has('plugin/VOLUME_ACCESSIBILITY_CONSTRAINTS');
 }
 
@@ -129,7 +129,7 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
       nodeId: nodeInfo?.nodeId,
       topology: nodeInfo?.accessibleTopology ?? undefined,
       maxVolumes: nodeInfo?.maxVolumesPerNode ?? 0,
-      can: new Set(can),
+      capabilities: new Set(can),
       lacksController: hasController && !controllerCapabilities,
       controller: caller(clients[1]!, clock, CALL_TIMEOUT_MS),
       node: caller(clients[2]!, clock, CALL_TIMEOUT_MS),
@@ -142,9 +142,14 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
 }
 
 /** Combines a driver with its controller service from a separate socket. */
-export function withController(driver: CsiDriver, { can, controller }: CsiDriver): CsiDriver {
+export function withController(driver: CsiDriver, { capabilities: can, controller }: CsiDriver): CsiDriver {
   const more = [...can].filter((one) => !one.startsWith('node/'));
-  return { ...driver, can: new Set([...driver.can, ...more]), lacksController: false, controller };
+  return {
+    ...driver,
+    capabilities: new Set([...driver.capabilities, ...more]),
+    lacksController: false,
+    controller,
+  };
 }
 
 function capabilitiesIn(service: string, { capabilities }: Wire): string[] {

@@ -20,7 +20,7 @@ const RETRY_AFTER_SCANS = 10;
 
 interface PluginSocket {
   /** Identifies the socket file. It changes when the driver restarts. */
-  readonly mark: string;
+  readonly fileId: string;
   readonly driver: CsiDriver | undefined;
   readonly scansUntilRetry: number;
 }
@@ -50,7 +50,9 @@ export class CsiDrivers {
 
   /** The names of the drivers that can provision volumes here. */
   get names(): string[] {
-    const provisioners = [...this.drivers()].filter(({ can }) => can.has(CONTROLLER_CAPABILITY));
+    const provisioners = [...this.drivers()].filter(({ capabilities: can }) =>
+      can.has(CONTROLLER_CAPABILITY),
+    );
     return provisioners.map(({ name }) => name).sort();
   }
 
@@ -73,14 +75,14 @@ export class CsiDrivers {
   }
 
   /** Errors: VolumeProblem with the kubelet's message. */
-  named(name: string): CsiDriver {
+  byName(name: string): CsiDriver {
     for (const driver of this.drivers()) if (driver.name === name) return driver;
     throw unknownDriver(name);
   }
 
   /** Returns this node's ID for a driver that attaches volumes. Errors: VolumeProblem with the kubelet's message. */
   nodeIdFor(name: string): string | undefined {
-    const { can, nodeId } = this.named(name);
+    const { capabilities: can, nodeId } = this.byName(name);
     return can.has(ATTACH_CAPABILITY) ? nodeId : undefined;
   }
 
@@ -97,7 +99,7 @@ export class CsiDrivers {
   private *drivers(): Iterable<CsiDriver> {
     const all = [...this.sockets.values()].flatMap(({ driver }) => driver ?? []);
     for (const driver of all.filter(({ nodeId }) => nodeId !== undefined)) {
-      const isItsController = ({ name, can }: CsiDriver) =>
+      const isItsController = ({ name, capabilities: can }: CsiDriver) =>
         name === driver.name && can.has(CONTROLLER_CAPABILITY);
       const separateController = driver.lacksController ? all.find(isItsController) : undefined;
       yield separateController ? withController(driver, separateController) : driver;
@@ -134,15 +136,15 @@ export class CsiDrivers {
     const path = join(directory, name);
     const status = await stat(path).catch(() => undefined);
     if (!status?.isSocket()) return undefined;
-    const mark = `${status.ino} ${status.ctimeMs}`;
+    const fileId = `${status.ino} ${status.ctimeMs}`;
     const known = this.sockets.get(name);
-    const isSame = known?.mark === mark;
+    const isSame = known?.fileId === fileId;
     if (isSame && known.driver) return known;
     if (isSame && known.scansUntilRetry > 0) return { ...known, scansUntilRetry: known.scansUntilRetry - 1 };
     const driver = await registerCsiPlugin(path, clock).catch((error: unknown) => {
       trace.log('warn', 'failed to register a CSI driver', { socket: path, error: String(error) });
       return undefined;
     });
-    return { mark, driver, scansUntilRetry: RETRY_AFTER_SCANS };
+    return { fileId, driver, scansUntilRetry: RETRY_AFTER_SCANS };
   }
 }

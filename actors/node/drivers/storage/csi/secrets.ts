@@ -14,7 +14,7 @@ export class DriverSecrets {
    * Returns the data of the Secret named by a field such as `nodeStageSecretRef`. Errors: VolumeProblem with the
    * kubelet's message.
    */
-  async of(source: object, member: string): Promise<Readonly<Record<string, string>>> {
+  async read(source: object, member: string): Promise<Readonly<Record<string, string>>> {
     const reference = (source as Readonly<Record<string, SecretReference | undefined>>)[member];
     if (!reference?.name) return {};
     const { name, namespace = 'default' } = reference;

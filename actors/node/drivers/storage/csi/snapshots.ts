@@ -35,7 +35,8 @@ async function getSnapshot(
   snapshotId: string,
   secrets: Wire | undefined,
 ): Promise<SnapshotAnswer> {
-  if (!driver.can.has('controller/LIST_SNAPSHOTS')) return { done: true, handle: snapshotId, isReady: true };
+  if (!driver.capabilities.has('controller/LIST_SNAPSHOTS'))
+    return { done: true, handle: snapshotId, isReady: true };
   const { entries } = await driver.controller('listSnapshots', { snapshotId, secrets });
   if (entries.length > 0) return toSnapshotResult(entries[0].snapshot);
   throw new VolumeProblem(`listSnapshots: there is no snapshot ${snapshotId}`);
@@ -88,7 +89,11 @@ export async function deleteUnusableVolume({ controller }: CsiDriver, volume: Wi
   });
 }
 
-function requireCapability({ can, name }: CsiDriver, capability: string, feature: string): void {
+function requireCapability(
+  { capabilities: can, name }: CsiDriver,
+  capability: string,
+  feature: string,
+): void {
   if (can.has(capability)) return;
   const [, missing] = capability.split('/');
   throw new VolumeProblem(`CSI driver ${name} does not support ${feature}: it does not offer ${missing}`);

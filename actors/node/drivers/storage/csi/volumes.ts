@@ -133,7 +133,7 @@ export class CsiVolumes implements VolumeKind {
     const driver = this.driverNamed(sourceOf(volume).driver);
     const expanded = await expandOnController(driver, volume, request);
     const capacityBytes = expanded.capacityBytes || request.sizeBytes;
-    if (!expanded.nodeExpansionRequired || !driver.can.has(NODE_EXPAND_CAPABILITY))
+    if (!expanded.nodeExpansionRequired || !driver.capabilities.has(NODE_EXPAND_CAPABILITY))
       return { done: true, capacityBytes };
     const deferred = { capacityBytes, isNodeExpansionDeferred: true };
     const path = expandsWhenStaged(driver, volume) ? at.staged : at.target;
@@ -154,18 +154,18 @@ export class CsiVolumes implements VolumeKind {
     const { driver: name, volumeHandle: volumeId, volumeAttributes = {}, readOnly = false } = source;
     const driver = this.driverNamed(name);
     const shared = { volumeId, volumeCapability: capabilityOf(volume), volumeContext: volumeAttributes };
-    if (driver.can.has(ATTACH_CAPABILITY)) {
-      const secrets = await this.secrets.of(source, 'controllerPublishSecretRef');
+    if (driver.capabilities.has(ATTACH_CAPABILITY)) {
+      const secrets = await this.secrets.read(source, 'controllerPublishSecretRef');
       // Without this capability CSI requires false here; NodePublishVolume still mounts read-only.
-      const readonly = readOnly && driver.can.has('controller/PUBLISH_READONLY');
+      const readonly = readOnly && driver.capabilities.has('controller/PUBLISH_READONLY');
       const attached = { ...shared, nodeId: driver.nodeId, readonly, secrets };
       const { publishContext } = await driver.controller('controllerPublishVolume', attached);
       this.contexts.set(volume.name, publishContext);
     }
-    if (!driver.can.has(STAGE_CAPABILITY)) return;
+    if (!driver.capabilities.has(STAGE_CAPABILITY)) return;
     await mkdir(staged, { recursive: true, mode: PRIVATE_MODE });
     const publishContext = this.contexts.get(volume.name) ?? {};
-    const secrets = await this.secrets.of(source, 'nodeStageSecretRef');
+    const secrets = await this.secrets.read(source, 'nodeStageSecretRef');
     const stage = { ...shared, publishContext, secrets, stagingTargetPath: staged };
     await driver.node('nodeStageVolume', stage).catch((error: unknown) => {
       throw withControllerHint(driver, error);
@@ -191,7 +191,7 @@ export class CsiVolumes implements VolumeKind {
     const source = sourceOf(volume);
     const { driver: name, volumeHandle, volumeAttributes = {} } = source;
     const driver = this.driverNamed(name);
-    const isStaged = !volume.isOfPod && driver.can.has(STAGE_CAPABILITY);
+    const isStaged = !volume.isOfPod && driver.capabilities.has(STAGE_CAPABILITY);
     await mkdir(dirname(target), { recursive: true, mode: PRIVATE_MODE });
     await driver.node('nodePublishVolume', {
       volumeId: volumeHandle,
@@ -200,7 +200,7 @@ export class CsiVolumes implements VolumeKind {
       targetPath: target,
       volumeCapability: capabilityOf(volume),
       readonly,
-      secrets: await this.secrets.of(source, 'nodePublishSecretRef'),
+      secrets: await this.secrets.read(source, 'nodePublishSecretRef'),
       volumeContext: volumeAttributes,
     });
   }
@@ -209,7 +209,7 @@ export class CsiVolumes implements VolumeKind {
   async usedBytes(volume: MachineVolume, volumePath: string): Promise<number | undefined> {
     const { driver: name, volumeHandle: volumeId } = sourceOf(volume);
     const driver = this.driverNamed(name);
-    if (!driver.can.has('node/GET_VOLUME_STATS')) return undefined;
+    if (!driver.capabilities.has('node/GET_VOLUME_STATS')) return undefined;
     const { usage = [] } = await driver.node('nodeGetVolumeStats', { volumeId, volumePath });
     return usage.find(({ unit }: Wire) => unit === 'BYTES')?.used;
   }
@@ -224,11 +224,11 @@ export class CsiVolumes implements VolumeKind {
     if (volume.isOfPod) return;
     const { driver: name, volumeHandle: volumeId } = sourceOf(volume);
     const driver = this.driverNamed(name);
-    if (driver.can.has(STAGE_CAPABILITY)) {
+    if (driver.capabilities.has(STAGE_CAPABILITY)) {
       await driver.node('nodeUnstageVolume', { volumeId, stagingTargetPath: staged });
       await unbind(staged);
     }
-    if (driver.can.has(ATTACH_CAPABILITY)) await this.detachFrom([driver.nodeId!], volume);
+    if (driver.capabilities.has(ATTACH_CAPABILITY)) await this.detachFrom([driver.nodeId!], volume);
     this.contexts.delete(volume.name);
   }
 
@@ -246,7 +246,7 @@ export class CsiVolumes implements VolumeKind {
     const { driver: name, volumeHandle: volumeId } = source;
     const driver = this.driverNamed(name);
     const secrets =
-      knownSecrets ?? (await this.secrets.of(source, 'controllerPublishSecretRef').catch(withoutSecrets));
+      knownSecrets ?? (await this.secrets.read(source, 'controllerPublishSecretRef').catch(withoutSecrets));
     for (const nodeId of nodeIds) {
       await driver.controller('controllerUnpublishVolume', { volumeId, nodeId, secrets });
     }
@@ -259,15 +259,16 @@ export class CsiVolumes implements VolumeKind {
     volumePath: string,
     { staged }: StagedAt,
   ): Promise<boolean> {
-    if (volume.nodeExpansionBytes === undefined || !driver.can.has(NODE_EXPAND_CAPABILITY)) return true;
+    if (volume.nodeExpansionBytes === undefined || !driver.capabilities.has(NODE_EXPAND_CAPABILITY))
+      return true;
     const source = sourceOf(volume);
     const expandRequest = {
       volumeId: source.volumeHandle,
       capacityRange: { requiredBytes: volume.nodeExpansionBytes },
       volumeCapability: capabilityOf(volume),
       volumePath,
-      stagingTargetPath: driver.can.has(STAGE_CAPABILITY) ? staged : '',
-      secrets: await this.secrets.of(source, 'nodeExpandSecretRef'),
+      stagingTargetPath: driver.capabilities.has(STAGE_CAPABILITY) ? staged : '',
+      secrets: await this.secrets.read(source, 'nodeExpandSecretRef'),
     };
     try {
       await driver.node('nodeExpandVolume', expandRequest);
@@ -291,13 +292,13 @@ function createMetadata({ name, claim }: Provision): Record<string, string> {
 }
 
 /** A block volume is a device only at its target path, so it is expanded after it is published. */
-function expandsWhenStaged({ can }: CsiDriver, { isBlock }: MachineVolume): boolean {
+function expandsWhenStaged({ capabilities: can }: CsiDriver, { isBlock }: MachineVolume): boolean {
   return can.has(STAGE_CAPABILITY) && !isBlock;
 }
 
 /** Returns the ControllerExpandVolume response, or its equivalent if only the node has work to do. */
 async function expandOnController(
-  { name, can, controller }: CsiDriver,
+  { name, capabilities: can, controller }: CsiDriver,
   volume: MachineVolume,
   { sizeBytes, secrets, isAttached, deferredBytes = 0 }: Expand,
 ): Promise<Wire> {
