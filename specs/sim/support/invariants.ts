@@ -1,7 +1,6 @@
 // The invariants that must hold in every simulation, under any fault. They are checked at every commit, when a node
 // accepts a request, when a write is acknowledged, or after all faults are healed. A failed check ends the simulation,
 // and never throws into the code under test.
-import { isOutcomeOnly } from '../../../actors/kernel/history/changes.ts';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import type { AcknowledgedWrite } from '../../../lab/sim/process.ts';
@@ -187,11 +186,10 @@ export class Invariants implements NodeObserverHooks {
     );
     if (more === 0) return;
     const formerAt = this.log.get(Number(at.split('@')[1]))!;
-    let armed = this.log.get(formerAt.former)!;
-    while (isOutcomeOnly(armed.entry)) armed = this.log.get(armed.former)!;
-    const armedAt = armed.entry.createdAt;
+    // A write can be stored long after its step, and the deadline counts from the step.
+    const armedAt = before.actor.storedAt!;
     const { everyMs } = after.object.spec as { everyMs: number };
-    const earliest = armedAt + everyMs - 2 * this.clocksDifferMs - 5_000;
+    const earliest = armedAt + everyMs - 2 * this.clocksDifferMs;
     const passed = formerAt.entry.createdAt;
     this.check(
       passed >= earliest,
