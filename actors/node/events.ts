@@ -5,11 +5,15 @@ import { meta } from '../../schemas/meta.ts';
 import { MachineStatus } from '../../schemas/protocols/node.ts';
 import { NodeClaim } from '../../schemas/protocols/node-holder.ts';
 
+const NodeReportNumber = t.type({ agentStartedAt: t.number, counter: t.number });
+export type NodeReportNumber = t.TypeOf<typeof NodeReportNumber>;
+
 /** The agent reports its machine's status: capacity, addresses, versions and conditions. */
 export const NodeDescribed = t.intersection(
   [
     t.type({ type: t.literal('node.described'), status: MachineStatus }),
     t.partial({
+      report: meta(NodeReportNumber, 'Orders the reports of one agent process. A late one is ignored.'),
       avoidCidrs: t.array(t.string),
       provisioners: meta(t.array(t.string), 'Provisioners available on the node.'),
       topology: meta(t.record(t.string, t.string), "Topology labels reported by the node's CSI drivers."),

@@ -14,7 +14,7 @@ import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import { clientStatusOf } from './client-status.ts';
-import type { NodeEvent } from './events.ts';
+import type { NodeEvent, NodeReportNumber } from './events.ts';
 import {
   contestedBy,
   grantNodeName,
@@ -32,6 +32,8 @@ import { withTopology } from './topology.ts';
 export interface NodeContext extends NodeNameGrant {
   readonly object: Node;
   readonly described?: Readonly<Record<string, unknown>>;
+  /** The number of the last status report. */
+  readonly report?: NodeReportNumber;
   readonly clientStatus?: NodeStatus;
   /** CIDRs that the machine already routes, which the pod CIDR must avoid. */
   readonly avoidCidrs: readonly string[];
@@ -52,10 +54,14 @@ const described = ({ context, event }: { context: NodeContext; event: NodeEvent 
     provisioners,
     topologyKeys,
     topology,
+    report,
   } = eventOf(event, 'node.described');
   const object = withTopology(withProvisioners(context.object, { provisioners, topologyKeys }), topology);
-  return { ...context, object, described: status, avoidCidrs };
+  return { ...context, object, described: status, avoidCidrs, report };
 };
+
+/** A report that timed out can arrive after a newer one, and the agent sends a status only when it changes. */
+const IGNORE_OLDER_REPORT = { guard: 'isOlderReport' } as const;
 
 type ClaimArgs = { context: NodeContext; event: NodeEvent };
 const recordTakeover = {
@@ -129,6 +135,10 @@ export const nodeMachine = setup({
     setChangedAt: assign({ changedAt: ({ event }) => event.at }),
   },
   guards: {
+    isOlderReport: ({ context: { report: last }, event }) => {
+      const { report } = eventOf(event, 'node.described');
+      return !!report && report.agentStartedAt === last?.agentStartedAt && report.counter <= last.counter;
+    },
     isOtherMachine: ({ context, event }) => !isHolder(context, eventOf(event, 'node.claim')),
     isOtherIdle: ({ context, event }) =>
       !isHolder(context, eventOf(event, 'node.claim')) && isIdle(context, event.at),
@@ -167,7 +177,7 @@ export const nodeMachine = setup({
       after: { 5000: { target: 'claiming', reenter: true } },
       on: {
         'node.cidrClaimed': { target: 'ready', actions: ['setCidr', 'setChangedAt', retaint('ready')] },
-        'node.described': { actions: 'describe' },
+        'node.described': [IGNORE_OLDER_REPORT, { actions: 'describe' }],
         ...GRANT_IF_HOLDER_IDLE,
         ...updateTransitions('claiming'),
         'object.deleted': 'gone',
@@ -180,7 +190,7 @@ export const nodeMachine = setup({
         { type: 'noteReadiness', params: { reason: 'NodeReady' } },
       ],
       on: {
-        'node.described': { actions: ['describe', retaint('ready')] },
+        'node.described': [IGNORE_OLDER_REPORT, { actions: ['describe', retaint('ready')] }],
         'node.claim': [GRANT_IF_UNHELD, { guard: 'isNewContest', actions: [recordNameConflict, 'contest'] }],
         'node.silent': { target: 'silent', actions: ['setChangedAt', retaint('silent')] },
         ...evictionTransitions('ready'),
@@ -196,7 +206,10 @@ export const nodeMachine = setup({
       ],
       on: {
         'node.heard': { target: 'ready', actions: ['setChangedAt', retaint('ready')] },
-        'node.described': { target: 'ready', actions: ['describe', 'setChangedAt', retaint('ready')] },
+        'node.described': [
+          IGNORE_OLDER_REPORT,
+          { target: 'ready', actions: ['describe', 'setChangedAt', retaint('ready')] },
+        ],
         ...GRANT_TO_ANY,
         ...evictionTransitions('silent'),
         ...updateTransitions('silent'),

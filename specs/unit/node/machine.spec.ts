@@ -128,3 +128,13 @@ test('restores condition taints after a user replaces the taints', () => {
   const after = stepper.step(edited, { type: 'object.changed', at: 3 } as never);
   expect(taints(after)).toEqual(['mine:NoSchedule', 'unreachable:NoSchedule']);
 });
+
+test('ignores a status report that arrives after a newer one, but not that of a restarted agent', () => {
+  const report = (ready: string, agentStartedAt: number, counter: number) => ({
+    ...described(ready),
+    report: { agentStartedAt, counter },
+  });
+  const late = [report('True', 5, 2), cidr, report('False', 5, 1)];
+  expect(taints(walk(late))).toEqual([]);
+  expect(taints(walk([...late, report('False', 9, 1)]))).toEqual(['not-ready:NoSchedule']);
+});

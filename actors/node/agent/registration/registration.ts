@@ -92,12 +92,15 @@ export class Registration {
   private readonly networkConditions = new Map<NetworkConditionType, NodeCondition>();
   private conditions: NodeCondition[] = [];
   private isReporting = false;
+  private readonly agentStartedAt: number;
+  private reportCount = 0;
   private readonly stopWatchingStorage: () => void;
 
   constructor(options: RegistrationOptions) {
     this.options = options;
     this.info = { ...UNKNOWN_MACHINE, ...options.info };
     const { clock, limits } = options;
+    this.agentStartedAt = clock.now();
     this.delivery = new Delivery({ clock, limits, send: () => this.sendStatus() });
     this.stopWatchingStorage = options.storage.follow(() => {
       if (this.isReporting) this.delivery.changed(0);
@@ -203,7 +206,9 @@ export class Registration {
       const id = { plural: 'nodes', namespace: '', name: node };
       const { provisioners, topology, topologyKeys } = storage;
       const description = { status: this.status(), avoidCidrs, provisioners, topology, topologyKeys };
-      await wire.sendEvent(id, { type: 'node.described', ...description });
+      this.reportCount += 1;
+      const report = { agentStartedAt: this.agentStartedAt, counter: this.reportCount };
+      await wire.sendEvent(id, { type: 'node.described', ...description, report });
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) onAbsent();
       trace.log('debug', 'node status not acknowledged', { node, error: String(error) });
