@@ -93,7 +93,7 @@ describe("a user's kind", () => {
     expect(summary).toContain('warning: effect ship of Order waits outside the simulation');
   });
 
-  test('an operator converges, and its pods are targets', async () => {
+  test('an operator converges while faults are injected into its pods', async () => {
     const database = object('example.dev/v1', 'Database', 'main', { image: 'redis', replicas: 1 });
     const faults = [{ type: 'pod-kill', target: { kind: 'Database' } }];
     const { steps, explanation, warnings } = await run([database], { faults }, { definitions: [Database] });

@@ -59,7 +59,7 @@ describe("another stream that captures the cluster's subjects", () => {
     expect((await api(tool, 'STREAM.INFO.AUDIT')).state.messages).toBeGreaterThan(0);
   });
 
-  test('does not hide plain replies, or the acknowledgement of a deliberate publish', async () => {
+  test('still returns replies that resemble a stream acknowledgement, and the real one of a stream publish', async () => {
     await using server = await userNats(JETSTREAM);
     await using tool = await dial({ servers: server.url });
     await using world = await open(server.url);

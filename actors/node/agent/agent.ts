@@ -87,7 +87,7 @@ class RunningAgent implements Agent {
 
   constructor(options: AgentOptions) {
     const { world, cluster, node, runtime, files, prober, capacity, shards, addresses } = options;
-    const { clock, trace } = world;
+    const { bus, clock, random, trace } = world;
     this.options = options;
     this.node = node;
     this.limits = { ...AGENT_LIMITS, ...options.limits };
@@ -97,16 +97,10 @@ class RunningAgent implements Agent {
     this.wire = new Wire({ world, cluster, node, shards, limits });
     this.telemetry = new AgentTelemetry(world, node, () => this.podWorkers);
     this.wire.onSend = (event) => this.telemetry.sending(event);
-    const { bus, random } = world;
     this.references = new ClusterReferences({ wire: this.wire, bus, clock, random, limits });
     options.storage.readSecretsFrom(this.references);
-    const { subjects } = this.wire;
-    this.services = new ServiceInformer({ world, subjects, node, files, limits, signal });
-    const onFailure = (failure: string | undefined) =>
-      this.registration.setNotReady(
-        'ContainerRuntimeNotReady',
-        failure && `container runtime is down: ${failure}`,
-      );
+    this.services = new ServiceInformer({ world, subjects: this.wire.subjects, node, files, limits, signal });
+    const onFailure = (failure: string | undefined) => this.registration.setRuntimeFailure(failure);
     const own = { node, clock, files, limits, signal, trace: trace.with({ node }) };
     const scope = {
       ...own,

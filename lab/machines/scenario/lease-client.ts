@@ -27,7 +27,8 @@ export class LeaseClient implements AsyncDisposable {
       detached: true,
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
-    this.#failureMessage = `the lease server failed: run troupe lab ${isTemporary ? 'down' : 'heal'} ${labFlags.join(' ')}`;
+    const command = `troupe lab ${isTemporary ? 'down' : 'heal'} ${labFlags.join(' ')}`;
+    this.#failureMessage = `the lease server failed: run ${command}`;
     this.#exit = new Promise((resolve) => this.#server.on('exit', resolve).on('error', () => resolve(null)));
     this.#server.on('message', (reply: LeaseReply) => this.#pending.get(reply.id)?.(reply));
     this.#listening = this.#reply(0);

@@ -121,7 +121,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         'checkFence',
         () =>
           function ignoringFence(this: any, uid: string) {
-            return this.seen.get(uid);
+            return this.fences.get(uid);
           },
       ),
   },

@@ -2,11 +2,9 @@
 // exits is restarted while its containers keep running. Stopping the node leaves pods running for the next agent to
 // adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
 
-import { realpathSync } from 'node:fs';
 import type { Clock, World } from '../../../../messaging/ports.ts';
 import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { realDisk } from '../../drivers/disk/real.ts';
 import { DNS_LIMITS } from '../../drivers/dns/limits.ts';
@@ -16,7 +14,6 @@ import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
-import { cniConfDir } from '../../drivers/network/cni.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
@@ -29,7 +26,6 @@ import { NO_ROUTES } from '../../drivers/network/routes.ts';
 import { vxlanDevice } from '../../drivers/network/vxlan.ts';
 import { realLevels } from '../../drivers/pressure/real.ts';
 import { realProber } from '../../drivers/probes/real.ts';
-import { type Containerd, startContainerd } from '../../drivers/runtime/containerd.ts';
 import { cgroupDriverOf, connectCri } from '../../drivers/runtime/cri.ts';
 import { withLostSandboxRecovery } from '../../drivers/runtime/lost-sandboxes.ts';
 import { podCgroups } from '../../drivers/runtime/pod-cgroups.ts';
@@ -51,9 +47,8 @@ import type { RecordEvent } from '../scope.ts';
 import { ipv4Routes, type MachineInfo, machineUse, readMachineInfo, routedCidrs } from './real-machine.ts';
 import { type RealNodeLocation, realNodePaths } from './real-removal.ts';
 import { machineDns } from './real-resolver.ts';
+import { superviseContainerd } from './supervised-containerd.ts';
 
-const FIRST_RESTART_MS = 100;
-const MAX_RESTART_MS = 10_000;
 /** A generous timeout: containerd loads a new network configuration within milliseconds. */
 const NETWORK_TIMEOUT_MS = 10_000;
 const POLL_MS = 20;
@@ -149,16 +144,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     levels,
     evictionHard: options.evictionHard,
     reserved: options.reserved,
-    addresses: [
-      { type: 'InternalIP', address: machineInfo.address },
-      { type: 'Hostname', address: machineInfo.hostname },
-    ],
-    info: {
-      ...machineInfo.info,
-      kubeletVersion: options.version,
-      kubeProxyVersion: networking?.leader ?? '',
-    },
-    identity: identityOf(machineInfo, bridge),
+    ...describeMachine(machineInfo, options, networking?.proxyName),
     avoidCidrs: network ? await foreignCidrs(bridge) : [],
     ...(networking?.parts ?? { routes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
@@ -174,6 +160,18 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
       await agent.stop({ leavePods: !drain });
       shutdown.abort();
     },
+  };
+}
+
+/** The agent's options that identify the machine. */
+function describeMachine(machineInfo: MachineInfo, { version, bridge }: RealNodeOptions, proxyName = '') {
+  return {
+    addresses: [
+      { type: 'InternalIP', address: machineInfo.address },
+      { type: 'Hostname', address: machineInfo.hostname },
+    ] as const,
+    info: { ...machineInfo.info, kubeletVersion: version, kubeProxyVersion: proxyName },
+    identity: identityOf(machineInfo, bridge),
   };
 }
 
@@ -232,11 +230,11 @@ async function openNetworkDrivers(
 ) {
   const {
     rules,
-    description: leader,
+    description: proxyName,
     isAsRequested,
   } = await selectPacketRules({ bridge, directory, podNetwork, ...proxy });
   const { clock, trace } = world;
-  trace.log(isAsRequested ? 'info' : 'warn', `Services are proxied by ${leader}`);
+  trace.log(isAsRequested ? 'info' : 'warn', `Services are proxied by ${proxyName}`);
   rejectReleasedAddresses({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch(
     (error) => trace.log('warn', REJECT_RULES_FAILED, { error: String(error) }),
   );
@@ -250,7 +248,7 @@ async function openNetworkDrivers(
     apiRelay: new RealApiRelay(world, subjectsOf(cluster).fromNode(node).tunnel),
     health: realHealthServers,
   };
-  return { parts, leader };
+  return { parts, proxyName };
 }
 
 /** The drivers that send probes and requests to containers. */
@@ -302,50 +300,6 @@ async function foreignCidrs(bridge: string): Promise<string[]> {
 function identityOf({ info }: MachineInfo, bridge: string): MachineIdentity {
   const { machineID, bootID } = info;
   return { ...(machineID && { id: `${machineID}/${bridge}` }), boot: bootID };
-}
-
-interface SupervisedContainerd {
-  readonly socket: string;
-  release(): void;
-}
-
-/** Starts containerd, and restarts it with back-off whenever it exits before `signal` is aborted. */
-async function superviseContainerd(
-  options: RealNodeOptions,
-  signal: AbortSignal,
-): Promise<SupervisedContainerd> {
-  const { world, directory, registryMirrors } = options;
-  const { clock, trace } = world;
-  const paths = realNodePaths(directory);
-  const log = logOf(world);
-  const start = () =>
-    startContainerd({
-      directory: paths.containerd,
-      cniConfDir: cniConfDir(paths.cni),
-      volumesDirectory: realpathSync(paths.volumes),
-      registryMirrors,
-      clock,
-      log,
-    });
-  let current: Containerd = await start();
-  const supervise = async () => {
-    for (let failures = 0; !signal.aborted; failures += 1) {
-      const since = clock.monotonic();
-      await current.exited;
-      if (signal.aborted) return;
-      if (clock.monotonic() - since > MAX_RESTART_MS) failures = 0;
-      trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
-      await clock.sleep(backOff(failures, FIRST_RESTART_MS, MAX_RESTART_MS), signal);
-      if (signal.aborted) return;
-      const started = await start().catch((error: Error) => {
-        trace.log('error', 'containerd cannot be started', { error: error.message });
-        return undefined;
-      });
-      if (started) current = started;
-    }
-  };
-  void supervise();
-  return { socket: current.socket, release: () => current.release() };
 }
 
 async function waitForNetwork(runtime: Runtime, clock: Clock, signal: AbortSignal): Promise<void> {

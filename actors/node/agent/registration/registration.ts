@@ -151,6 +151,11 @@ export class Registration {
     if (this.isReporting) this.delivery.changed(0);
   }
 
+  /** Reports that the container runtime is down, or with undefined that it is back. */
+  setRuntimeFailure(failure: string | undefined): void {
+    this.setNotReady('ContainerRuntimeNotReady', failure && `container runtime is down: ${failure}`);
+  }
+
   /** Sets the node's pressure conditions. */
   setPressures(pressures: ReadonlySet<Pressure>): void {
     this.pressures = pressures;

@@ -1,0 +1,59 @@
+// Runs a node's private containerd, and restarts it when it exits. Its containers keep running meanwhile.
+
+import { realpathSync } from 'node:fs';
+import type { World } from '../../../../messaging/ports.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
+import { cniConfDir } from '../../drivers/network/cni.ts';
+import { type Containerd, startContainerd } from '../../drivers/runtime/containerd.ts';
+import { realNodePaths } from './real-removal.ts';
+
+const FIRST_RESTART_MS = 100;
+const MAX_RESTART_MS = 10_000;
+
+export interface SupervisedContainerd {
+  readonly socket: string;
+  release(): void;
+}
+
+/** Starts containerd, and restarts it with back-off whenever it exits before `signal` is aborted. */
+export async function superviseContainerd(
+  options: {
+    readonly world: World;
+    readonly directory: string;
+    readonly registryMirrors?: Readonly<Record<string, string>>;
+  },
+  signal: AbortSignal,
+): Promise<SupervisedContainerd> {
+  const { world, directory, registryMirrors } = options;
+  const { clock, trace } = world;
+  const paths = realNodePaths(directory);
+  const log = (line: string) => trace.log('info', line);
+  const start = () =>
+    startContainerd({
+      directory: paths.containerd,
+      cniConfDir: cniConfDir(paths.cni),
+      volumesDirectory: realpathSync(paths.volumes),
+      registryMirrors,
+      clock,
+      log,
+    });
+  let current: Containerd = await start();
+  const supervise = async () => {
+    for (let failures = 0; !signal.aborted; failures += 1) {
+      const since = clock.monotonic();
+      await current.exited;
+      if (signal.aborted) return;
+      if (clock.monotonic() - since > MAX_RESTART_MS) failures = 0;
+      trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
+      await clock.sleep(backOff(failures, FIRST_RESTART_MS, MAX_RESTART_MS), signal);
+      if (signal.aborted) return;
+      const started = await start().catch((error: Error) => {
+        trace.log('error', 'containerd cannot be started', { error: error.message });
+        return undefined;
+      });
+      if (started) current = started;
+    }
+  };
+  void supervise();
+  return { socket: current.socket, release: () => current.release() };
+}
