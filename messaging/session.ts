@@ -30,7 +30,7 @@ export interface Ticket {
   end(): void;
 }
 
-const STAMP = /^([\w-]{1,32}) (\d{1,15}) (\d{1,15}) (\d{1,15})( retry)?( key)?$/;
+const STAMP = /^([\w-]{1,32}) (\d{1,15}) (\d{1,15}) (\d{1,16})( retry)?( key)?$/;
 
 export class Session {
   /** The newest revision that this sender has seen. */

@@ -45,7 +45,7 @@ export interface CurrentRequest {
 
 export interface Outcomes {
   readonly sessions?: Readonly<Record<string, SessionEntry>>;
-  /** By time of expiry: ` digest:revision` for each key. */
+  /** By time of expiry: ` digest:revision` for each key, with the revision in base 36. */
   readonly keys?: Readonly<Record<string, string>>;
   /** The newest revision of a session that was dropped. */
   readonly forgotten?: number;
@@ -74,13 +74,13 @@ export function requestEntry(
 
 /** The table of the version at `revision`, including that version's own request. */
 export function outcomesAtRevision(stored: Outcomes | undefined, revision: number): Outcomes | undefined {
-  // A restored backup has new, lower revisions.
+  // A restored backup has new revisions, which can be lower.
   const isRestored = (stored?.forgotten ?? 0) > revision;
   if (!stored?.current && !isRestored) return stored;
   const { current: { stamp, key, until = 0, refusal } = {}, sessions, keys: former } = stored!;
   const forgotten = isRestored ? revision : stored!.forgotten;
   const value = refusal ? -revision : revision;
-  const keys = key ? { ...former, [until]: `${former?.[until] ?? ''} ${key}:${value}` } : former;
+  const keys = key ? { ...former, [until]: `${former?.[until] ?? ''} ${key}:${value.toString(36)}` } : former;
   if (!stamp) return sessions || keys || forgotten ? { sessions, keys, forgotten } : undefined;
   const [session, sequence] = stamp;
   const before = sessionIn(stored, session);
@@ -132,7 +132,7 @@ export function outcomeOf(
 /** Builds the table for a legacy record, which only lists the IDs of its last requests. */
 export function fromRequestIds(ids: readonly string[], revision: number, storedAtMs: number): Outcomes {
   const { until } = requestEntry('key', '', storedAtMs);
-  return { keys: { [until!]: ids.map((id) => ` ${digestOf(id)}:${revision}`).join('') } };
+  return { keys: { [until!]: ids.map((id) => ` ${digestOf(id)}:${revision.toString(36)}`).join('') } };
 }
 
 function findStamp(table: Outcomes | undefined, stamp: Stamp, key: string): number | undefined {
@@ -156,7 +156,7 @@ function findKey(table: Outcomes | undefined, id: string, key: string, nowMs: nu
   for (const [until, list] of Object.entries(table?.keys ?? {})) {
     if (Number(until) <= nowMs) continue;
     const at = list.indexOf(prefix);
-    if (at >= 0) return Number.parseInt(list.slice(at + prefix.length, at + prefix.length + 17), 10);
+    if (at >= 0) return Number.parseInt(list.slice(at + prefix.length, at + prefix.length + 13), 36);
     for (let next = list.indexOf(' '); next >= 0; next = list.indexOf(' ', next + 1)) count += 1;
   }
   if (count < MAX_KEYS) return undefined;
