@@ -64,7 +64,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly hosts: HostMembership;
   private readonly leases: Leases;
   private readonly shards: Shards;
-  private readonly ownership: ShardOwnership;
+  readonly ownership: ShardOwnership;
   private readonly versions = new StoredVersions();
   private readonly mailboxListener: MailboxListener;
   private readonly nodeRequests: NodeRequestHandler | undefined;

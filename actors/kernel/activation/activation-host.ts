@@ -43,6 +43,7 @@ export interface ActivationHost extends AdmissionHost {
   readonly inspector: { readonly log: MessageLog | undefined };
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;
+  readonly ownership: { acquiredAt(id: ActorId): number };
   /** False if the shard's previous owner released it with no work in flight, so effects need not be requested again. */
   mustResumeEffects(id: ActorId): boolean;
   /** Called when an activation has no queued messages and no effects in flight. */

@@ -46,7 +46,7 @@ export class CachedRecord {
   private objectJson: string | undefined;
   private loaded = false;
   /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
-  private revision = 0;
+  revision = 0;
   /** The newest revision that the view has shown. */
   private newest = 0;
   /** The version of the stored record. It is never overwritten with an older version. */

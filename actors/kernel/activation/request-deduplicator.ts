@@ -1,6 +1,6 @@
 // Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
 import { HEADER } from '../../../messaging/envelope.ts';
-import { asFinal } from '../../../messaging/outcome.ts';
+import { asFinal, staleStamp } from '../../../messaging/outcome.ts';
 import { hasCopies, type Identity } from '../../../messaging/session.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type CurrentRequest, outcomeOf, requestEntry } from '../store/outcomes.ts';
@@ -65,7 +65,18 @@ export class RequestDeduplicator {
     if (outcome) return repeatedReply(host, actor, message, outcome);
     if (isFirstAttempt(identity) && unstoredByHost.get(host)?.has(id))
       throw new TroupeError('TIMEOUT', `this request to "${actor.key}" was answered already`);
+    if (this.mayRepeatFormerRefusal(message)) throw staleStamp(actor.key, this.cache.revision);
     return undefined;
+  }
+
+  /**
+   * True for a client's first attempt that a former owner may have refused, if the record has changed since. A client
+   * that still waits sends it again with a newer stamp, and a duplicate has no sender to do so.
+   */
+  private mayRepeatFormerRefusal({ identity, from }: ActorMessage): boolean {
+    if (from !== 'api' || typeof identity !== 'object' || hasCopies(identity)) return false;
+    const { since } = identity;
+    return since > 0 && since < this.cache.revision && since <= this.host.ownership.acquiredAt(this.actor.id);
   }
 
   /** The outcome entry to store with a decision; undefined if the message is not a request. */

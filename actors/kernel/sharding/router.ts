@@ -80,7 +80,7 @@ export class Router {
     const { id = newId(), identity } = sender;
     const key = keyOf(to);
     const ticket = !identity && isWrite(event, sender, isHosted) ? this.session.begin(key, id) : undefined;
-    const since = view?.revision ?? 0;
+    const since = Math.max(view?.revision ?? 0, this.session.revision);
     const stamp =
       typeof identity === 'object'
         ? (isRetry: boolean) => ({ ...identity, isRetry: isRetry || identity.isRetry })
@@ -98,10 +98,10 @@ export class Router {
     } catch (error) {
       if (!(error instanceof TroupeError) || isFinal(error) || !(hasCopies(identity) || stamp)) throw error;
       if (attempts.mayBeApplied && isNotApplied(error)) throw unknownOutcome(error);
-      const isBehind = ticket && staleStampRevision(error) !== undefined;
-      throw isBehind
-        ? new TroupeError('UNAVAILABLE', `this host is behind the store: ${error.message}`)
-        : error;
+      const revision = ticket && staleStampRevision(error);
+      if (revision === undefined || revision <= since) throw error;
+      this.session.revision = Math.max(this.session.revision, revision);
+      return this.ask(to, event, { ...sender, id });
     } finally {
       ticket?.end();
     }

@@ -35,6 +35,7 @@ export class ShardOwnership {
   private readonly acquired = new Set<number>();
   /** Shards that were handed over with no work in flight. */
   private readonly drainedShards = new Set<number>();
+  private readonly acquiredRevisions = new Map<number, number>();
 
   constructor(options: ShardOwnershipOptions) {
     this.options = options;
@@ -45,8 +46,14 @@ export class ShardOwnership {
     return this.drainedShards.has(shard);
   }
 
+  /** The view's revision when this host acquired the actor's shard. */
+  acquiredAt(id: ActorId): number {
+    return this.acquiredRevisions.get(shardOf(id, this.options.limits.shards)) ?? 0;
+  }
+
   begin(shard: number, finished: boolean): void {
-    const { world, listen } = this.options;
+    const { world, listen, view } = this.options;
+    this.acquiredRevisions.set(shard, view.revision);
     if (finished) this.drainedShards.add(shard);
     this.mailboxes.set(shard, listen(shard));
     if (this.acquired.size === 0) world.clock.after(0, () => this.scanAcquired());

@@ -56,6 +56,25 @@ async function started() {
 }
 
 describe('a delayed duplicate', () => {
+  test('of a refused first attempt is not applied by the next owner, while its client can still write', async () => {
+    const { world, client, other, run, replaceHost } = await started();
+    await run(client.create(map('first')));
+    const sent: Message[] = [];
+    const bus = world.network.bus('duplicate');
+    const listener = bus.subscribe('troupe.spec.api.delete.>', (message) => sent.push(message));
+    expect(await run(codeOf(client.delete('configmaps', 'm')))).toBe('NOT_FOUND');
+    listener.unsubscribe();
+    await run(other.create(map('m')));
+    await replaceHost();
+    const { subject, data, headers } = sent[0]!;
+    expect(decode((await run(bus.request(subject, data, { timeoutMs: 5_000, headers }))).data)).toMatchObject(
+      { code: 410 },
+    );
+    expect(await run(client.patch('configmaps', 'm', { data: { a: 'b' } }))).toMatchObject({
+      data: { a: 'b' },
+    });
+  });
+
   test('of a delete does not delete a new object with the same name', async () => {
     const { client, other, run, holdFirstCopies, replaceHost } = await started();
     await run(times(200, (n) => other.create(map(`m${n}`))));
