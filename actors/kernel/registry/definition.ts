@@ -20,7 +20,7 @@ import type { MachineSteps } from '../machines/protocol.ts';
 import type { CallActor } from '../outbox/protocol.ts';
 import type { DeprecatedRequestOptions } from '../renamed.ts';
 import type { Router, Sender } from '../sharding/router.ts';
-import type { ActorRecord, RecordUpgrade } from '../store/record.ts';
+import type { ActorRecord, RecordPacking, RecordUpgrade } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 import type { StreamSubscription } from '../subscriptions/subscription.ts';
@@ -213,6 +213,8 @@ export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> 
   readonly limits?: Partial<ActorLimits>;
   /** Migrations of stored records, in order: the first converts version 1 to 2. */
   readonly upgrades?: readonly RecordUpgrade[];
+  /** Applies to the records that are stored in the newest version. */
+  readonly packing?: RecordPacking;
 }
 
 /** The admission hooks of a definition from the registry, which has converted the deprecated forms. */

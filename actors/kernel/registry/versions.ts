@@ -29,7 +29,7 @@ export function upgradeRecord(record: ActorRecord, definition: ActorDefinition, 
     );
   }
   const steps = (definition.upgrades ?? []).slice(version - 1);
-  return steps.reduce((older, { up }) => up(older), record);
+  return steps.reduce((older, { up }) => up(older), definition.packing?.unpack(record) ?? record);
 }
 
 /**
@@ -40,19 +40,20 @@ export function inNewestVersion(
   definition: ActorDefinition | undefined,
   key: string,
 ): ActorRecord {
-  return definition && versionOf(record) < newestVersion(definition)
+  return definition && versionOf(record) <= newestVersion(definition)
     ? upgradeRecord(record, definition, key)
     : record;
 }
 
-/** Converts a record to `version`, for hosts that cannot read a newer one. */
+/** Returns the stored form of a record in `version`, which is not the newest while some host cannot read that. */
 export function downgradeRecord(
   record: ActorRecord,
   definition: ActorDefinition,
   version: number,
 ): ActorRecord {
   const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
-  const { object, actor } = steps.reduce((newer, { down }) => down(newer), record);
+  const packed = steps.length === 0 ? definition.packing?.pack(record) : undefined;
+  const { object, actor } = packed ?? steps.reduce((newer, { down }) => down(newer), record);
   const { version: _former, ...rest } = actor;
   return { object, actor: version > 1 ? { ...rest, version } : rest };
 }

@@ -192,3 +192,9 @@ export interface RecordUpgrade {
   readonly up: (record: ActorRecord) => ActorRecord;
   readonly down: (record: ActorRecord) => ActorRecord;
 }
+
+/** Converts a record to a smaller stored form and back. `unpack` returns a record that is not packed as it is. */
+export interface RecordPacking {
+  readonly pack: (record: ActorRecord) => ActorRecord;
+  readonly unpack: (record: ActorRecord) => ActorRecord;
+}

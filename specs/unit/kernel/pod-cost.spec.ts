@@ -41,12 +41,12 @@ async function start() {
 test('starting and deleting a pod stays within its budget of writes and messages', async () => {
   const { client, names, create, expectAtMost, phases } = await start();
   await expectAtMost(
-    { writes: 3.1, writtenBytes: 6_500, events: 1, reads: 0.1, messages: 8.3, messageBytes: 3_800 },
+    { writes: 3.1, writtenBytes: 5_600, events: 1, reads: 0.1, messages: 8.3, messageBytes: 3_800 },
     () => create('p'),
   );
   expect(await phases()).toEqual(Array(2 * PODS).fill('Running'));
   await expectAtMost(
-    { writes: 2.1, writtenBytes: 4_500, events: 0, reads: 0.1, messages: 6.3, messageBytes: 3_800 },
+    { writes: 2.1, writtenBytes: 3_500, events: 0, reads: 0.1, messages: 6.3, messageBytes: 3_800 },
     () => Promise.all(names('p').map((name) => client.delete('pods', name))),
   );
   expect(await phases()).toHaveLength(PODS);
@@ -57,11 +57,11 @@ test('scaling and rolling out a Deployment stays within its budget of writes and
   const apply = (version: string) => () =>
     client.apply(deployment(PODS, { template: template(IMAGE, { app: 'web', version }) }));
   await expectAtMost(
-    { writes: 3.3, writtenBytes: 8_000, events: 1.2, reads: 0.1, messages: 8.8, messageBytes: 5_100 },
+    { writes: 3.3, writtenBytes: 7_100, events: 1.2, reads: 0.1, messages: 8.8, messageBytes: 5_100 },
     apply('a'),
   );
   await expectAtMost(
-    { writes: 5.7, writtenBytes: 13_500, events: 1.3, reads: 0.1, messages: 15.5, messageBytes: 9_500 },
+    { writes: 5.7, writtenBytes: 11_600, events: 1.3, reads: 0.1, messages: 15.5, messageBytes: 9_500 },
     apply('b'),
   );
   expect(await phases('version=a')).toEqual([]);
