@@ -5,7 +5,7 @@ import { EventRecorder } from '../actors/kernel/events/event-recorder.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startAgent } from '../actors/node/agent/agent.ts';
 import { AgentClient } from '../actors/node/agent/api/agent-client.ts';
-import { apiEventBucket } from '../actors/node/agent/api/api-event-bucket.ts';
+import { batchedEventSink } from '../actors/node/agent/api/event-batches.ts';
 import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
@@ -235,9 +235,8 @@ function createEventRecorder(world: World, cluster: string, node: string): Recor
   const { clock, trace } = world;
   const client = new AgentClient({ world, cluster, node, shards: 1, limits: AGENT_LIMITS });
   const { maxEventWrites: inFlight } = KERNEL_LIMITS;
-  const bucket = apiEventBucket(client);
   const recorder = new EventRecorder({
-    bucket,
+    sink: batchedEventSink(client, clock),
     clock,
     trace,
     component: 'kubelet',

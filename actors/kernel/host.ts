@@ -17,7 +17,7 @@ import { ApiService } from './api/api-service.ts';
 import { NodeRequestHandler } from './api/node-request-handler.ts';
 import { Dispatcher } from './dispatch/dispatcher.ts';
 import type { SharedRule } from './dispatch/observation.ts';
-import { EventRecorder } from './events/event-recorder.ts';
+import { bucketEventSink, EventRecorder } from './events/event-recorder.ts';
 import type { HostOptions } from './host-options.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
@@ -103,7 +103,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.bucket = manageSpace(buckets.objects, { ...options, view: this.view, stopped: this.stopped });
     this.router = new Router({ ...world, subjects: this.subjects, limits, newId, isHosted, view: this.view });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.maxEventWrites };
-    this.recorder = new EventRecorder({ ...source, bucket: buckets.events, clock, trace });
+    this.recorder = new EventRecorder({ ...source, sink: bucketEventSink(buckets.events), clock, trace });
     this.sharedRule = options.sharedRule;
     this.registry = new Registry(options.definitions);
     this.catalog = new Catalog(this, clock, this.registry);

@@ -1,11 +1,12 @@
 // The Kubernetes Events of a simulation. Those of agents are kept in memory instead of being sent, so that recording
 // them costs no messages and does not change the trace.
-import { EventRecorder } from '../../actors/kernel/events/event-recorder.ts';
+import { EventRecorder, type EventWrite } from '../../actors/kernel/events/event-recorder.ts';
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
 import type { RecordEvent } from '../../actors/node/agent/scope.ts';
 import { decode } from '../../messaging/envelope.ts';
 import type { World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
+import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { SimCluster } from './cluster.ts';
 import { CLUSTER } from './trace.ts';
@@ -15,24 +16,22 @@ const MAX_AGENT_EVENTS = 10_000;
 
 export class SimEvents {
   readonly #cluster: SimCluster;
-  readonly #ofAgents = new Map<string, Uint8Array>();
+  readonly #ofAgents = new Map<string, KubeObject>();
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
   }
 
   recorderFor(node: string, { clock, trace }: World): RecordEvent {
-    const put = async (key: string, value: Uint8Array): Promise<number> => {
+    const sink = async ({ key, event }: EventWrite): Promise<void> => {
       const id = `${node} ${key}`;
       this.#ofAgents.delete(id);
-      this.#ofAgents.set(id, value);
+      this.#ofAgents.set(id, event);
       if (this.#ofAgents.size > MAX_AGENT_EVENTS) this.#ofAgents.delete(this.#ofAgents.keys().next().value!);
-      return 1;
     };
     const inFlight = KERNEL_LIMITS.maxEventWrites;
-    const bucket = { put, update: put };
     const recorder = new EventRecorder({
-      bucket,
+      sink,
       clock,
       trace,
       component: 'kubelet',
@@ -49,8 +48,8 @@ export class SimEvents {
   list(): KubeObject[] {
     const { network, clock } = this.#cluster;
     const stored = network.buckets.get(bucketsOf(CLUSTER).events)?.snapshot('>', clock.now()) ?? [];
-    return [...stored.map(({ value }) => value), ...this.#ofAgents.values()]
-      .map((value) => (decode(value) as { object: KubeObject & { lastTimestamp: string } }).object)
-      .sort((left, right) => Date.parse(left.lastTimestamp) - Date.parse(right.lastTimestamp));
+    const ofHosts = stored.map(({ value }) => (decode(value) as { object: KubeObject }).object);
+    const timeOf = (event: KubeObject) => Date.parse((event as Event).lastTimestamp!);
+    return [...ofHosts, ...this.#ofAgents.values()].sort((left, right) => timeOf(left) - timeOf(right));
   }
 }

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { type RunningHost, startHost } from '../../actors/host.ts';
 import { EventRecorder } from '../../actors/kernel/events/event-recorder.ts';
 import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';
-import { apiEventBucket } from '../../actors/node/agent/api/api-event-bucket.ts';
+import { batchedEventSink } from '../../actors/node/agent/api/event-batches.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { natsChecks } from '../../cli/doctor/nats-checks.ts';
@@ -206,7 +206,7 @@ test('a node uses the API under its own name, replies to requests, and records E
   expect(Buffer.from(answer.data).toString()).toBe('yes');
   subscription.unsubscribe();
   const recorder = new EventRecorder({
-    bucket: apiEventBucket(agentClient),
+    sink: batchedEventSink(agentClient, clock),
     clock,
     trace: silentTrace,
     component: 'kubelet',

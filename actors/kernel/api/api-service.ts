@@ -26,7 +26,7 @@ import { VERSION } from '../../../schemas/version.ts';
 import type { ActivationHost } from '../activation/activation-host.ts';
 import { resultHeaders } from '../activation/result-headers.ts';
 import { admitAction } from '../admission/actions.ts';
-import { handleNodeEvent } from '../events/node-events.ts';
+import { batchedRequests, handleNodeEvent } from '../events/node-events.ts';
 import { isPastRead, PastReads } from '../history/past-reads.ts';
 import type { Inspector } from '../inspect/inspector.ts';
 import type { VerbHost } from '../registry/definition.ts';
@@ -192,17 +192,8 @@ export class ApiService {
     const [{ node }, { user }] = [address, gated];
     const isPast = isPastRead(address.verb, options);
     if (node !== undefined) {
-      // The node authorization rules interpret every patch as a merge patch.
-      if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
-      const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
-      const nodeRequest = { ...address, options, body: decode(message.data), epoch };
-      await this.options.nodeRules!.authorizeRequest(node, nodeRequest);
-      if (isPast) throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
-      if (kind.plural === 'events') {
-        checkedOptions('events', options);
-        checkKindSize(address, message.data.length);
-        return { value: await handleNodeEvent(events, node, nodeRequest) };
-      }
+      const reply = await this.admitNodeRequest(node, address, options, message);
+      if (reply) return reply;
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
     if (preparing) await preparing;
@@ -242,6 +233,29 @@ export class ApiService {
         await handleWrite(host, { kind, address, message, options, user, traceparent, events, isObserved });
         return undefined;
     }
+  }
+
+  /** Authorizes a node's request, and returns the reply if it is about Events. */
+  private async admitNodeRequest(
+    node: string,
+    address: ApiAddress,
+    options: Options,
+    message: Message,
+  ): Promise<ApiReply | undefined> {
+    // The node authorization rules interpret every patch as a merge patch.
+    if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
+    const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
+    const nodeRequest = { ...address, options, body: decode(message.data), epoch };
+    const batch = batchedRequests(nodeRequest);
+    const requests = batch ?? [nodeRequest];
+    for (const one of requests) await this.options.nodeRules!.authorizeRequest(node, one);
+    if (isPastRead(address.verb, options))
+      throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
+    if (address.plural !== 'events') return undefined;
+    checkedOptions('events', options);
+    checkKindSize(address, message.data.length);
+    const [first] = await Promise.all(requests.map((one) => handleNodeEvent(this.options.events, node, one)));
+    return { value: batch ? { written: batch.length } : first };
   }
 
   private async list(

@@ -4,12 +4,29 @@
 import { encode } from '../../../messaging/envelope.ts';
 import { hashOf, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Trace } from '../../../messaging/ports.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { EventCorrelator, type EventDetails, type InvolvedObject, setInLru } from './event-correlator.ts';
 
+export interface EventWrite {
+  readonly key: string;
+  readonly event: KubeObject;
+  /** False if an earlier occurrence may be stored under the key. */
+  readonly isFirst: boolean;
+}
+
+/** Stores an Event. A key has at most one write in progress. */
+export type EventSink = (write: EventWrite) => Promise<unknown>;
+
+export function bucketEventSink(bucket: Pick<Bucket, 'put' | 'update'>): EventSink {
+  return ({ key, event, isFirst }) => {
+    const value = encode({ object: event, actor: {} });
+    return isFirst ? bucket.update(key, value, 0) : bucket.put(key, value);
+  };
+}
+
 export interface EventRecorderOptions {
-  /** The Events bucket. */
-  readonly bucket: Pick<Bucket, 'put' | 'update'>;
+  readonly sink: EventSink;
   readonly clock: Clock;
   readonly trace: Trace;
   /** The reporting component, such as `kubelet`. */
@@ -28,7 +45,7 @@ interface EventSeries {
   isSent: boolean;
   isWriting: boolean;
   /** An occurrence that arrived while the previous one was being written. */
-  newer: Record<string, unknown> | undefined;
+  newer: KubeObject | undefined;
 }
 
 export class EventRecorder {
@@ -50,11 +67,11 @@ export class EventRecorder {
     const namespace = involved.namespace || 'default';
     const { identity, message } = this.correlator.aggregate(involved, details, now);
     const series = this.count(identity, namespace, involved.name, now);
-    const { name } = series;
+    const { name, first, count } = series;
     const event = {
       apiVersion: 'v1',
       kind: 'Event',
-      metadata: { name, namespace },
+      metadata: { name, namespace, creationTimestamp: first },
       involvedObject: involved,
       type: details.type,
       reason: details.reason,
@@ -63,6 +80,8 @@ export class EventRecorder {
       reportingComponent: component,
       reportingInstance: instance,
       lastTimestamp: timestamp(now),
+      firstTimestamp: first,
+      count,
     };
     if (!this.correlator.takeToken(involved, now)) this.dropped += 1;
     else if (series.isWriting) series.newer = event;
@@ -101,8 +120,8 @@ export class EventRecorder {
   }
 
   /** Writes the Event, and again for as long as newer occurrences arrive. */
-  private async write(series: EventSeries, event: Record<string, unknown>): Promise<void> {
-    const { bucket, trace } = this.options;
+  private async write(series: EventSeries, event: KubeObject): Promise<void> {
+    const { sink, trace } = this.options;
     this.pendingWrites += 1;
     series.isWriting = true;
     try {
@@ -110,20 +129,14 @@ export class EventRecorder {
         series.newer = undefined;
         const { key, isSent } = series;
         series.isSent = true;
-        const record = encodeEventRecord(next, series);
-        await (isSent ? bucket.put(key, record) : bucket.update(key, record, 0));
+        await sink({ key, event: Object.assign(next, { count: series.count }), isFirst: !isSent });
       }
     } catch (error) {
-      trace.log('debug', 'failed to write an Event', { reason: event.reason, error: String(error) });
+      trace.log('debug', 'failed to write an Event', { key: series.key, error: String(error) });
     } finally {
       series.isWriting = false;
       series.newer = undefined;
       this.pendingWrites -= 1;
     }
   }
-}
-
-function encodeEventRecord(event: Record<string, unknown>, { count, first }: EventSeries): Uint8Array {
-  const metadata = { ...(event.metadata as object), creationTimestamp: first };
-  return encode({ object: { ...event, metadata, firstTimestamp: first, count }, actor: {} });
 }

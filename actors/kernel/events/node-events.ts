@@ -10,6 +10,29 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { NodeApiRequest } from '../api/node-rules.ts';
 import { decodeRecord, withResourceVersion } from '../store/record.ts';
 
+/** The most Events in one request. */
+export const MAX_EVENT_BATCH = 64;
+/** An object's name, and the suffix that the recorder adds. */
+const MAX_NAME_LENGTH = 300;
+
+/**
+ * Splits a node's `apply` of an EventList into one request for each Event, all in the subject's namespace. Returns
+ * undefined for any other request. Errors: `INVALID`.
+ */
+export function batchedRequests(request: NodeApiRequest): NodeApiRequest[] | undefined {
+  const { kind, items } = (request.body ?? {}) as { kind?: unknown; items?: unknown };
+  if (request.plural !== 'events' || request.verb !== 'apply' || kind !== 'EventList') return undefined;
+  if (!Array.isArray(items) || items.length === 0 || items.length > MAX_EVENT_BATCH)
+    throw new TroupeError('INVALID', `items: must be a list of 1 to ${MAX_EVENT_BATCH} Events`);
+  return items.map((body: Partial<KubeObject> | null, index) => {
+    const name: unknown = body?.metadata?.name;
+    if (typeof name === 'string' && name !== '' && name.length <= MAX_NAME_LENGTH)
+      return { ...request, name, body };
+    const text = `items[${index}].metadata.name: must have 1 to ${MAX_NAME_LENGTH} characters`;
+    throw new TroupeError('INVALID', text);
+  });
+}
+
 /** Errors: those of a write; `NOT_FOUND` for a read of an Event that is missing or has another source. */
 export async function handleNodeEvent(
   bucket: Bucket,
@@ -32,19 +55,19 @@ async function writeNodeEvent(bucket: Bucket, node: string, request: NodeApiRequ
   const object = parseNodeEvent(request);
   const key = keyOf(request);
   const value = encode({ object, actor: {} });
-  if (request.verb === 'create') {
+  // A first occurrence is unlikely to be stored, so it is written without a read.
+  if (request.verb === 'create' || (object as Event).count === 1) {
     try {
       return withResourceVersion(object, await bucket.update(key, value, 0));
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION')) throw error;
-      // A slow request may have been retried on another host, so an identical stored Event counts as success.
-      const stored = await bucket.get(key);
-      if (stored && Buffer.compare(stored.value, value) === 0)
-        return withResourceVersion(object, stored.revision);
-      throw new TroupeError('ALREADY_EXISTS', `events "${request.name}" already exists`);
     }
   }
   const entry = await bucket.get(key);
+  // A slow request may have been retried on another host, so an identical stored Event counts as success.
+  if (entry && Buffer.compare(entry.value, value) === 0) return withResourceVersion(object, entry.revision);
+  if (request.verb === 'create')
+    throw new TroupeError('ALREADY_EXISTS', `events "${request.name}" already exists`);
   const revision = entry?.operation === 'put' ? entry.revision : 0;
   if (entry && revision > 0) {
     const stored = decodeRecord(entry.value, key).object as { source?: { host?: unknown } };

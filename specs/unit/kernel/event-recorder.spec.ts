@@ -1,4 +1,4 @@
-import { EventRecorder } from '../../../actors/kernel/events/event-recorder.ts';
+import { bucketEventSink, EventRecorder } from '../../../actors/kernel/events/event-recorder.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
@@ -13,7 +13,14 @@ async function fixture() {
   const bucket = await clock.until(network.store('n1').bucket('events', { history: 1, storage: 'memory' }));
   /** Each recorder starts empty, as after a process restart. */
   const newRecorder = (instance = 'n1', inFlight = 100) =>
-    new EventRecorder({ bucket, clock, trace: silentTrace, component: 'kubelet', instance, inFlight });
+    new EventRecorder({
+      sink: bucketEventSink(bucket),
+      clock,
+      trace: silentTrace,
+      component: 'kubelet',
+      instance,
+      inFlight,
+    });
   const stored = async () => {
     const events: Event[] = [];
     const ending = new AbortController();

@@ -2,12 +2,12 @@ import { downgradeRecord, upgradeRecord } from '../../../actors/kernel/registry/
 import { Pod } from '../../../actors/pod/actor.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 
-const asStored = (value) => JSON.parse(JSON.stringify(value));
-const recordOf = (status, reported): any => ({
+const asStored = (value: unknown) => JSON.parse(JSON.stringify(value));
+const recordOf = (status: unknown, reported: unknown): any => ({
   object: { metadata: { name: 'web' }, status },
   actor: { value: 'running', context: { counter: 1, reported } },
 });
-const condition = (type, status = 'True') => ({ type, status });
+const condition = (type: string, status = 'True') => ({ type, status });
 
 test('stores a report that the status repeats as a reference to it', () => {
   const reported = { phase: 'Running', podIP: '10.0.0.1', conditions: [condition('Ready')] };
@@ -27,7 +27,7 @@ test('stores the whole report while a host can only read version 1, and reads su
 
 test('restores any report, whatever the status is', () => {
   const random = seededRandom('pod packing');
-  const pick = (values) => values[Math.floor(random.next() * values.length)];
+  const pick = (values: any[]) => values[Math.floor(random.next() * values.length)];
   const conditions = () =>
     ['Initialized', 'Ready', 'PodScheduled']
       .slice(0, pick([0, 1, 2, 3]))
