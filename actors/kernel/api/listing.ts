@@ -1,7 +1,7 @@
 // Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored, because a list
 // with extra objects would make a pruning client delete them.
 
-import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { keyOf, toToken } from '../../../messaging/identity.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -70,7 +70,7 @@ export function matchesConverted(object: KubeObject, { convertedFields }: ListCr
 }
 
 export function inNamespace(key: string, namespace: string): boolean {
-  return namespace === '' || idOfKey(key).namespace === namespace;
+  return namespace === '' || key.startsWith(`${toToken(namespace)}.`, key.indexOf('.') + 1);
 }
 
 /** The matching objects in key order. Values are decoded only for selectors. */
@@ -81,8 +81,9 @@ export function selectEntries<Plural extends string>(
 ): EntryOf<Plural>[] {
   const found: EntryOf<Plural>[] = [];
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
+  const prefix = criteria.namespace === '' ? '' : `${plural}.${toToken(criteria.namespace)}.`;
   for (const entry of source.all(plural)) {
-    if (!inNamespace(entry.key, criteria.namespace)) continue;
+    if (!entry.key.startsWith(prefix)) continue;
     if (!hasSelector || matchesCriteria(entry.record, criteria)) found.push(entry);
     entry.compact();
   }

@@ -23,11 +23,12 @@ interface Layout {
  * it, to apply defaults, or to add the `managedFields` that it implies.
  */
 export function storedJson(
-  { value, objectRevision }: ViewEntry,
+  entry: ViewEntry,
   { apiVersion, onRead, convertAll }: Kind,
   needsManagedFields: boolean,
 ): Uint8Array[] | undefined {
-  const layout = onRead || convertAll ? undefined : layoutOf(value);
+  const { value, objectRevision } = entry;
+  const layout = onRead || convertAll ? undefined : entry.summary(layoutOf);
   if (!layout || (needsManagedFields && !layout.hasManagedFields)) return undefined;
   if (!hasText(value, layout.apiVersion, `"${apiVersion}"`)) return undefined;
   return [
@@ -38,7 +39,7 @@ export function storedJson(
 }
 
 /** The record must be valid JSON. Undefined if another NATS client has written it in a different form. */
-function layoutOf(record: Uint8Array): Layout | undefined {
+function layoutOf({ value: record }: ViewEntry): Layout | undefined {
   if (!hasText(record, 0, RECORD_START)) return undefined;
   const layout = { apiVersion: 0, metadataEnd: 0, end: 0, hasManagedFields: false };
   let [depth, isInMetadata] = [0, false];
