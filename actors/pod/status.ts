@@ -42,14 +42,12 @@ export function podStatus(state: State<PodContext>): Record<string, unknown> {
   const own = [scheduled, disruption].filter((condition) => condition !== undefined);
   const conditions = [...others, ...own, ...foreign.filter(({ type }) => type !== scheduled?.type)];
   const { nominated: nominatedNodeName } = context;
-  const nomination =
-    nominatedNodeName === undefined || context.scheduledAt !== undefined ? {} : { nominatedNodeName };
-  return {
-    ...reported,
-    ...nomination,
-    phase: reported.phase ?? 'Pending',
-    ...(conditions.length > 0 && { conditions }),
-  };
+  const status: Record<string, unknown> = Object.assign({}, reported);
+  if (nominatedNodeName !== undefined && context.scheduledAt === undefined)
+    status.nominatedNodeName = nominatedNodeName;
+  status.phase ??= 'Pending';
+  if (conditions.length > 0) status.conditions = conditions;
+  return status;
 }
 
 function scheduledCondition({

@@ -54,8 +54,8 @@ export function downgradeRecord(
   const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
   const packed = steps.length === 0 ? definition.packing?.pack(record) : undefined;
   const { object, actor } = packed ?? steps.reduce((newer, { down }) => down(newer), record);
-  const { version: _former, ...rest } = actor;
-  return { object, actor: version > 1 ? { ...rest, version } : rest };
+  const stored = version > 1 ? version : undefined;
+  return { object, actor: actor.version === stored ? actor : Object.assign({}, actor, { version: stored }) };
 }
 
 /** The record versions that these definitions can read, in the format of heartbeats. */

@@ -2,6 +2,7 @@
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Node } from '../../../schemas/node.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../../schemas/quantity.ts';
+import { interned } from './images.ts';
 import type { Candidate } from './scheduler-snapshot.ts';
 import { blocksScheduling, effectiveTaints } from './taints.ts';
 
@@ -19,7 +20,7 @@ export function toCandidate(node: Node): Omit<Candidate, 'used'> {
   const extended = Object.entries(status.allocatable ?? {}).filter(([name]) => !STANDARD_RESOURCES.has(name));
   const taints = effectiveTaints(spec.taints ?? [], status.conditions ?? []);
   const images = (status.images ?? []).flatMap(({ names = [], sizeBytes = 0 }) =>
-    names.map((name): [string, number] => [name, sizeBytes]),
+    names.map((name): [string, number] => [interned(name), sizeBytes]),
   );
   return {
     name: node.metadata.name,

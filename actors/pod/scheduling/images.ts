@@ -18,9 +18,14 @@ export function fullImageName(image: string): string {
   const before = nameCache.get(image);
   if (before !== undefined) return before;
   if (nameCache.size >= MAX_CACHED_NAMES) nameCache.clear();
-  const full = normalizeImageName(image);
+  const full = interned(normalizeImageName(image));
   nameCache.set(image, full);
   return full;
+}
+
+/** A property name is unique in V8, so a Map compares two of them by address instead of by their characters. */
+export function interned(name: string): string {
+  return Object.keys({ [name]: true })[0]!;
 }
 
 function normalizeImageName(image: string): string {
