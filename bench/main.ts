@@ -23,6 +23,7 @@ import { serviceRequests, serviceRules } from './service-rules.ts';
 import { simCheck } from './sim-check.ts';
 import { simIdle, simKernel, simSample } from './simulation.ts';
 import { soak } from './soak.ts';
+import { streamWrites } from './stream-writes.ts';
 import { telemetryCost } from './telemetry.ts';
 import { versusKubernetes } from './versus/index.ts';
 import { volumeWrites } from './volume-writes.ts';
@@ -37,6 +38,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'versus-kubernetes': versusKubernetes,
   'versus-restate': versusRestate,
   'host-scaling': hostScaling,
+  'stream-writes': streamWrites,
   growth,
   fairness,
   'placement-rate': placementRate,

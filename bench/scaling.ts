@@ -8,16 +8,21 @@ import { openTestbed, terminateChild } from './testbed.ts';
 
 const IN_FLIGHT = 200;
 const BATCH = 5_000;
-/** Per host, so that each of three hosts has JIT-compiled as much code as a single host. */
+/** Per host, so that each of several hosts has JIT-compiled as much code as a single host. */
 const WARM_UP_PODS = 4_000;
 const SETTLE_MS = 30_000;
 /** Time for the hosts to balance the shards. */
 const BALANCE_MS = 5_000;
 
-/** `host-scaling`: the busiest of three hosts. The baseline is a single host. */
+/** `host-scaling`: the busiest of three hosts, and of six. The baseline is a single host. */
 export async function hostScaling(): Promise<Figure[]> {
   const baseline = await measureBusiestHost(1);
-  return [{ name: 'host-scaling', value: await measureBusiestHost(3), unit: 'CPU ms/pod', baseline }];
+  const figures: Figure[] = [];
+  for (const count of [3, 6]) {
+    const value = await measureBusiestHost(count);
+    figures.push({ name: `host-scaling-${count}`, value, unit: 'CPU ms/pod', baseline });
+  }
+  return figures;
 }
 
 async function measureBusiestHost(count: number): Promise<number> {
