@@ -49,7 +49,7 @@ export interface Sender {
   readonly epoch?: number;
   /** Stops the retries once it returns false, such as when the sender has moved to another host. */
   readonly shouldContinue?: () => boolean;
-  /** Called when nobody subscribes to the mailbox. It ends the retries by throwing. */
+  /** Called when the mailbox has no subscriber. It ends the retries by throwing. */
   readonly onNoResponders?: () => Promise<void>;
   /** Overrides the default timeout of the whole request. */
   readonly withinMs?: number;
