@@ -52,6 +52,7 @@ export const containerMachine = containerSetup.createMachine({
     // the image.
     pulling: {
       entry: { type: 'ensureImage', params: ({ context }) => ({ attempt: context.restarts }) },
+      after: { slowPull: { actions: 'endReplacement' } },
       on: {
         'image.ready': { target: 'creating', actions: 'setImageRef' },
         'image.failed': { target: 'pullBackOff', actions: 'setPullFailure' },

@@ -16,6 +16,8 @@ export const MIN_GRACE_SECONDS = 2;
 export const BACK_OFF_RESET_MS = 600_000;
 /** Delay before retrying after a runtime or configuration error, as in Kubernetes. */
 export const CONFIG_RETRY_MS = 10_000;
+/** A container whose new image takes longer than this to pull is reported as not ready. */
+export const SLOW_PULL_MS = 10_000;
 
 /** One run of a container, as last seen in the runtime. Times are epoch milliseconds, 0 when unknown. */
 export interface Observation {
@@ -91,6 +93,8 @@ export interface ContainerContext {
   readonly isUnhealthy: boolean;
   /** The container is being stopped for a new image. It restarts regardless of its policy. */
   readonly isOutdated?: boolean;
+  /** The next run replaces one that was stopped for a new image, and its pull has not been slow. */
+  readonly isReplacement?: boolean;
   readonly exitEventReceived: boolean;
   readonly restartDelayMs: number;
 }

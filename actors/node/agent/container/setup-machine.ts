@@ -15,6 +15,7 @@ import {
   MIN_GRACE_SECONDS,
   type ProbeResults,
   PULL_BACK_OFF_MS,
+  SLOW_PULL_MS,
   secondsLeft,
   withObservation,
 } from './run.ts';
@@ -119,6 +120,7 @@ export const containerSetup = setup({
     prepareRestart: assign(({ context }) => ({
       ...NEW_RUN_FLAGS,
       ...CLEARED_TERMINATION,
+      isReplacement: context.isOutdated,
       restarts: context.restarts + 1,
       crashCount: context.crashCount + 1,
       last: context.current,
@@ -126,6 +128,7 @@ export const containerSetup = setup({
       exitEventReceived: false,
       inspections: 0,
     })),
+    endReplacement: assign({ isReplacement: undefined }),
     countInspection: assign({ inspections: ({ context }) => context.inspections + 1 }),
     setExitEvent: assign({ exitEventReceived: true }),
     setStopRequested: assign({ isStopRequested: true }),
@@ -175,6 +178,7 @@ export const containerSetup = setup({
     pullRetry: ({ context }) => backOff(context.pulls - 1, PULL_BACK_OFF_MS, MAX_BACK_OFF_MS),
     crashRetry: ({ context }) => context.restartDelayMs,
     configRetry: CONFIG_RETRY_MS,
+    slowPull: SLOW_PULL_MS,
     inspectRetry: ({ context }) => backOff(context.inspections, 100, 10_000),
     graceOver: ({ context }) => (context.graceSeconds ?? 0) * 1_000,
     stopRetry: ({ context }) => (context.graceSeconds ?? 0) * 1_000 + 30_000,

@@ -46,6 +46,18 @@ function isAwaitingReplacement({ current, isOutdated, isStopRequested }: Contain
   return isOutdated === true && !isStopRequested && current?.state === 'running';
 }
 
+/**
+ * True from the exit of a container that has a new image until its replacement runs or fails to start. kubelet does all
+ * that in one sync and reports nothing in between, so the pod stays Ready. A replacement that has to pass a probe or a
+ * hook makes it unready in any case.
+ */
+export function isBeingReplaced({ value, context }: State<ContainerContext>): boolean {
+  if (!context.isReplacement || context.isStopRequested) return false;
+  const { hasReadinessProbe, hasStartupProbe, hasPostStart } = context.settings;
+  if (hasReadinessProbe || hasStartupProbe || hasPostStart) return false;
+  return value === 'pulling' || value === 'creating' || value === 'starting';
+}
+
 function notStarted(container: Container, reason: string): ContainerStatus {
   return {
     name: container.name,

@@ -10,7 +10,7 @@ import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 import type { State } from '../../../kernel/activation/step.ts';
 import type { ContainerContext } from '../container/run.ts';
-import { containerStatusOf } from '../container/status.ts';
+import { containerStatusOf, isBeingReplaced } from '../container/status.ts';
 import {
   disruptionCondition,
   hasRun,
@@ -78,9 +78,16 @@ function isTerminating({ state }: PodView): boolean {
 }
 
 function statusesOf(view: PodView, containers: readonly Container[], placeholder: string): ContainerStatus[] {
-  return containers.map((container) =>
-    containerStatusOf(container, view.containers.get(container.name), placeholder),
-  );
+  return containers.map((container) => {
+    const state = view.containers.get(container.name);
+    const kept = state && isBeingReplaced(state) ? readyStatusIn(view.before, container.name) : undefined;
+    return kept ?? containerStatusOf(container, state, placeholder);
+  });
+}
+
+function readyStatusIn(status: PodStatus | undefined, container: string): ContainerStatus | undefined {
+  const all = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  return all.find(({ name, ready }) => name === container && ready);
 }
 
 /**

@@ -4,7 +4,8 @@ import { agentFixture, aPod } from '../../../support/fake-host.ts';
 const debug = (image: string) => ({ ephemeralContainers: [{ name: 'debug', image }] });
 
 async function setup(container: object = {}, spec: object = {}) {
-  const images = { nginx: {}, httpd: {}, failing: { run: () => ({ exitAfterMs: 100, exitCode: 3 }) } };
+  const failing = { run: () => ({ exitAfterMs: 100, exitCode: 3 }) };
+  const images = { nginx: {}, httpd: {}, failing, large: { pullMs: 2_000 }, huge: { pullMs: 12_000 } };
   const { clock, host, start, runtime } = agentFixture({ runtime: { images } });
   let agent = await start();
   await clock.until(agent.ready);
@@ -25,7 +26,7 @@ async function setup(container: object = {}, spec: object = {}) {
     return after(agent.ready);
   };
   await update({});
-  return { update, restart, after, host, runtime };
+  return { update, restart, after, host, runtime, clock };
 }
 
 test('an ephemeral container is not restarted and does not affect the pod', async () => {
@@ -75,6 +76,31 @@ test.each([
   const expected = [{ image: expect.stringContaining('httpd'), ready: true, restartCount }];
   expect((await update({ image: 'httpd' })).containerStatuses).toMatchObject(expected);
   expect((await restart()).containerStatuses).toMatchObject(expected);
+});
+
+test.each([
+  ['is pulled', 'large', {}, ['True 0', 'True 1']],
+  ['takes long to pull', 'huge', {}, ['True 0', 'False 1', 'True 1']],
+  ['cannot be pulled', 'NOT A NAME', {}, ['True 0', 'False 1']],
+  [
+    'has a postStart hook',
+    'large',
+    { lifecycle: { postStart: { sleep: { seconds: 1 } } } },
+    ['True 0', 'False 1', 'True 1'],
+  ],
+])('Ready and the restart count while a new image %s', async (_, image, container, expected) => {
+  const { update, host, clock } = await setup(container);
+  const before = host.reportsOf('web').length;
+  await update({ image });
+  await clock.advance(15_000);
+  const reported = host
+    .reportsOf('web')
+    .slice(before - 1)
+    .map(({ status }) => {
+      const ready = status.conditions!.find(({ type }) => type === 'Ready')!;
+      return `${ready.status} ${status.containerStatuses![0]!.restartCount}`;
+    });
+  expect(reported.filter((one, at) => one !== reported[at - 1])).toEqual(expected);
 });
 
 test('a deadline that is set later fails the pod', async () => {
