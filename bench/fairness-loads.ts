@@ -1,6 +1,7 @@
 // The loads of the `fairness` benchmark. Each runs in its own process until it is terminated.
 import { Agent, request } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createSecureContext } from 'node:tls';
 import { HEADER } from '../messaging/envelope.ts';
 import type { Bus } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
@@ -19,7 +20,7 @@ type Send = (path: string, body?: string) => Promise<number>;
 
 interface Load {
   readonly clients: number;
-  /** The pause between the requests of one client, unless it got a 429. */
+  /** The pause between the requests of one client, unless it got a 429 or its connection failed. */
   readonly pauseMs: number;
   request(send: Send, bus: Bus, access: Access): Promise<number>;
 }
@@ -98,15 +99,20 @@ export function startLoad(name: string, access: Access, bus: Bus): Record<number
     for (;;) {
       const code = await load.request(send, bus, access).catch(() => 0);
       codes[code] = (codes[code] ?? 0) + 1;
-      await sleep(code === 429 ? RETRY_MS : load.pauseMs);
+      await sleep(code === 429 || code === 0 ? RETRY_MS : load.pauseMs);
     }
   };
   for (let index = 0; index < load.clients; index += 1) void client(index);
   return codes;
 }
 
-export function httpsClient({ server, authority, token }: Omit<Access, 'credentialWithoutRole'>): Send {
-  const agent = new Agent({ keepAlive: true, ca: authority });
+/** Takes its connections in turn, so that none of them is closed as idle. */
+export function httpsClient(
+  { server, authority, token }: Omit<Access, 'credentialWithoutRole'>,
+  maxSockets = Number.POSITIVE_INFINITY,
+): Send {
+  const secureContext = createSecureContext({ ca: authority });
+  const agent = new Agent({ keepAlive: true, scheduling: 'fifo', maxSockets, secureContext });
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
   return (path, body) =>
     new Promise((resolve, reject) => {

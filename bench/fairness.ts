@@ -1,5 +1,6 @@
 // Measures what one team's load does to another team's requests, on one host with its gateway.
 import type { ChildProcess } from 'node:child_process';
+import { getPriority, setPriority } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { UserCredentials } from '../daemon/user-credentials.ts';
@@ -11,6 +12,10 @@ import { CLUSTER, nextChildMessage, openTestbed, type Testbed, terminateChild } 
 
 const SECONDS = Number(process.env.BENCH_SECONDS ?? 15);
 const INTERVAL_MS = 10;
+/** The quiet team opens them beforehand. Otherwise each stall would make it start a burst of TLS handshakes. */
+const CONNECTIONS = 8;
+/** The load's own CPU time would be spent on another machine. */
+const LOAD_NICE_INCREMENT = 10;
 const OWN_OBJECT = '/api/v1/namespaces/quiet/configmaps/small';
 
 interface HostReport {
@@ -34,12 +39,12 @@ export async function fairness(): Promise<Figure[]> {
   const [quiet, noisy, nobody] = [await issue('quiet'), await issue('noisy'), await issue('nobody')];
   await createTeams(client);
   const { server, authority } = await reportOf(host);
-  const send = httpsClient({ server, authority, token: quiet.secret });
+  const send = httpsClient({ server, authority, token: quiet.secret }, CONNECTIONS);
   const read = async () => {
     const code = await send(OWN_OBJECT);
     if (code !== 200) throw new Error(`the quiet team's read got ${code}`);
   };
-  for (let warm = 0; warm < 2_000; warm += 1) await read();
+  for (let warm = 0; warm < 250; warm += 1) await Promise.all(Array.from({ length: CONNECTIONS }, read));
   const access = { server, authority, token: noisy.secret, credentialWithoutRole: nobody.credential.id };
   const figures: Figure[] = [];
   for (const load of process.env.BENCH_LOADS?.split(',') ?? Object.keys(LOADS))
@@ -60,6 +65,7 @@ async function measureLoad(
 ): Promise<Figure[]> {
   const baseline = await latencies(read);
   const noise = await testbed.spawn('noise', JSON.stringify({ load, access }));
+  setPriority(noise.pid!, Math.min(getPriority() + LOAD_NICE_INCREMENT, 19));
   const loaded = await latencies(read);
   noise.send('report');
   const codes = (await nextChildMessage(noise, 'noise')) as Record<string, number>;

@@ -10,6 +10,7 @@ import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { DEFAULT_RETENTION } from '../actors/kernel/store/retention.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
+import { workerThread } from '../daemon/worker/worker-thread.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import type { Trace } from '../messaging/ports.ts';
@@ -69,7 +70,7 @@ if (part === 'host') {
     if (message.includes('releasing all shards')) counts.releases += 1;
   };
   const trace = { log, with: (): Trace => trace } as Trace;
-  const { world, gatewayWorld } = withLocalCalls({ ...connected, trace });
+  const { world, gatewayWorld } = withLocalCalls({ ...connected, trace, worker: workerThread() });
   world.bus.onStatus((status) => {
     if (status === 'disconnected') counts.disconnects += 1;
   });

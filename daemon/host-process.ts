@@ -18,6 +18,7 @@ import { diskGauge } from './nats-server/disk-space.ts';
 import { startSigningHandlers } from './signing-handlers.ts';
 import { type ClusterPlan, readPlan, statePaths } from './state-directory.ts';
 import { startTracing } from './tracing/start.ts';
+import { workerThread } from './worker/worker-thread.ts';
 
 /** The time limit for handing over shards. After it, another host takes them over anyway. */
 const STOP_MS = 7_000;
@@ -63,7 +64,8 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const stopping = new AbortController();
   try {
     audit = options.audit && openAuditLog(options.audit, context.cluster, connected.world);
-    const { world, gatewayWorld } = withLocalCalls({ ...connected.world, tracer: tracing?.tracer, audit });
+    const ports = { ...connected.world, tracer: tracing?.tracer, audit, worker: workerThread() };
+    const { world, gatewayWorld } = withLocalCalls(ports);
     await checkSameStore(world, context.cluster);
     const host = await startHost({
       world,

@@ -4,10 +4,11 @@ import { paced } from '../actors/kernel/admission/pacing.ts';
 import { type FairQueue, type Release, tooMany } from '../messaging/flow-control/fair-queue.ts';
 import { FlowControl, LARGE_BYTES, tenantOf } from '../messaging/flow-control/flow-control.ts';
 import { Ticket } from '../messaging/flow-control/ticket.ts';
-import type { Clock } from '../messaging/ports.ts';
+import type { Clock, TaskWorker } from '../messaging/ports.ts';
 import { isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import type { Flow } from '../schemas/flow-control/classifier.ts';
 import { Connections } from './connections.ts';
+import { Handshakes } from './handshakes.ts';
 import type { GatewayLimits } from './limits.ts';
 import type { Socket } from './server.ts';
 
@@ -21,7 +22,9 @@ interface Account {
 
 export class GatewayFlowControl extends FlowControl {
   readonly limits: GatewayLimits;
+  readonly worker: TaskWorker | undefined;
   readonly connections: Connections;
+  readonly handshakes: Handshakes;
   /** The lists and starting watches that hold a page. */
   readonly pages: FairQueue;
   /** The lists that hold several pages. */
@@ -30,10 +33,12 @@ export class GatewayFlowControl extends FlowControl {
   readonly pageReads: FairQueue;
   readonly accounts = new Map<string, Account>();
 
-  constructor(clock: Clock, limits: GatewayLimits) {
+  constructor(clock: Clock, limits: GatewayLimits, worker?: TaskWorker) {
     super({ clock, streams: limits.streams, flush: () => clock.sleep(0) });
     this.limits = limits;
+    this.worker = worker;
     this.connections = new Connections(this, limits);
+    this.handshakes = new Handshakes(this, limits.handshakeQueueMs);
     const lists = (subject: string, count: number) =>
       this.queue('lists', { subject, capacity: () => count, overcommits: true, lengths: () => LIST_QUEUES });
     this.pages = lists('lists in progress', limits.lists);
@@ -89,6 +94,15 @@ export class RequestLimiter {
     this.ticket.leaveSeat();
   }
 
+  get isContended(): boolean {
+    return this.control.isContended(this.ticket.tenant);
+  }
+
+  /** Runs one piece of a large response. */
+  pace<T>(work: () => T): T | Promise<T> {
+    return this.control.pacer.run(this.ticket.tenant, work);
+  }
+
   beforeBody(bytes: number): Promise<void> | undefined {
     return this.ticket.startTurn(bytes);
   }
@@ -97,7 +111,7 @@ export class RequestLimiter {
   async decode<T>(bytes: number, work: () => T): Promise<T> {
     // A chunked body has not had its turn yet.
     await this.ticket.startTurn(bytes);
-    return paced(this.control.clock, this.account, work);
+    return paced(this.control, this.account, work, this.ticket.tenant);
   }
 
   /** Call it before each page that is kept until the response is sent. */

@@ -2,7 +2,7 @@
 // translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
 import type { AuditLog } from '../messaging/audit/log.ts';
 import type { Client } from '../messaging/client/index.ts';
-import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import type { Clock, Random, TaskWorker, Trace } from '../messaging/ports.ts';
 import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { Tracer } from '../messaging/telemetry/tracer.ts';
 import { audited } from './audit.ts';
@@ -31,6 +31,8 @@ export interface GatewayOptions {
   readonly tracer?: Tracer;
   /** Hosts record the requests of `client` too, unless its sender is `GATEWAY_SENDER`. */
   readonly audit?: AuditLog;
+  /** @internal Parses long YAML bodies. */
+  readonly worker?: TaskWorker;
   readonly limits?: Partial<GatewayLimits>;
 }
 
@@ -56,7 +58,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const shutdown = sharedAbortController();
   const aggregation = new Aggregation({ client, random }, tls.proxyClient);
-  const flowControl = new GatewayFlowControl(clock, limits);
+  const flowControl = new GatewayFlowControl(clock, limits, options.worker);
   const telemetry = new GatewayTelemetry(client, options.tracer, flowControl);
   const routes = createRoutes({ client, clock, random, limits }, aggregation, telemetry);
   const world = { client, routes, clock, trace, limits, flowControl, shutdown: shutdown.signal };
@@ -67,7 +69,10 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     clock,
     trace,
     limits,
-    onConnection: (socket) => flowControl.connections.add(socket),
+    onConnection: (socket, startTls) => {
+      flowControl.connections.add(socket);
+      flowControl.handshakes.add(socket, startTls);
+    },
     onRequest: (request, response) =>
       void telemetry.observe(request, response, (requestClient) =>
         audited(audit, request, response, () =>

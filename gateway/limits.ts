@@ -14,6 +14,8 @@ export const GATEWAY_LIMITS = {
   quietMs: 30_000,
   /** All connections; see connections.ts. */
   connections: 8_192,
+  /** The longest wait of a connection for its TLS handshake; see handshakes.ts. */
+  handshakeQueueMs: 30_000,
   /** The watches and other streams of limited users. Of this and the next three, one user gets half of what is free. */
   streams: 4_096,
   /** The lists in progress, which hold a page of up to 1 MiB each. */

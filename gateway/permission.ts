@@ -9,6 +9,7 @@ import {
   untilRevoked,
 } from '../messaging/access.ts';
 import { Client } from '../messaging/client/index.ts';
+import { ABORTED } from '../messaging/shared-abort.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import { type Flow, FlowClassifier } from '../schemas/flow-control/classifier.ts';
 import { requestAttributes } from './attributes.ts';
@@ -87,7 +88,7 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
   }
   const callerClient = new Client({ ...client.raw.requester, cluster: client.cluster, onBehalfOf: identity });
   const release = () => {
-    ended.abort();
+    ended.abort(ABORTED);
     void callerClient.close();
   };
   return { user: identity, client: Object.assign(callerClient, { kinds: client.kinds }), flow, release };

@@ -5,6 +5,7 @@ import type { Client } from '../messaging/client/index.ts';
 import { combineSignals } from '../messaging/client/signals.ts';
 import { asTroupeError } from '../messaging/envelope.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
+import { ABORTED } from '../messaging/shared-abort.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { auditResponse } from './audit.ts';
 import { type GatewayFlowControl, RequestLimiter } from './flow-control.ts';
@@ -97,7 +98,7 @@ function mustClose(
 function closeSignal(response: ServerResponse): AbortSignal {
   const closed = new AbortController();
   if (response.destroyed) closed.abort();
-  else response.once('close', () => closed.abort());
+  else response.once('close', () => closed.abort(ABORTED));
   return closed.signal;
 }
 

@@ -2,8 +2,7 @@
 // written as a Kubernetes Status. A slow client cannot exhaust memory: it is disconnected after `limits.unreadMs`
 // without reading, or when more than `limits.unreadBytes` are buffered.
 
-import { promisify } from 'node:util';
-import { gzip } from 'node:zlib';
+import { createGzip } from 'node:zlib';
 import { statusOf } from '../messaging/envelope.ts';
 import { isRefusal } from '../messaging/outcome.ts';
 import type { Clock } from '../messaging/ports.ts';
@@ -20,8 +19,8 @@ export interface JsonResponse {
   readonly status?: number;
   /** An API object, serialized as JSON. */
   readonly value: unknown;
-  /** Sent instead of `value`. */
-  readonly json?: Buffer;
+  /** Sent instead of `value`, in parts, because joining a long list would block the event loop. */
+  readonly json?: readonly Uint8Array[];
   /** Default `application/json`. */
   readonly type?: string;
   readonly warnings?: readonly string[];
@@ -66,9 +65,9 @@ export interface WriteContext {
   readonly limiter?: RequestLimiter;
 }
 
-const gzipAsync = promisify(gzip);
-/** The number of bytes written between backpressure checks. */
+/** The number of bytes written between backpressure checks, and the same while other tenants are active. */
 const CHUNK_BYTES = 256 * 1_024;
+const CONTENDED_CHUNK_BYTES = 64 * 1_024;
 /** A body up to this size fits in the socket's buffer, and is sent with its headers in one write. */
 const SMALL_BYTES = 16 * 1_024;
 
@@ -96,22 +95,41 @@ export async function writeResponse(result: GatewayResponse, context: WriteConte
 
 async function writeJson(result: JsonResponse, context: WriteContext): Promise<void> {
   const { status = 200, value, type, warnings, headers = {} } = result;
-  const { response, acceptEncoding, limits } = context;
-  const json = result.json ?? Buffer.from(JSON.stringify(value));
-  const isCompressed = json.length >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
-  const body = isCompressed ? await gzipAsync(json, { level: 1 }) : json;
+  const { response, acceptEncoding, limits, limiter } = context;
+  const json = result.json ?? [Buffer.from(JSON.stringify(value))];
+  const isCompressed = sizeOf(json) >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
+  const body = isCompressed ? await compressed(json) : json;
+  const bytes = sizeOf(body);
   response.setHeader('Content-Type', type ?? 'application/json');
   response.setHeader('Cache-Control', 'no-cache, private');
-  response.setHeader('Content-Length', body.length);
+  response.setHeader('Content-Length', bytes);
   for (const [name, text] of Object.entries(headers)) response.setHeader(name, text);
   if (isCompressed) response.setHeader('Content-Encoding', 'gzip');
   if (warnings && warnings.length > 0) response.setHeader('Warning', warnings.map(warningOf));
   response.writeHead(status);
-  if (body.length <= SMALL_BYTES) return void response.end(body);
-  context.limiter?.setUnread(body.length);
+  if (bytes <= SMALL_BYTES) return void response.end(body.length === 1 ? body[0] : Buffer.concat(body));
+  limiter?.setUnread(bytes);
   const { send } = responseStream(context);
-  for (let at = 0; at < body.length; at += CHUNK_BYTES) await send(body.subarray(at, at + CHUNK_BYTES));
+  for (const part of body) await send(part);
   response.end();
+}
+
+function sizeOf(parts: readonly Uint8Array[]): number {
+  return parts.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** Compresses on the thread pool. */
+function compressed(parts: readonly Uint8Array[]): Promise<Uint8Array[]> {
+  const gzip = createGzip({ level: 1, chunkSize: CONTENDED_CHUNK_BYTES });
+  for (const part of parts) gzip.write(part);
+  const chunks: Uint8Array[] = [];
+  return new Promise((resolve, reject) => {
+    gzip.on('data', (chunk: Buffer) => chunks.push(chunk));
+    gzip
+      .on('error', reject)
+      .on('end', () => resolve(chunks))
+      .end();
+  });
 }
 
 /** Converts any error to a Status response. The details of an unexpected error go only to the log. */
@@ -144,9 +162,30 @@ function responseStream({ response, clock, limits, limiter }: WriteContext): Res
     if (response.destroyed || response.writableEnded) throw streamBroken('the client disconnected');
     return response.write(chunk);
   };
+  // Without the cork, the bytes would be encrypted and sent only after the pacer has measured the write.
+  const putNow = (chunk: string | Uint8Array): boolean => {
+    response.cork();
+    try {
+      put(chunk);
+    } finally {
+      response.uncork();
+    }
+    return !response.writableNeedDrain;
+  };
+  const sendChunk = async (chunk: string | Uint8Array) => {
+    const isLarge = limiter && chunk.length > SMALL_BYTES;
+    const hasRoom = isLarge ? await limiter.pace(() => putNow(chunk)) : put(chunk);
+    if (!hasRoom && response.writableNeedDrain) await drained(response, clock, limits.unreadMs);
+  };
   return {
     async send(chunk) {
-      if (!put(chunk)) await drained(response, clock, limits.unreadMs);
+      const bytes = typeof chunk === 'string' && chunk.length > SMALL_BYTES ? Buffer.from(chunk) : chunk;
+      if (typeof bytes === 'string') return sendChunk(bytes);
+      for (let at = 0; at < bytes.length; ) {
+        const start = at;
+        at += limiter?.isContended ? CONTENDED_CHUNK_BYTES : CHUNK_BYTES;
+        await sendChunk(bytes.subarray(start, at));
+      }
     },
     push(chunk) {
       put(chunk);

@@ -37,8 +37,8 @@ export interface ServerOptions {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly limits: GatewayLimits;
-  /** Called for each TCP connection, before its TLS handshake. */
-  readonly onConnection: (socket: Socket) => void;
+  /** Called for each TCP connection. Its TLS handshake begins with `startTls`. */
+  readonly onConnection: (socket: Socket, startTls: () => void) => void;
   readonly onRequest: (request: IncomingMessage, response: ServerResponse) => void;
   /** The handler must close the socket. */
   readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
@@ -73,7 +73,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     keepAlive: true,
     keepAliveInitialDelay: limits.quietMs,
   });
-  server.on('connection', options.onConnection);
+  deferHandshakes(server, options.onConnection);
   const sockets = new Set<TLSSocket>();
   const clients = new ClientCertificates(tls);
   server.prependListener('secureConnection', (socket) => {
@@ -103,6 +103,18 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     },
     close: () => shutDown(server, sockets, inFlight, options),
   };
+}
+
+/** A TLS server wraps each TCP connection in its own `connection` listener, with the bytes that have arrived by then. */
+function deferHandshakes(server: Server, onConnection: ServerOptions['onConnection']): void {
+  const wrappers = server.listeners('connection');
+  server.removeAllListeners('connection').on('connection', (socket: Socket) => {
+    socket.on('error', () => {});
+    onConnection(socket, () => {
+      if (!server.listening || socket.destroyed) socket.destroy();
+      else for (const wrap of wrappers) wrap.call(server, socket);
+    });
+  });
 }
 
 function contextOf({ certificate, key, clientAuthority }: Tls) {

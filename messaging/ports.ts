@@ -2,6 +2,7 @@
 // the simulated ones in `memory/`. Both pass the same conformance specs, and code that uses a port does not know which
 // adapter it has.
 
+import type { TaskCall } from '../schemas/custom/costly.ts';
 import type { TroupeError } from '../schemas/errors.ts';
 import type { AuditLog } from './audit/log.ts';
 import type { JetStream } from './jetstream.ts';
@@ -311,6 +312,11 @@ export interface Trace {
   with(fields: Record<string, unknown>): Trace;
 }
 
+/** Runs tasks on another thread. Errors: those of the task, `TOO_MANY_REQUESTS`, `UNAVAILABLE`. */
+export interface TaskWorker {
+  run(call: TaskCall, tenant: string): Promise<unknown>;
+}
+
 /** The dependencies injected into a host or agent. */
 export interface World {
   /** Time is virtual, so nothing may wait for a real server. Webhooks are skipped with a warning. */
@@ -326,4 +332,6 @@ export interface World {
   readonly tracer?: Tracer;
   /** @internal Absent when there is no audit log. */
   readonly audit?: AuditLog;
+  /** @internal Absent in a simulation and in an embedded cluster, which validate on the calling thread. */
+  readonly worker?: TaskWorker;
 }

@@ -123,7 +123,7 @@ export class Findings {
   }
 
   /** Adds the findings for the part of the object at `path`. */
-  include(path: string, { causes, warnings }: Findings): void {
+  include(path: string, { causes, warnings }: Pick<Findings, 'causes' | 'warnings'>): void {
     for (const text of warnings) this.warn(child(path, text));
     for (const { reason, field, message } of causes) this.add(reason, child(path, field), message);
   }

@@ -97,7 +97,11 @@ async function bundleCommand(root, build) {
   const { metafile } = await build({
     ...SHARED,
     absWorkingDir: root,
-    entryPoints: { main: 'cli/main.ts', 'sim-worker': 'cli/sim/sim-worker.ts' },
+    entryPoints: {
+      main: 'cli/main.ts',
+      'sim-worker': 'cli/sim/sim-worker.ts',
+      'task-worker': 'daemon/worker/task-worker.ts',
+    },
     outdir,
     splitting: true,
     format: 'esm',

@@ -1,6 +1,8 @@
 // Authorizes a request of a limited NATS credential, and builds the request that is forwarded to the NATS API.
+
 import { USER_SENDER } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
+import { tenantOf } from '../../messaging/flow-control/flow-control.ts';
 import type { Message } from '../../messaging/ports.ts';
 import { parseApi } from '../../messaging/subjects.ts';
 import { userHeader } from '../../messaging/user-header.ts';
@@ -47,7 +49,7 @@ export async function authorizedRequest(
   const { verb, plural } = address;
   // Parsing is costly, so a body is read before authorization only if the permission depends on it.
   const json = isPermissionInBody(verb)
-    ? withPacedJsonBody(host.world.clock, host, given, MAX_OPTIONS_YAML_BYTES)
+    ? withPacedJsonBody(host.world, host, given, { tenant: tenantOf(user), maxBytes: MAX_OPTIONS_YAML_BYTES })
     : given;
   const message = 'then' in json ? await json : json;
   const headers: Record<string, string> = { [HEADER.user]: userHeader(user), [HEADER.from]: USER_SENDER };

@@ -1,8 +1,15 @@
 // Decides whether an admission webhook or policy applies to a request: by its rules, selectors and match conditions.
 
 import { OBJECT_BUDGET, withinBudget, withoutCharge } from '../../schemas/custom/budget.ts';
-import { authorizer, type Check } from '../../schemas/custom/cel/authorizer.ts';
+import {
+  authorizer,
+  type Check,
+  type CheckData,
+  checkFrom,
+  lookupFor,
+} from '../../schemas/custom/cel/authorizer.ts';
 import { celValue, type Program } from '../../schemas/custom/cel.ts';
+import { runTask, type Task } from '../../schemas/custom/costly.ts';
 import {
   compileCondition,
   type Webhook,
@@ -62,13 +69,35 @@ export async function matchesSelectors(
   return selects(namespaceSelector, { ...namespace?.metadata.labels, 'kubernetes.io/metadata.name': name });
 }
 
-/** Throws when a condition fails to evaluate and no other is false. */
+type Conditions = NonNullable<Webhook['matchConditions']>;
+type Review = Record<string, unknown>;
+
+export const MATCH_CONDITIONS_TASK: Task<
+  Conditions,
+  { review: Review; access: CheckData },
+  boolean | string
+> = {
+  name: 'matchConditions',
+  run: (conditions, { review, access }, lookup) =>
+    evaluateConditions(conditions, review, checkFrom(access, lookup)),
+};
+
+/** Returns an error message if a condition fails to evaluate and no other is false. */
 export function matchesConditions(
-  { matchConditions = [] }: Webhook,
-  { object, oldObject, ...request }: Record<string, unknown>,
+  { matchConditions }: Webhook,
+  review: Review,
   access: Check,
-): boolean {
-  if (matchConditions.length === 0) return true;
+): boolean | string {
+  if (!matchConditions?.length) return true;
+  const input = { review, access: { user: access.user, target: access.target } };
+  return runTask(MATCH_CONDITIONS_TASK, matchConditions, input, lookupFor(access));
+}
+
+function evaluateConditions(
+  matchConditions: Conditions,
+  { object, oldObject, ...request }: Review,
+  access: Check,
+): boolean | string {
   const findings = new Findings();
   let isMatch = true;
   withinBudget(OBJECT_BUDGET, 'matchConditions', findings, () => {
@@ -98,6 +127,5 @@ export function matchesConditions(
       }
     });
   });
-  if (isMatch && !findings.clean) throw new Error(causesText(findings.causes));
-  return isMatch;
+  return isMatch && !findings.clean ? causesText(findings.causes) : isMatch;
 }

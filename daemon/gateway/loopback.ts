@@ -60,6 +60,7 @@ export async function serveOnLoopback(cluster: string, world: World): Promise<Lo
       trace,
       tracer: world.tracer,
       audit: world.audit,
+      worker: world.worker,
     });
     if (await publishAuthority(world, cluster, { certificate: certificates.authority, isTemporary: true })) {
       await publishAuthentication(client, certificates).catch(({ message }) =>

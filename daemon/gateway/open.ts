@@ -139,7 +139,7 @@ interface RunningGateway {
 
 async function open(task: GatewayTask, client: Client, attempt: number): Promise<RunningGateway> {
   const { paths, world, renewer, listen } = task;
-  const { clock, random, trace, tracer, audit } = world;
+  const { clock, random, trace, tracer, audit, worker } = world;
   // Loaded lazily, so that a starting host serves its actors first.
   const { startGateway } = await import('../../gateway/index.ts');
   const address = listen?.address ?? LOOPBACK;
@@ -147,7 +147,18 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
   const previousPort = attempt < SAME_PORT_ATTEMPTS ? savedPort(paths) : 0;
   const port = listen ? (listen.port ?? PORT) : previousPort;
   const tls = await renewer.issue(addresses);
-  const gateway = await startGateway({ client, address, port, tls, clock, random, trace, tracer, audit });
+  const gateway = await startGateway({
+    client,
+    address,
+    port,
+    tls,
+    clock,
+    random,
+    trace,
+    tracer,
+    audit,
+    worker,
+  });
   if (!listen) writePrivate(paths.apiPort, `${gateway.port}\n`);
   return { gateway, address };
 }

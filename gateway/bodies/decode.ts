@@ -1,16 +1,15 @@
 // Decodes request bodies of any supported media type into plain values. Does not validate them as objects.
 import { TroupeError } from '../../schemas/errors.ts';
 import { quote } from '../../schemas/findings.ts';
-import { parseManifests } from '../../schemas/manifest.ts';
-import { orThrow } from '../../schemas/or-throw.ts';
 import { isTooDeep, MAX_DEPTH } from '../../schemas/validate.ts';
+import { parseYamlBody } from '../../schemas/yaml/task.ts';
 import { duplicateKeys } from './duplicates.ts';
 import { decodeProtobuf } from './protobuf.ts';
 
 /** The same limit as in Kubernetes. A single object is further limited by the NATS maximum payload. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
 
-/** Parsing YAML blocks the event loop. Clients send JSON, so real YAML bodies are handwritten and small. */
+/** Parsing YAML is slow. Clients send JSON, so real YAML bodies are handwritten and small. */
 const MAX_YAML_BYTES = 128 * 1024;
 
 const PROTOBUF = 'application/vnd.kubernetes.protobuf';
@@ -78,13 +77,13 @@ function fromYaml(bytes: Uint8Array, onDuplicate?: OnDuplicate): unknown {
     const message = `the body has ${bytes.length} bytes of YAML; the limit is ${MAX_YAML_BYTES}, so use JSON`;
     throw new TroupeError('TOO_LARGE', message);
   }
-  const onWarning = (warning: string) => {
+  const { values, warnings } = parseYamlBody(text, 'the body');
+  for (const warning of warnings) {
     const [, line, key] = /^the body:(\d+): duplicate key (".*");/s.exec(warning) ?? [];
     if (key) onDuplicate?.(`line ${line}: key ${key} already set in map`);
-  };
-  const manifests = orThrow(parseManifests(text, 'the body', { onWarning }));
-  if (manifests.length !== 1) throw unreadableBody(`expected one object, found ${manifests.length}`);
-  return manifests[0]!.value;
+  }
+  if (values.length !== 1) throw unreadableBody(`expected one object, found ${values.length}`);
+  return values[0];
 }
 
 function textOf(bytes: Uint8Array): string {

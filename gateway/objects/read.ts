@@ -74,10 +74,10 @@ async function listPage(
 }
 
 /** Inserts the elements of JSON arrays into a list that ends with `"items":[]}`. */
-function withItems(empty: Uint8Array, arrays: readonly Uint8Array[]): Buffer {
+function withItems(empty: Uint8Array, arrays: readonly Uint8Array[]): Uint8Array[] {
   const elements = arrays.map((array) => array.subarray(1, -1)).filter(({ length }) => length > 0);
   const separated = elements.flatMap((bytes) => [COMMA, bytes]).slice(1);
-  return Buffer.concat([empty.subarray(0, -2), ...separated, empty.subarray(-2)]);
+  return [empty.subarray(0, -2), ...separated, empty.subarray(-2)];
 }
 
 /** Errors: `BAD_REQUEST`. */

@@ -3,6 +3,7 @@
 import type { Client, ObjectList } from '../../messaging/client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
+import { ABORTED } from '../../messaging/shared-abort.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -45,7 +46,7 @@ export async function watchObjects(
     type: 'application/json;stream=watch',
     async writeBody(stream) {
       const stopped = new AbortController();
-      const stop = () => stopped.abort();
+      const stop = () => stopped.abort(ABORTED);
       const timer = clock.after(durationMs, stop);
       request.signal.addEventListener('abort', stop);
       if (request.signal.aborted) stop();

@@ -11,7 +11,7 @@ import { HEADER } from '../envelope.ts';
 import type { ObjectHistory, PointInTime } from '../history.ts';
 import type { Clock } from '../ports.ts';
 import { Session } from '../session.ts';
-import { sharedAbortController } from '../shared-abort.ts';
+import { ABORTED, sharedAbortController } from '../shared-abort.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions } from '../verb-options.ts';
 import { DirectRoutes } from './direct-routes.ts';
@@ -317,7 +317,7 @@ export class Client implements AsyncDisposable {
 
   /** Closes the client's streams and pending requests. A bus that the caller supplied stays open. */
   async close(): Promise<void> {
-    this.#shutdown.abort();
+    this.#shutdown.abort(ABORTED);
     for (const stream of this.#facts) stream.close();
   }
 

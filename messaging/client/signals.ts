@@ -1,11 +1,11 @@
 // Helpers for combining and racing abort signals.
-import { sharedAbortController } from '../shared-abort.ts';
+import { ABORTED, sharedAbortController } from '../shared-abort.ts';
 
 /** Returns a signal that is aborted when either input is. `release` removes the listeners from both. */
 export function combineSignals(first: AbortSignal, second: AbortSignal | undefined) {
   if (!second) return { signal: first, release: () => {} };
   const combined = sharedAbortController();
-  const abort = () => combined.abort();
+  const abort = () => combined.abort(ABORTED);
   if (first.aborted || second.aborted) abort();
   first.addEventListener('abort', abort);
   second.addEventListener('abort', abort);

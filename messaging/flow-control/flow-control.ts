@@ -4,6 +4,7 @@ import { serviceAccountOf, type UserInfo } from '../../schemas/access/user.ts';
 import type { Clock } from '../ports.ts';
 import { type Family, family, LabeledCounter } from '../telemetry/metrics.ts';
 import { FairQueue, type FairQueueOptions } from './fair-queue.ts';
+import { Pacer } from './pacer.ts';
 import { PriorityLevels } from './priority-levels.ts';
 
 /** A request or response of this size is a transfer, and takes turns with the tenant's other ones. */
@@ -12,6 +13,13 @@ export const LARGE_BYTES = 64 * 1024;
 export const TURN_BYTES = 1024 * 1024;
 /** A turn ends after this long, so that a slow webhook or client does not hold up the next transfer. */
 export const MAX_TURN_MS = 1_000;
+/** Pages of lists and large responses are processed for this long at a time. */
+const SLICE_MS = 1;
+/**
+ * While another tenant is active, a slice or a handshake is followed by a pause this many times as long. A request needs
+ * several turns of the event loop, and should not have to wait in each of them.
+ */
+export const PAUSE_FACTOR = 3;
 /** A tenant counts as active for this long after a request. */
 const ACTIVE_MS = 1_000;
 const TRANSFER_QUEUES = { flowQueue: 4_096, levelQueue: 16_384 };
@@ -35,6 +43,8 @@ export class FlowControl {
   readonly levels: PriorityLevels;
   readonly streams: FairQueue;
   readonly transfers: FairQueue;
+  /** Its flows are tenants. */
+  readonly pacer: Pacer;
   private readonly flush: () => Promise<void>;
   private readonly rejected = new LabeledCounter('limit', 'priority_level');
   /** The last two tenants that sent requests. */
@@ -44,6 +54,8 @@ export class FlowControl {
   constructor({ clock, streams, flush }: FlowControlOptions) {
     this.clock = clock;
     this.flush = flush;
+    const pauseFactor = (tenant: string) => (this.isContended(tenant) ? PAUSE_FACTOR : 0);
+    this.pacer = new Pacer({ clock, sliceMs: SLICE_MS, pauseFactor });
     this.levels = new PriorityLevels(clock, (level) => this.rejected.add(['seats', level]));
     this.streams = this.queue('streams', { subject: 'open watches and streams', capacity: () => streams });
     this.transfers = this.queue('transfers', {
@@ -68,15 +80,21 @@ export class FlowControl {
     this.latest = { tenant, at: this.clock.monotonic() };
   }
 
+  /** Whether a tenant other than this one is active. By default, whether any two are. */
+  isContended(tenant = this.latest.tenant): boolean {
+    const other = tenant === this.latest.tenant ? this.previous : this.latest;
+    return this.clock.monotonic() - other.at < ACTIVE_MS;
+  }
+
   /**
    * Resolves when a tenant whose turn began at `since` may start the next one. While another tenant is active, the
-   * turn is followed by a pause of the same length. Never rejects.
+   * turn is followed by a pause `factor` times as long. Never rejects.
    */
-  async afterTurn(tenant: string, since: number): Promise<void> {
+  async afterTurn(tenant: string | undefined, since: number, factor = 1): Promise<void> {
     await this.flush().catch(() => {});
     const now = this.clock.monotonic();
-    const other = tenant === this.latest.tenant ? this.previous : this.latest;
-    if (now > since && now - other.at < ACTIVE_MS) await this.clock.sleep(Math.min(now - since, MAX_TURN_MS));
+    if (now > since && this.isContended(tenant))
+      await this.clock.sleep(Math.min(factor * (now - since), MAX_TURN_MS));
   }
 
   families(prefix: string): Family[] {

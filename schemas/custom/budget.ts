@@ -26,6 +26,8 @@ interface Pass {
 
 /** Validation is synchronous, so at most one pass is running. */
 let pass: Pass | undefined;
+/** A lower limit for the passes that start now. */
+let cap: { readonly budget: number; isExceeded: boolean } | undefined;
 
 /** Throws a CostError if the budget of the running pass is spent. Does nothing outside a pass. */
 export function charge(cost: number): void {
@@ -41,11 +43,26 @@ export function currentPass(): object | undefined {
 
 /** Runs `work` as one pass. A CostError that it throws is reported at `path`. */
 export function withinBudget(budget: number, path: string, findings: Findings, work: () => void): void {
+  const next = { remaining: Math.min(budget, cap?.budget ?? budget) };
   try {
-    runAs({ remaining: budget }, work);
+    runAs(next, work);
   } catch (error) {
     if (!(error instanceof CostError)) throw error;
     findings.forbidden(error.field ?? path, error.message);
+  } finally {
+    if (cap && next.remaining < 0) cap.isExceeded = true;
+  }
+}
+
+/** Runs `work` with at most `budget` for each of its passes. Returns undefined if one of them needed more. */
+export function withBudgetAtMost<T>(budget: number, work: () => T): { result: T } | undefined {
+  const outer = cap;
+  cap = { budget, isExceeded: false };
+  try {
+    const result = work();
+    return cap.isExceeded ? undefined : { result };
+  } finally {
+    cap = outer;
   }
 }
 

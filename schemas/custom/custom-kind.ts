@@ -1,5 +1,6 @@
 // Builds a Kind from a CustomResourceDefinition.
 import { describe } from '../describe.ts';
+import type { Cause } from '../errors.ts';
 import { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -8,10 +9,34 @@ import { sameJson } from '../same-json.ts';
 import { Shape } from '../shape.ts';
 import { actorNameErrors } from './actor-name.ts';
 import { OBJECT_BUDGET, withinBudget } from './budget.ts';
+import { runTask, type Task } from './costly.ts';
 import { type CustomResourceDefinition, type CustomVersion, HOSTED } from './definition.ts';
 import { descriptionOf, EMBEDDED, type JsonSchema } from './json-schema.ts';
 import { prune } from './prune.ts';
 import { Validator } from './validator.ts';
+
+interface RulesInput {
+  readonly value: unknown;
+  readonly old: unknown;
+  /** If true, only the transition rules run. */
+  readonly isTransition: boolean;
+}
+
+const validators = new WeakMap<JsonSchema, Validator>();
+
+/** Checks a custom resource against its schema and CEL rules. */
+export const RULES_TASK: Task<JsonSchema, RulesInput, Cause[]> = {
+  name: 'rules',
+  run(schema, { value, old, isTransition }) {
+    const validator = validators.get(schema) ?? new Validator();
+    validators.set(schema, validator);
+    const [root, findings] = [{ value, old, schema, path: '' }, new Findings()];
+    withinBudget(OBJECT_BUDGET, '<nil>', findings, () =>
+      isTransition ? validator.checkRules(root, findings) : validator.check(root, findings),
+    );
+    return findings.causes;
+  },
+};
 
 /** The storage version, with the served versions in `versions`, the preferred one first. */
 export function customKind(definition: CustomResourceDefinition): Kind {
@@ -51,7 +76,8 @@ function versionKind({ metadata, spec }: CustomResourceDefinition, version: Cust
   const { subresources = {}, deprecated, deprecationWarning } = version;
   const apiVersion = `${group}/${version.name}`;
   const schema: JsonSchema = { ...version.schema.openAPIV3Schema, [EMBEDDED]: true };
-  const validator = new Validator();
+  const check = (input: RulesInput, findings: Findings) =>
+    findings.include('', { causes: runTask(RULES_TASK, schema, input), warnings: [] });
   return {
     kind: names.kind,
     apiVersion,
@@ -75,14 +101,8 @@ function versionKind({ metadata, spec }: CustomResourceDefinition, version: Cust
     jsonSchema: version.schema.openAPIV3Schema,
     codec: codecFor(names.kind, schema),
     onRead: (object) => withSchemaApplied(object, schema),
-    rules: (value, findings, old) =>
-      withinBudget(OBJECT_BUDGET, '<nil>', findings, () =>
-        validator.check({ value, old, schema, path: '' }, findings),
-      ),
-    updateRules: (old, value, findings) =>
-      withinBudget(OBJECT_BUDGET, '<nil>', findings, () =>
-        validator.checkRules({ value, old, schema, path: '' }, findings),
-      ),
+    rules: (value, findings, old) => check({ value, old, isTransition: false }, findings),
+    updateRules: (old, value, findings) => check({ value, old, isTransition: true }, findings),
   };
 }
 

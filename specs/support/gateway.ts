@@ -11,6 +11,7 @@ import { startGateway } from '../../gateway/index.ts';
 import type { GatewayLimits } from '../../gateway/limits.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../library/cluster.ts';
 import type { Client } from '../../messaging/client/index.ts';
+import type { TaskWorker } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 
 const HOUR_MS = 3_600_000;
@@ -60,7 +61,11 @@ export async function startSpecGateway(
   return { ...gateway, cluster, close };
 }
 
-export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>): Promise<SpecGateway> {
+export async function gatewayOf(
+  client: Client,
+  limits?: Partial<GatewayLimits>,
+  worker?: TaskWorker,
+): Promise<SpecGateway> {
   const now = systemClock().now();
   const authority = await newAuthority('spec', now, HOUR_MS);
   const server = await newServerCertificate(authority, ['127.0.0.1'], now, HOUR_MS);
@@ -79,6 +84,7 @@ export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>)
     random: systemRandom(),
     trace: silentTrace,
     limits,
+    worker,
   });
   const agent = new Agent({ keepAlive: false });
   const open = (method: string, path: string, requestOptions: GatewayRequestOptions = {}) => {

@@ -92,6 +92,7 @@ const ENTRY_POINTS = [
   'lab/index.ts',
   'cli/main.ts',
   'cli/sim/sim-worker.ts',
+  'daemon/worker/task-worker.ts',
   'dashboard/app/main.tsx',
   'bench/main.ts',
   'bench/dns-server.ts',

@@ -1,6 +1,7 @@
 // ValidatingAdmissionPolicy and its binding: the plugin that finds the policies and parameters of a request, and
 // turns their violations into a denial or warnings.
 
+import { tenantOf } from '../../../messaging/flow-control/flow-control.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import {
@@ -104,7 +105,12 @@ async function enforceAll(request: AdmissionRequest, host: AdmissionHost): Promi
     for (const params of parameters) {
       const inputs = { object, oldObject, request: attributes, params, namespaceObject };
       const evaluate = () => violationsOf(policy, inputs, authorizerFor(host, attributes));
-      for (const violation of await paced(host.world.clock, policy, evaluate)) {
+      for (const violation of await paced(
+        host.world,
+        policy,
+        evaluate,
+        request.user && tenantOf(request.user),
+      )) {
         if (binding.validationActions.includes('Deny')) throw denial(request, source, violation);
         if (binding.validationActions.includes('Warn'))
           request.warn(`Validation failed for ${source}: ${violation.message}`);

@@ -1,8 +1,15 @@
 // Evaluates the CEL expressions of one ValidatingAdmissionPolicy for one request and one parameter object.
 
 import { OBJECT_BUDGET, withinBudget, withoutCharge } from '../../../schemas/custom/budget.ts';
-import { authorizer, type Check } from '../../../schemas/custom/cel/authorizer.ts';
+import {
+  authorizer,
+  type Check,
+  type CheckData,
+  checkFrom,
+  lookupFor,
+} from '../../../schemas/custom/cel/authorizer.ts';
 import { celValue, type Program } from '../../../schemas/custom/cel.ts';
+import { runTask, type Task } from '../../../schemas/custom/costly.ts';
 import {
   type AdmissionPolicy,
   compilePolicyExpression,
@@ -21,12 +28,21 @@ const MAX_MESSAGE = 4_096;
 
 const compiled = new WeakMap<Spec, Map<string, Program>>();
 
+type Inputs = Readonly<Record<string, unknown>>;
+
+export const POLICY_TASK: Task<Spec, { inputs: Inputs; access?: CheckData }, Violation[]> = {
+  name: 'policy',
+  run: (spec, { inputs, access }, lookup) =>
+    evaluatePolicy(spec, inputs, access && checkFrom(access, lookup)),
+};
+
 /** `inputs` are the CEL variables as JSON. An error counts as a violation unless `failurePolicy` is Ignore. */
-export function violationsOf(
-  spec: Spec,
-  inputs: Readonly<Record<string, unknown>>,
-  access?: Check,
-): Violation[] {
+export function violationsOf(spec: Spec, inputs: Inputs, access?: Check): Violation[] {
+  const data = access && { user: access.user, target: access.target };
+  return runTask(POLICY_TASK, spec, { inputs, access: data }, access && lookupFor(access));
+}
+
+function evaluatePolicy(spec: Spec, inputs: Inputs, access: Check | undefined): Violation[] {
   const violations: Violation[] = [];
   const onError = (message: string) => spec.failurePolicy === 'Ignore' || violations.push({ message });
   const findings = new Findings();
@@ -48,7 +64,7 @@ export function violationsOf(
 }
 
 /** A variable that fails to evaluate stays undefined, so only the expressions that read it fail. */
-function evaluator(spec: Spec, inputs: Readonly<Record<string, unknown>>, access?: Check): Evaluate {
+function evaluator(spec: Spec, inputs: Inputs, access?: Check): Evaluate {
   const programs = compiled.get(spec) ?? new Map<string, Program>();
   compiled.set(spec, programs);
   const variables = new Map<string, unknown>();

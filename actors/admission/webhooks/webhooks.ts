@@ -1,6 +1,6 @@
 // The two kinds of admission webhook configuration, and the plugins that call their webhooks.
 
-import * as E from 'fp-ts/lib/Either.js';
+import { tenantOf } from '../../../messaging/flow-control/flow-control.ts';
 import type { Untyped } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { REVIEW_VERSIONS } from '../../../schemas/extension/client-config.ts';
@@ -158,14 +158,13 @@ async function invoke(
   const skip = (skipReason: string) =>
     void request.warn(`admission webhook "${name}" was skipped: ${skipReason}`);
   // `failurePolicy` applies when a condition fails to evaluate, but not when the host is overloaded.
-  const matched = await paced(host.world.clock, hook, () =>
-    E.tryCatch(() => matchesConditions(hook, review, authorizerFor(host, review)), E.toError),
-  );
+  const evaluate = () => matchesConditions(hook, review, authorizerFor(host, review));
+  const matched = await paced(host.world, hook, evaluate, request.user && tenantOf(request.user));
   let response: Record<string, Untyped>;
   let patch: unknown[];
   try {
-    if (E.isLeft(matched)) throw matched.left;
-    if (!matched.right) return undefined;
+    if (typeof matched === 'string') throw new Error(matched);
+    if (!matched) return undefined;
     const callError = clientConfig.service && host.world.simulatedCallError?.(clientConfig.service);
     if (callError) throw new Error(callError);
     const skipReason = simulatedBackendReason(clientConfig, host);

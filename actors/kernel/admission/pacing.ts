@@ -1,48 +1,49 @@
-// Keeps a burst of costly validations from blocking a host. A budget limits each one, but they are synchronous, and
-// many in a row would delay heartbeats and every other request. Pacing only delays a validation and never changes its
-// result.
-import type { Clock } from '../../../messaging/ports.ts';
+// Keeps costly validations from blocking a host. One that takes more than about a millisecond runs on the host's worker
+// thread, if it has one. The others are paced, since many in a row would delay heartbeats and every other request.
+// Neither changes the result of a validation.
+import { Pacer } from '../../../messaging/flow-control/pacer.ts';
+import type { Clock, World } from '../../../messaging/ports.ts';
+import { Deferral, deferrable } from '../../../schemas/custom/costly.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
-/** How long the validations of one source may run before they yield to other work. */
-const SLICE_MS = 50;
+/** How long the validations of one source may run before they pause for the same time. */
+const SLICE_MS = 5;
 const MAX_WAIT_MS = 5_000;
 
-interface Lane {
-  busyMs: number;
-  pause?: Promise<void>;
-}
+const pacersByClock = new WeakMap<Clock, WeakMap<object, Pacer>>();
 
-const lanesByClock = new WeakMap<Clock, WeakMap<object, Lane>>();
-
-/** Runs `validate` when its `source`, such as a kind or a policy, is not paused. Errors: `TOO_MANY_REQUESTS`. */
-export async function paced<T>(clock: Clock, source: object, validate: () => T): Promise<T> {
-  const lane = laneOf(clock, source);
-  const queuedAt = clock.monotonic();
-  while (lane.pause) {
-    await lane.pause;
-    if (clock.monotonic() - queuedAt > MAX_WAIT_MS)
-      throw new TroupeError('TOO_MANY_REQUESTS', 'too many costly validations are waiting; try again later');
-  }
-  const startedAt = clock.monotonic();
-  try {
-    return validate();
-  } finally {
-    const tookMs = clock.monotonic() - startedAt;
-    lane.busyMs += tookMs;
-    // A pause as long as the last validation leaves half the time for other work, and barely slows cheap validations.
-    if (lane.busyMs > SLICE_MS) {
-      lane.busyMs = 0;
-      lane.pause = clock.sleep(Math.max(1, tookMs)).then(() => {
-        lane.pause = undefined;
+/**
+ * Runs `validate` when its `source`, such as a kind or a policy, is not paused. It runs again for each of its tasks that
+ * needs the worker thread. Tenants take turns. Errors: `TOO_MANY_REQUESTS`, `UNAVAILABLE`.
+ */
+export async function paced<T>(
+  { clock, worker }: Pick<World, 'clock' | 'worker'>,
+  source: object,
+  validate: () => T,
+  tenant = '',
+): Promise<T> {
+  const results: unknown[] = [];
+  for (;;) {
+    const queuedAt = clock.monotonic();
+    try {
+      return await pacerOf(clock, source).run(tenant, () => {
+        if (clock.monotonic() - queuedAt <= MAX_WAIT_MS)
+          return worker ? deferrable(results, validate) : validate();
+        throw new TroupeError(
+          'TOO_MANY_REQUESTS',
+          'too many costly validations are waiting; try again later',
+        );
       });
+    } catch (error) {
+      if (!(error instanceof Deferral)) throw error;
+      results.push(await worker!.run(error.call, tenant));
     }
   }
 }
 
-function laneOf(clock: Clock, source: object): Lane {
-  const lanes = lanesByClock.get(clock) ?? new WeakMap<object, Lane>();
-  const lane = lanes.get(source) ?? { busyMs: 0 };
-  lanesByClock.set(clock, lanes.set(source, lane));
-  return lane;
+function pacerOf(clock: Clock, source: object): Pacer {
+  const pacers = pacersByClock.get(clock) ?? new WeakMap<object, Pacer>();
+  const pacer = pacers.get(source) ?? new Pacer({ clock, sliceMs: SLICE_MS, pauseFactor: () => 1 });
+  pacersByClock.set(clock, pacers.set(source, pacer));
+  return pacer;
 }

@@ -2,7 +2,10 @@
 //
 //   merge and decode → mutating plugins → schema validation → validating plugins → decide → reserve
 import { asTroupeError } from '../../../messaging/envelope.ts';
+import { tenantOf } from '../../../messaging/flow-control/flow-control.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
+import { Deferral } from '../../../schemas/custom/costly.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -34,7 +37,7 @@ export async function admit(
   const stored = definition.kind;
   const oldObject = before && asServed(kind.convertAll ? await converted(before, kind) : before, kind);
   const current = loaded && { object: oldObject!, revision: loaded.revision, actor: loaded.record.actor };
-  const advance = startVerb(actor, { verb, body, options }, kind, current, host);
+  const advance = startVerb(actor, { verb, body, options }, kind, current, host, message.user);
   const warnings: string[] = [];
   const afterCommit: CommitListener[] = [];
   const request: PendingRequest = {
@@ -106,22 +109,35 @@ function startVerb(
   kind: Kind,
   current: Parameters<typeof performVerb>[1]['current'],
   { world }: ActivationHost,
+  user: UserInfo | undefined,
 ) {
   const stored = definition.kind;
   const nowMs = world.clock.now();
-  const steps = performVerb(write, {
+  const context = {
     id,
     definition: kind === stored ? definition : { ...definition, kind },
     current,
     now: timestamp(nowMs),
     nowMs,
     uid: current ? '' : world.random.uuid(),
-  });
+  };
+  let steps = performVerb(write, context);
   // Users write the schemas and rules of these kinds, so validating them can be expensive.
   const isPaced =
     kind.jsonSchema !== undefined || /^(apiextensions|admissionregistration)\./.test(kind.apiVersion);
-  return <T>(value?: unknown) =>
-    isPaced ? paced(world.clock, stored, () => resume<T>(steps, value)) : resume<T>(steps, value);
+  return <T>(value?: unknown) => {
+    if (!isPaced) return resume<T>(steps, value);
+    let attempts = 0;
+    const validate = () => {
+      // A task that was deferred to the worker thread has ended the generator.
+      if (attempts++ > 0) {
+        steps = performVerb(write, context);
+        resume(steps);
+      }
+      return resume<T>(steps, value);
+    };
+    return paced(world, stored, validate, user && tenantOf(user));
+  };
 }
 
 function decide(step: Step, outcome: VerbOutcome, { dryRun, options }: PendingRequest): Decision {
@@ -143,6 +159,6 @@ function withRequestErrors<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw asTroupeError(error);
+    throw error instanceof Deferral ? error : asTroupeError(error);
   }
 }

@@ -145,7 +145,7 @@ export class ApiService {
       span = this.telemetry.span(address, message);
       const waiting = gated.start();
       if (waiting) await waiting;
-      const json = withPacedJsonBody(clock, this, message);
+      const json = withPacedJsonBody(this.options.host.world, this, message, gated);
       const reply = await this.answer(address, 'then' in json ? await json : json, gated, span?.traceparent);
       const data = reply && (reply.data ?? encode(reply.value));
       sentBytes = data?.length ?? 0;
@@ -268,7 +268,7 @@ export class ApiService {
     const criteria = parseListCriteria(kind, namespace, options, name);
     const reply = isPastRead('list', options)
       ? { value: await this.pastReads.list(kind, criteria, options) }
-      : await this.reads.list(kind, criteria, options, acceptsBatch, gated.startPage);
+      : await this.reads.list(kind, criteria, options, acceptsBatch, gated);
     const page = reply.value as { items: KubeObject[]; metadata: { remainingItemCount?: number } };
     if (kind.convertAll)
       page.items = (await kind.convertAll(page.items)).filter((item) => matchesConverted(item, criteria));

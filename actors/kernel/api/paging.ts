@@ -2,17 +2,15 @@
 // next page from the same snapshot. A host selects and sorts once per list and caches the keys; a page then costs only
 // its own objects. The cache holds no values, and a miss only costs time.
 
+import type { Pace } from '../../../messaging/flow-control/pacer.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { asServed, listKindOf } from '../../../schemas/kind.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import { listKindOf } from '../../../schemas/kind.ts';
 import type { Snapshot } from '../store/history.ts';
-import { presentRecord } from '../store/record.ts';
-import { storedJson } from '../store/stored-object.ts';
 import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
+import { encodeItems, ITEM_BYTES } from './list-items.ts';
 import { type ListCriteria, selectEntries } from './listing.ts';
 
-/** The bytes that a list adds to each object: its resourceVersion and a comma. */
-export const ITEM_BYTES = 48;
 const CACHE_BYTES = 32 * 1024 * 1024;
 const CACHED_LISTS = 256;
 /** As in Kubernetes, an outdated snapshot is served for this long. */
@@ -47,10 +45,8 @@ export interface PageRequest {
   readonly nowMs: number;
   /** A gateway's objects must have `managedFields`. */
   readonly forGateway: boolean;
+  readonly pace: Pace;
 }
-
-/** An object, or the parts of its JSON. */
-export type PageItem = KubeObject | Uint8Array[];
 
 /** The sorted keys of recent lists, least recently used first. */
 type KeyCache = Map<
@@ -65,8 +61,8 @@ export class Pager {
    * A Kubernetes List, with `metadata.continue` unless this is the last page. Keys are cached only while the view is in
    * sync with the store. Errors: `GONE`.
    */
-  page(snapshot: Snapshot, request: PageRequest): unknown {
-    const { criteria, after, limit, maxBytes, nowMs, forGateway } = request;
+  async page(snapshot: Snapshot, request: PageRequest): Promise<unknown> {
+    const { criteria, after, nowMs } = request;
     const { view, kind, revision } = snapshot;
     const cache: KeyCache = this.caches.get(view) ?? new Map();
     this.caches.set(view, cache);
@@ -81,31 +77,35 @@ export class Pager {
         );
     }
     const keys = cached?.keys ?? selectEntries(snapshot, kind.plural, criteria).map(({ key }) => key);
-    const items: PageItem[] = [];
-    let next = after === undefined ? 0 : indexAfter(keys, after);
-    for (let bytes = 0; next < keys.length && (limit === 0 || items.length < limit); next += 1) {
-      const viewEntry = snapshot.get(keys[next]!);
-      // An Event can expire without creating a revision, so a cached key may be missing.
-      if (!viewEntry) continue;
-      const item =
-        storedJson(viewEntry, kind, forGateway) ??
-        asServed(presentRecord(viewEntry.record, viewEntry.revision), kind);
-      // Defaults can make an object larger than its record.
-      const servedBytes = kind.onRead ? Buffer.byteLength(JSON.stringify(item)) : 0;
-      bytes += Math.max(viewEntry.sizeBytes, servedBytes) + ITEM_BYTES;
-      if (bytes > maxBytes && items.length > 0) break;
-      items.push(item);
-      viewEntry.compact();
-    }
+    // The snapshot is valid only in this turn, but its entries do not change.
+    const { entries, end } = entriesOfPage(snapshot, keys, request);
+    const wasSynced = view.isSynced;
+    const items = await encodeItems(entries, kind, request);
+    const next = items.length < entries.length ? indexAfter(keys, entries[items.length - 1]!.key) : end;
     const remainingItemCount = keys.length - next;
     const more = remainingItemCount > 0 && {
       continue: encodeContinueToken(keys[next - 1]!, revision),
       remainingItemCount,
     };
-    if (more && view.isSynced) cacheKeys(cache, id, keys);
+    if (more && wasSynced) cacheKeys(cache, id, keys);
     const metadata = { resourceVersion: String(revision), ...more };
     return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
   }
+}
+
+/** The entries that fit in a page by their stored size, and the index of the first key after them. */
+function entriesOfPage(snapshot: Snapshot, keys: readonly string[], { after, limit, maxBytes }: PageRequest) {
+  const entries: ViewEntry[] = [];
+  let end = after === undefined ? 0 : indexAfter(keys, after);
+  for (let bytes = 0; end < keys.length && (limit === 0 || entries.length < limit); end += 1) {
+    const entry = snapshot.get(keys[end]!);
+    // An Event can expire without creating a revision, so a cached key may be missing.
+    if (!entry) continue;
+    bytes += entry.sizeBytes + ITEM_BYTES;
+    if (bytes > maxBytes && entries.length > 0) break;
+    entries.push(entry);
+  }
+  return { entries, end };
 }
 
 function cacheKeys(cache: KeyCache, id: string, keys: readonly string[]): void {

@@ -19,6 +19,7 @@ import { decodeRecord, presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import { type ListCriteria, selectedKey } from './listing.ts';
 import { Pager, pageBytes, parseContinueToken } from './paging.ts';
+import type { GatedRequest } from './request-gate.ts';
 import type { Options } from './requests.ts';
 import { isStorePosition, pageFromStore } from './store-list.ts';
 import { notFound } from './verbs.ts';
@@ -97,7 +98,7 @@ export class ReadHandler {
     criteria: ListCriteria,
     options: Options,
     forGateway: boolean,
-    startTurn?: () => Promise<void> | undefined,
+    { startPage, pace }: Pick<GatedRequest, 'startPage' | 'pace'>,
   ): Promise<ApiReply> {
     const { bus, clock } = this.host.world;
     const position = parseContinueToken(options.continue, kind.plural);
@@ -122,13 +123,14 @@ export class ReadHandler {
         : await this.viewFor(kind.plural, minRevision, !position && allowsStale(options));
     if (view.revision < minRevision)
       throw revisionTooLargeError(position ? 'GONE' : 'TIMEOUT', minRevision, view);
-    const turn = startTurn?.();
+    const turn = startPage();
     if (turn) await turn;
     if (turn && !view.isSynced) throw new TroupeError('UNAVAILABLE', 'the host is reloading the store');
     const revision = exact ?? view.revision;
     const request = {
       criteria,
       forGateway,
+      pace,
       after: position?.after,
       nowMs: clock.monotonic(),
       limit: Number(options.limit ?? 0),
@@ -145,7 +147,7 @@ export class ReadHandler {
     if (!view.idle.isWhole(kind.plural))
       throw new TroupeError('UNAVAILABLE', `${kind.plural} have left the view`);
     return {
-      value: this.pager.page(new Snapshot(view, kind, revision, clock.monotonic()), request),
+      value: await this.pager.page(new Snapshot(view, kind, revision, clock.monotonic()), request),
       headers,
     };
   }

@@ -4,6 +4,7 @@
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type FairQueue, tooMany } from '../../../messaging/flow-control/fair-queue.ts';
 import { FlowControl, tenantOf } from '../../../messaging/flow-control/flow-control.ts';
+import type { Pace } from '../../../messaging/flow-control/pacer.ts';
 import { Ticket } from '../../../messaging/flow-control/ticket.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Message } from '../../../messaging/ports.ts';
@@ -33,6 +34,9 @@ export type Renewal = Pick<HostMembership, 'renewedAt'>;
 /** A request that the host has accepted. Its methods return a promise only if it has to wait. */
 export interface GatedRequest {
   readonly user: UserInfo | undefined;
+  readonly tenant: string;
+  /** Runs one piece of a large response. */
+  readonly pace: Pace;
   /** Waits for a seat, and for a turn if the request or its object is large. */
   start(): Promise<void> | undefined;
   /** Waits for a turn to build a response of unknown size. */
@@ -101,6 +105,8 @@ export class RequestGate {
     let output: WatchOutput | undefined;
     return {
       user,
+      tenant,
+      pace: (work) => this.control.pacer.run(tenant, work),
       start: () => tracked((flow && ticket.takeSeat(flow))?.then(run) ?? run()),
       startPage: () => tracked(ticket.startTurn()),
       watchOutput: () => {

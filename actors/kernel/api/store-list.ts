@@ -13,8 +13,9 @@ import { restoreOldValues } from '../store/old-values.ts';
 import { presentRecord } from '../store/record.ts';
 import { readStorePage } from '../store/store-page.ts';
 import { ViewEntry } from '../store/view-entry.ts';
+import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
-import { encodeContinueToken, ITEM_BYTES, type PageRequest, STORE_POSITION } from './paging.ts';
+import { encodeContinueToken, type PageRequest, STORE_POSITION } from './paging.ts';
 
 export function isStorePosition(after: string): boolean {
   return after.includes(STORE_POSITION);

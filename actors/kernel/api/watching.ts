@@ -6,6 +6,7 @@ import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { asTroupeError, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
+import { ABORTED } from '../../../messaging/shared-abort.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
@@ -110,7 +111,7 @@ class WatchSender {
       if (!signal.aborted) message.respond(new Uint8Array(), { [HEADER.end]: 'ok' });
     } finally {
       this.batch?.clear();
-      this.ended.abort();
+      this.ended.abort(ABORTED);
       for (const cleanup of this.cleanups) cleanup();
     }
   }
@@ -142,7 +143,7 @@ class WatchSender {
 
   private listenForEnd(): void {
     const { view, message, bus, signal } = this.request;
-    const cancel = bus.subscribe(`${message.reply}.cancel`, () => this.ended.abort());
+    const cancel = bus.subscribe(`${message.reply}.cancel`, () => this.ended.abort(ABORTED));
     const onStop = () => this.fail('UNAVAILABLE', STOPPING);
     signal.addEventListener('abort', onStop);
     if (signal.aborted) onStop();

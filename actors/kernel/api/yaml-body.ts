@@ -1,13 +1,12 @@
 // Converts a YAML request body to JSON, so that everything behind the API reads one format.
 import { decode, encode } from '../../../messaging/envelope.ts';
-import type { Clock, Message } from '../../../messaging/ports.ts';
+import type { Message, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { parseManifests } from '../../../schemas/manifest.ts';
-import { orThrow } from '../../../schemas/or-throw.ts';
 import { decodeText } from '../../../schemas/yaml/encoding.ts';
+import { parseYamlBody } from '../../../schemas/yaml/task.ts';
 import { paced } from '../admission/pacing.ts';
 
-/** Parsing YAML is slow and blocks the host. */
+/** Parsing YAML is slow. */
 const MAX_YAML_BYTES = 256 * 1024;
 const OPENING_BRACE = 0x7b;
 
@@ -18,7 +17,7 @@ export function withJsonBody(message: Message, maxBytes = MAX_YAML_BYTES): Messa
   if (data.length > maxBytes) {
     throw new TroupeError('TOO_LARGE', `a YAML request body is limited to ${maxBytes} bytes: send JSON`);
   }
-  const documents = orThrow(parseManifests(decodeText(data, 'the request body'), 'the request body'));
+  const documents = parseYamlBody(decodeText(data, 'the request body'), 'the request body').values;
   if (documents.length !== 1) {
     throw new TroupeError(
       'BAD_REQUEST',
@@ -29,7 +28,7 @@ export function withJsonBody(message: Message, maxBytes = MAX_YAML_BYTES): Messa
     subject,
     headers,
     reply,
-    data: encode(documents[0]!.value),
+    data: encode(documents[0]),
     respond: message.respond.bind(message),
   };
 }
@@ -39,12 +38,12 @@ export function withJsonBody(message: Message, maxBytes = MAX_YAML_BYTES): Messa
  * only for YAML.
  */
 export function withPacedJsonBody(
-  clock: Clock,
+  world: World,
   source: object,
   message: Message,
-  maxBytes?: number,
+  { tenant, maxBytes }: { readonly tenant: string; readonly maxBytes?: number },
 ): Message | Promise<Message> {
-  return isJson(message.data) ? message : paced(clock, source, () => withJsonBody(message, maxBytes));
+  return isJson(message.data) ? message : paced(world, source, () => withJsonBody(message, maxBytes), tenant);
 }
 
 function isJson(data: Uint8Array): boolean {

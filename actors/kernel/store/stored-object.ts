@@ -6,6 +6,7 @@ const [QUOTE, BACKSLASH, COLON, SPACE] = [0x22, 0x5c, 0x3a, 0x20];
 const [OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET, CLOSE_BRACKET] = [0x7b, 0x7d, 0x5b, 0x5d];
 const RECORD_START = '{"object":{';
 const OBJECT_START = RECORD_START.length - 1;
+const SHORT_STRING_BYTES = 256;
 
 /** Offsets in a record. */
 interface Layout {
@@ -47,8 +48,7 @@ function layoutOf({ value: record }: ViewEntry): Layout | undefined {
     const byte = record[at]!;
     if (byte === QUOTE) {
       const start = at;
-      for (at += 1; at < record.length && record[at] !== QUOTE; at += 1)
-        if (record[at] === BACKSLASH) at += 1;
+      at = endOfString(record, start);
       if (depth > 2 || record[at + 1] !== COLON) continue;
       if (depth === 1) {
         isInMetadata = hasText(record, start, '"metadata":{"');
@@ -67,6 +67,24 @@ function layoutOf({ value: record }: ViewEntry): Layout | undefined {
     } else if (byte <= SPACE) return undefined;
   }
   return undefined;
+}
+
+/** The offset of the closing quote. A native search is faster only in a long string. */
+function endOfString(record: Uint8Array, start: number): number {
+  let searchAt = start + SHORT_STRING_BYTES;
+  for (let at = start + 1; at < record.length; at += 1) {
+    if (at >= searchAt) {
+      const quote = Buffer.prototype.indexOf.call(record, QUOTE, at) as number;
+      if (quote < 0) break;
+      // The backslashes before it decide whether it is escaped.
+      let first = quote;
+      while (first > at && record[first - 1] === BACKSLASH) first -= 1;
+      [at, searchAt] = [first, quote + SHORT_STRING_BYTES];
+    }
+    if (record[at] === QUOTE) return at;
+    if (record[at] === BACKSLASH) at += 1;
+  }
+  return record.length;
 }
 
 /** `text` must be ASCII. */

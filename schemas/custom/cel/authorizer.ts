@@ -4,6 +4,7 @@ import type { Attributes } from '../../access/attributes.ts';
 import { serviceAccountUser, type UserInfo } from '../../access/user.ts';
 import { labelErrors, subdomainErrors } from '../../names.ts';
 import { charge } from '../budget.ts';
+import type { Lookup } from '../costly.ts';
 import { libraries } from '../libraries.ts';
 import { Opaque } from './opaque.ts';
 
@@ -20,6 +21,19 @@ export interface Check {
   /** For the `authorizer` variable, the target of the request. */
   readonly target: Omit<Attributes, 'verb'>;
   readonly decide: (user: UserInfo, attributes: Attributes) => Decision;
+}
+
+/** The part of a check that can be copied to another thread. Its decisions are then lookups. */
+export type CheckData = Omit<Check, 'decide'>;
+
+type Question = Parameters<Check['decide']>;
+
+export function lookupFor({ decide }: Check): Lookup {
+  return (question: Question) => decide(...question);
+}
+
+export function checkFrom(data: CheckData, lookup: Lookup): Check {
+  return { ...data, decide: (...question) => lookup(question as never) as Decision };
 }
 
 const checkType = (name: string) =>

@@ -62,6 +62,21 @@ test('the stored bytes equal the encoded object, whatever its keys and strings a
   );
 });
 
+test('the end of a long string is found, wherever its quotes and backslashes are', () => {
+  const part = fc.oneof(
+    fc.constantFrom('"', '\\', '}'),
+    fc.integer({ min: 250, max: 260 }).map((length) => 'x'.repeat(length)),
+  );
+  fc.assert(
+    fc.property(fc.array(part), (parts) => {
+      const object = { data: parts.join(''), metadata: { name: 'a' }, apiVersion: 'v1' };
+      const text = JSON.stringify({ object, actor: {} });
+      expect(served(text)).toBe(JSON.stringify(presentRecord(JSON.parse(text), 9)));
+    }),
+    { seed: 1, numRuns: 500 },
+  );
+});
+
 test.each([
   ['another version', '{"object":{"apiVersion":"v1beta1","metadata":{"name":"a"}},"actor":{}}'],
   ['line breaks', '{"object":{"apiVersion":"v1",\n"metadata":{"name":"a"}},"actor":{}}'],

@@ -212,19 +212,21 @@ test('a policy that exceeds its budget follows its failure policy', () => {
 test('of 200 costly validations, some run with pauses and the rest get 429; another kind does not wait', async () => {
   let nowMs = 0;
   const pauses: number[] = [];
-  const sleep = async (ms: number) => {
+  const after = (ms: number, run: () => void) => {
     pauses.push(ms);
-    await new Promise(setImmediate);
-    nowMs += ms;
+    setImmediate(() => {
+      nowMs += ms;
+      run();
+    });
   };
-  const clock = { monotonic: () => nowMs, sleep } as Clock;
+  const clock = { monotonic: () => nowMs, after } as Clock;
   const [costly, other] = [{}, {}];
   const validation = () => {
     nowMs += 500;
     return 'ran';
   };
-  const outcomes = times(200, () => paced(clock, costly, validation).catch(({ code }) => code));
-  expect(await paced(clock, other, () => nowMs)).toBe(500);
+  const outcomes = times(200, () => paced({ clock }, costly, validation).catch(({ code }) => code));
+  expect(await paced({ clock }, other, () => nowMs)).toBe(500);
   expect(await Promise.all(outcomes)).toEqual([
     ...times(6, () => 'ran'),
     ...times(194, () => 'TOO_MANY_REQUESTS'),
