@@ -18,17 +18,24 @@ export class Handshakes {
 
   /** Calls `startTls` now or in the connection's turn. Closes the connection if it waits too long. */
   add(socket: Socket, startTls: () => void): void {
-    if (this.isBusy || this.control.isContended()) this.enqueue(socket, startTls);
+    if (this.isBusy || this.control.isContended()) this.wait(socket, startTls);
     else startTls();
   }
 
-  private enqueue(socket: Socket, startTls: () => void): void {
+  private wait(socket: Socket, startTls: () => void): void {
     const address = socket.remoteAddress ?? '';
-    const queue = this.queues.get(address) ?? [];
+    const enqueue = () => {
+      const queue = this.queues.get(address) ?? [];
+      queue.push(start);
+      this.queues.set(address, queue);
+      if (!this.isBusy) void this.serve();
+    };
     const leave = () => {
       timer.cancel();
-      socket.off('close', leave);
-      queue.splice(queue.lastIndexOf(start), 1);
+      socket.off('close', leave).off('readable', enqueue);
+      const queue = this.queues.get(address) ?? [];
+      const at = queue.lastIndexOf(start);
+      if (at >= 0) queue.splice(at, 1);
       if (queue.length === 0) this.queues.delete(address);
     };
     const start = () => {
@@ -39,10 +46,8 @@ export class Handshakes {
       this.control.countRejection('handshakes');
       socket.destroy();
     });
-    socket.on('close', leave);
-    queue.push(start);
-    this.queues.set(address, queue);
-    if (!this.isBusy) void this.serve();
+    // Most of the work is the reply to the client's first message. If that came later, the turn would not include it.
+    socket.on('close', leave).once('readable', enqueue);
   }
 
   private async serve(): Promise<void> {

@@ -105,7 +105,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
   };
 }
 
-/** A TLS server wraps each TCP connection in its own `connection` listener, with the bytes that have arrived by then. */
+/** A TLS server wraps each TCP connection in its own `connection` listener, with the bytes received so far. */
 function deferHandshakes(server: Server, onConnection: ServerOptions['onConnection']): void {
   const wrappers = server.listeners('connection');
   server.removeAllListeners('connection').on('connection', (socket: Socket) => {

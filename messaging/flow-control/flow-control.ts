@@ -16,8 +16,8 @@ export const MAX_TURN_MS = 1_000;
 /** Pages of lists and large responses are processed for this long at a time. */
 const SLICE_MS = 1;
 /**
- * While another tenant is active, a slice or a handshake is followed by a pause this many times as long. A request needs
- * several turns of the event loop, and should not have to wait in each of them.
+ * While another tenant is active, a slice or a handshake is followed by a pause this many times as long. A request
+ * needs several turns of the event loop, and should not have to wait in each of them.
  */
 export const PAUSE_FACTOR = 3;
 /** A tenant counts as active for this long after a request. */

@@ -19,7 +19,7 @@ export interface PacerOptions {
   readonly pauseFactor: (flow: string) => number;
 }
 
-/** The queues are not limited here: each caller is a request that has been admitted, and waits for one piece at a time. */
+/** The queues are not limited here: each caller is an admitted request, and waits for one piece at a time. */
 export class Pacer {
   private readonly options: PacerOptions;
   /** The flow that was served last is at the end. */
@@ -67,7 +67,7 @@ export class Pacer {
     this.isPaused = true;
     this.busyMs = 0;
     clock.after(pauseMs, () => {
-      // Other work made this timer late. With a fixed slice for each of its turns, a busy event loop would starve the flows.
+      // Other work made this timer late. With a fixed slice in each turn, a busy event loop would starve the flows.
       const now = clock.monotonic();
       this.extendedUntil = now + Math.min((now - dueAt) * LATENESS_SHARE, MAX_SLICE_MS);
       this.resume();

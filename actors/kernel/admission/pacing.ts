@@ -13,7 +13,7 @@ const MAX_WAIT_MS = 5_000;
 const pacersByClock = new WeakMap<Clock, WeakMap<object, Pacer>>();
 
 /**
- * Runs `validate` when its `source`, such as a kind or a policy, is not paused. It runs again for each of its tasks that
+ * Runs `validate` when its `source`, such as a kind or a policy, is not paused. It runs again for each task that
  * needs the worker thread. Tenants take turns. Errors: `TOO_MANY_REQUESTS`, `UNAVAILABLE`.
  */
 export async function paced<T>(

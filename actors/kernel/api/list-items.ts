@@ -1,13 +1,13 @@
 // Encodes the objects of a page of a list, in slices, so that a large page does not block the host.
 import { encode } from '../../../messaging/envelope.ts';
 import { LARGE_BYTES } from '../../../messaging/flow-control/flow-control.ts';
+import type { Pace } from '../../../messaging/flow-control/pacer.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { presentRecord } from '../store/record.ts';
 import { storedJson } from '../store/stored-object.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 import { withImpliedManager } from './ownership/update.ts';
-import type { PageRequest } from './paging.ts';
 
 /** The bytes that a list adds to each object: its resourceVersion and a comma. */
 export const ITEM_BYTES = 48;
@@ -15,6 +15,14 @@ export const ITEM_BYTES = 48;
 const PIECE_BYTES = 16 * 1024;
 /** The most that is cached for one large object, in addition to its record. */
 const MAX_CACHED_BYTES = 4 * 1024;
+
+export interface ItemOptions {
+  /** A page always has at least one object, even if it exceeds this size. */
+  readonly maxBytes: number;
+  /** A gateway's objects must have `managedFields`. */
+  readonly forGateway: boolean;
+  readonly pace: Pace;
+}
 
 /** An object, or the parts of its JSON. */
 export type PageItem = KubeObject | Uint8Array[];
@@ -26,7 +34,7 @@ const gatewayParts = new WeakMap<ViewEntry, Uint8Array[]>();
 export async function encodeItems(
   entries: readonly ViewEntry[],
   kind: Kind,
-  request: PageRequest,
+  request: ItemOptions,
 ): Promise<PageItem[]> {
   const items: PageItem[] = [];
   let bytes = 0;
@@ -47,7 +55,7 @@ export async function encodeItems(
 }
 
 /** Defaults and implied `managedFields` can make an object larger than its record. */
-function itemOf(entry: ViewEntry, kind: Kind, { forGateway, maxBytes }: PageRequest) {
+function itemOf(entry: ViewEntry, kind: Kind, { forGateway, maxBytes }: ItemOptions) {
   const parts =
     forGateway && entry.sizeBytes >= LARGE_BYTES
       ? largeParts(entry, kind)

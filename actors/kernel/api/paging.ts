@@ -2,13 +2,12 @@
 // next page from the same snapshot. A host selects and sorts once per list and caches the keys; a page then costs only
 // its own objects. The cache holds no values, and a miss only costs time.
 
-import type { Pace } from '../../../messaging/flow-control/pacer.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { listKindOf } from '../../../schemas/kind.ts';
 import type { Snapshot } from '../store/history.ts';
 import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
-import { encodeItems, ITEM_BYTES } from './list-items.ts';
+import { encodeItems, ITEM_BYTES, type ItemOptions } from './list-items.ts';
 import { type ListCriteria, selectEntries } from './listing.ts';
 
 const CACHE_BYTES = 32 * 1024 * 1024;
@@ -34,18 +33,13 @@ export interface ListPosition {
   readonly revision: number | undefined;
 }
 
-export interface PageRequest {
+export interface PageRequest extends ItemOptions {
   readonly criteria: ListCriteria;
   readonly after: string | undefined;
   /** The maximum number of items; 0 for as many as fit. */
   readonly limit: number;
-  /** A page always has at least one object, even if it exceeds this size. */
-  readonly maxBytes: number;
   /** Monotonic. */
   readonly nowMs: number;
-  /** A gateway's objects must have `managedFields`. */
-  readonly forGateway: boolean;
-  readonly pace: Pace;
 }
 
 /** The sorted keys of recent lists, least recently used first. */

@@ -81,6 +81,7 @@ describe('TLS handshakes', () => {
         destroy: jest.fn((): boolean => socket.emit('close')),
       });
       limits.control.handshakes.add(socket as unknown as Socket, limits.work(name, ms));
+      if (name !== 'silent') socket.emit('readable');
       return socket;
     };
     return { ...limits, connect };
@@ -92,10 +93,11 @@ describe('TLS handshakes', () => {
     expect(log).toHaveLength(300);
   });
 
-  test('take turns by address, newest first, and skip closed connections', async () => {
+  test('take turns by address, newest first, and skip closed and silent connections', async () => {
     const { connect, log, timers } = handshakesWith('a', 'b');
     const burst = times(300, (at) => connect(`burst${at}`));
     connect('late');
+    connect('silent');
     connect('other', '10.0.0.2');
     burst[299]!.destroy();
     await timers.advance(10_000);
