@@ -36,10 +36,7 @@ const STORE = fileNames(
   inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
   inside('nats', 'members.json route.key request.json previous discarded'),
   inside('nats', 'admin.creds system.creds host-*.creds node-*.creds'),
-  inside(
-    'nats',
-    'jetstream jetstream.previous checkpoint.json checked encryption.json pending.backup unreadable-*',
-  ),
+  inside('nats', 'jetstream checkpoint.json checked encryption.json pending.backup unreadable-*'),
 );
 const credentialFiles = (role: string): RegExp =>
   fileNames(

@@ -59,8 +59,6 @@ export interface ConfigurationInput extends SavedServerSettings {
   readonly version?: string;
   /** JetStream reads its key from the environment variable TROUPE_STORE_KEY. */
   readonly encrypted?: boolean;
-  /** JetStream converts its files from the key in TROUPE_PREVIOUS_STORE_KEY. */
-  readonly hasPreviousKey?: boolean;
   /** The address is temporary and is not remembered. */
   readonly maintenance?: boolean;
   /** With password authentication: the system account user, which may query the server. */
@@ -177,8 +175,7 @@ export const SYNC_ALWAYS_SETTING = 'sync_interval: always';
 /** `paths` are the file locations on the server's own machine. */
 export function configurationText(paths: ServerPaths, input: ConfigurationInput): string {
   const sync = input.syncAlways ? `\n  ${SYNC_ALWAYS_SETTING}` : '';
-  const previous = input.hasPreviousKey ? '\n  prev_key: $TROUPE_PREVIOUS_STORE_KEY' : '';
-  const key = input.encrypted ? `\n  key: $TROUPE_STORE_KEY${previous}` : '';
+  const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
   return `server_name: ${quote(input.name)}
 listen: ${quote(hostPort(input.host, input.port))}
 max_payload: ${OWN_MAX_PAYLOAD_BYTES}

@@ -83,12 +83,11 @@ export function recordStoreKey(
   return writeDurably(settingsPath(directory), `${JSON.stringify(settings, null, 2)}\n`);
 }
 
-/** The environment variables from which nats-server reads the keys of the store. */
+/** The value of nats-server's `key` setting. */
+export const serverKeyOf = (key: EncryptionKey): string => key.derive('store').toString('hex');
+
+/** The environment variable from which nats-server reads the key of the store. */
 export function storeKeyEnvironment(directory: string): Record<string, string> {
-  const value = (key: EncryptionKey) => `"${key.derive('store').toString('hex')}"`;
-  const [key, previous] = [storeKey(directory), previousStoreKey(directory)];
-  return {
-    ...(key && { TROUPE_STORE_KEY: value(key) }),
-    ...(previous && { TROUPE_PREVIOUS_STORE_KEY: value(previous) }),
-  };
+  const key = storeKey(directory);
+  return key ? { TROUPE_STORE_KEY: `"${serverKeyOf(key)}"` } : {};
 }

@@ -272,7 +272,6 @@ class PrivateServer implements NatsServer {
     const keys = storeKeyEnvironment(this.#paths.directory);
     writeConfiguration(this.#paths, {
       encrypted: 'TROUPE_STORE_KEY' in keys,
-      hasPreviousKey: 'TROUPE_PREVIOUS_STORE_KEY' in keys,
       maintenance: this.#options.maintenance,
       name: this.#options.name ?? 'troupe',
       host: this.#host,

@@ -21,7 +21,7 @@ export function localServerPid(paths: StateDirectory): number | undefined {
 }
 
 /** Undefined unless the server accepts connections. */
-export async function localServerVersion(paths: StateDirectory): Promise<string | undefined> {
+async function localServerVersion(paths: StateDirectory): Promise<string | undefined> {
   const { host = '127.0.0.1', port } = readSavedSettings(serverPaths(paths.nats)) ?? {};
   return port === undefined ? undefined : (await fetchServerInfo(host, port))?.version;
 }

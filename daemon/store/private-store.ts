@@ -22,7 +22,7 @@ import {
   readCheckpoint,
   writeCheckpoint,
 } from './checkpoint.ts';
-import { convertStore, removeUnconvertedCopy } from './conversion.ts';
+import { convertStore } from './conversion.ts';
 import { findLoss } from './damage.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
@@ -59,13 +59,12 @@ export async function prepareStore(store: PrivateStore, options: PrepareOptions 
     );
   }
   const warnings: string[] = [];
-  await convertStore(store);
+  await convertStore(directory);
   if (existsSync(journalPath(directory))) {
     await applyJournal(store, await readBackup(journalPath(directory), current ?? given));
     warnings.push('an interrupted restore, repair or encryption of the store was completed');
   }
   warnings.push(...(await verify(store, acceptDataLoss)));
-  await removeUnconvertedCopy(directory);
   if (given && !current) await encrypt(store, given);
   if (existsSync(directory)) await writeFile(checkedPath(directory), '', { mode: 0o600 });
   return warnings;
@@ -90,7 +89,7 @@ export async function restoreStore(store: PrivateStore, snapshot: Snapshot): Pro
   const checkpoint = await readCheckpoint(directory, cluster);
   const revision = Math.max(snapshot.revision, typeof checkpoint === 'object' ? checkpoint.revision : 0);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  await convertStore(store);
+  await convertStore(directory);
   await writeBackup(journalPath(directory), { ...snapshot, revision }, storeKey(directory));
   await applyJournal(store, { ...snapshot, revision });
 }

@@ -6,6 +6,7 @@ import { connectWithContext } from '../../daemon/connect.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
+import { decode, encode } from '../../messaging/envelope.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { credsText, newUser, type Seeds, systemJwt, userJwt } from '../../messaging/nats/trust.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
@@ -160,6 +161,30 @@ export async function startWriters(directory: string): Promise<Writers> {
     },
   };
 }
+
+/** Sends one request as the administrator. JetStream's errors are retried, since a server may be starting. */
+async function jetStream(directory: string, subject: string, body: object = {}): Promise<any> {
+  const { signal } = new AbortController();
+  const contextFile = statePaths(directory).context;
+  const { world, nats } = await connectWithContext({ ...ports, contextFile, name: 'spec', signal });
+  const attempt = async () => {
+    const reply: any = decode((await world.bus.request(subject, encode(body), { timeoutMs: 5_000 })).data);
+    return reply.error ? undefined : reply;
+  };
+  return until(subject, () => attempt().catch(() => undefined), 120_000).finally(() => nats.close());
+}
+
+/** Creates a user's stream with one message, and a durable consumer that has not received it. */
+export async function createDurableConsumer(directory: string, replicas: number): Promise<void> {
+  const stream = { name: 'ORDERS', subjects: ['orders'], num_replicas: replicas };
+  await jetStream(directory, '$JS.API.STREAM.CREATE.ORDERS', stream);
+  const consumer = { stream_name: 'ORDERS', config: { durable_name: 'billing', ack_policy: 'explicit' } };
+  await jetStream(directory, '$JS.API.CONSUMER.CREATE.ORDERS.billing', consumer);
+  await jetStream(directory, 'orders');
+}
+
+export const durableConsumer = (directory: string) =>
+  jetStream(directory, '$JS.API.CONSUMER.INFO.ORDERS.billing');
 
 export async function expectPodRuns(client: Client, nodeName: string, name: string): Promise<void> {
   const spec = { nodeName, containers: [{ name: 'a', image: 'nginx' }] };

@@ -1,7 +1,7 @@
 // Rotates and revokes every key of a running cluster: a first machine with TLS and an encrypted store, a second host
 // that holds the keys, and a joined node. Two clients write throughout. Containers are simulated.
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
@@ -10,7 +10,9 @@ import { roleProcesses } from '../../daemon/roles.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import {
   adminLogin,
+  createDurableConsumer,
   credentialsSignedWith,
+  durableConsumer,
   expectPodRuns,
   https,
   natsLogin,
@@ -140,12 +142,23 @@ test("revoking the administrator's and the first machine's credentials replaces 
   await expectPodRuns(writers.client, 'n1', 'after-revocation');
 });
 
-test('the store is converted to a new encryption key, and no host or agent has restarted', async () => {
+test('an unknown key file in the store prevents a change of the encryption key', async () => {
+  const folder = `${first}/nats/jetstream/jetstream/unknown`;
+  const before = read(`${first}/nats/encryption.json`);
+  mkdirSync(folder);
+  writeFileSync(`${folder}/meta.key`, randomBytes(72));
+  const rotation = run(first, `keys rotate encryption --encryption-key-file ${keyFile('unused.key')}`);
+  await expect(rotation).rejects.toThrow(`${folder}/meta.key is damaged`);
+  rmSync(folder, { recursive: true });
+  expect(read(`${first}/nats/encryption.json`)).toBe(before);
+});
+
+test('a new encryption key keeps objects and durable consumers, and no host or agent has restarted', async () => {
+  await createDurableConsumer(first, 1);
   await run(first, `keys rotate encryption --encryption-key-file ${keyFile('new.key')}`);
   await writers.expectNoLoss();
   await expectPodRuns(writers.client, 'n2', 'after-encryption');
-  expect(existsSync(`${first}/nats/jetstream.previous`)).toBe(false);
-  expect(read(`${first}/nats/nats-server.conf`)).not.toContain('prev_key');
+  expect(await durableConsumer(first)).toMatchObject({ num_pending: 1 });
   expect(pids()).toEqual(startedPids);
 });
 
