@@ -39,13 +39,15 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
   const { paths, plan, clock, progress, signal, withinMs = READY_WITHIN_MS } = options;
   const until = clock.monotonic() + withinMs;
   const step = progress.step('waiting for nats-server');
+  // Earlier exits, such as the restarts of a key rotation, say nothing about this start.
+  const tooManyCrashes = countCrashes(paths) + MAX_CRASHES;
   let waiting = 'nats-server';
   let connected: ConnectedWorld | undefined;
   try {
     while (clock.monotonic() < until && !signal.aborted) {
       if (!options.isSupervised()) throw supervisorExitedError(paths);
       // The host of a member exits until the others are back.
-      if (countCrashes(paths) >= MAX_CRASHES && !isReplicated(paths.nats)) throw crashLoopError(paths);
+      if (countCrashes(paths) >= tooManyCrashes && !isReplicated(paths.nats)) throw crashLoopError(paths);
       connected ??= await tryConnect(paths, clock, signal);
       if (connected) {
         const node = await fetchNode(connected, plan);
@@ -80,7 +82,7 @@ async function tryConnect(
   });
 }
 
-/** Resolves to the Node, to null if it does not exist yet, or to undefined if no host replies. */
+/** Resolves to the Node, to null if it does not exist yet, or to undefined if no host serves the request. */
 async function fetchNode(
   { world, context }: ConnectedWorld,
   { node }: ClusterPlan,
@@ -94,7 +96,7 @@ async function fetchNode(
     return await client.get('nodes', node);
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return null;
-    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
+    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) return undefined;
     throw error;
   }
 }
@@ -110,11 +112,8 @@ function readiness(node: Node): string {
   return `node ${node.metadata.name} to be Ready${reason ? `: ${reason}` : ''}`;
 }
 
-/** Counts the unexpected process exits since the supervisor started. */
 function countCrashes(paths: StateDirectory): number {
-  const log = readLog(paths.log('up'));
-  const start = Math.max(0, log.lastIndexOf('supervising cluster'));
-  return log.slice(start).split('exited unexpectedly').length - 1;
+  return readLog(paths.log('up')).split('exited unexpectedly').length - 1;
 }
 
 function crashLoopError(paths: StateDirectory): TroupeError {

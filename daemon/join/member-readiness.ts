@@ -49,7 +49,7 @@ async function waitForNode(nats: NatsWorld, options: MemberWaitOptions): Promise
       const found = await client.callApi('get', { plural: 'nodes', namespace: '', name: node });
       if (isReady(found as Node) && isLocalAgentReady(paths)) return true;
     } catch (error) {
-      if (!hasCode(error, 'NOT_FOUND', 'UNAVAILABLE', 'TIMEOUT')) throw error;
+      if (!hasCode(error, 'NOT_FOUND', 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
     }
     await clock.sleep(POLL_MS);
   }

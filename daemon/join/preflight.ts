@@ -31,7 +31,7 @@ async function fetchNetworks(
     return (await fetchClusterShape(world, cluster, node, timeout.signal).finally(() => nats.close()))
       ?.networks;
   } catch (error) {
-    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
+    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) return undefined;
     throw error;
   } finally {
     timer.cancel();

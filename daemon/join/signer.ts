@@ -21,6 +21,7 @@ export async function requestSigner(
   { bus, clock, context }: SignerConnection,
   verb: string,
   body: object,
+  attempts = ATTEMPTS,
 ): Promise<unknown> {
   if (context.creds === undefined) {
     const fix = 'use troupe nats create to set up servers with signed credentials';
@@ -31,8 +32,8 @@ export async function requestSigner(
     try {
       return await requestFirstResponder(bus, subject, body, REQUEST_TIMEOUT_MS);
     } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      if (attempt >= ATTEMPTS) throw noSignerError(error);
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
+      if (attempt >= attempts) throw noSignerError(error);
     }
     await clock.sleep(RETRY_DELAY_MS * attempt);
   }

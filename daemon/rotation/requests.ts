@@ -27,7 +27,7 @@ export interface KeysConnection {
   readonly log: (line: string) => void;
 }
 
-/** Repeats `attempt` while it fails with `UNAVAILABLE` or `TIMEOUT`. */
+/** Repeats `attempt` while the cluster is unavailable or busy. */
 export async function persist<T>(
   { world: { clock }, signal }: KeysConnection,
   withinMs: number,
@@ -38,7 +38,7 @@ export async function persist<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || clock.monotonic() >= until) throw error;
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS') || clock.monotonic() >= until) throw error;
     }
   }
 }

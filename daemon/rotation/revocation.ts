@@ -8,6 +8,9 @@ import { existingObjects } from '../../actors/kernel/store/same-store.ts';
 import type { ConnectedWorld } from '../connect.ts';
 import { requestSigner } from '../join/signer.ts';
 
+/** Together they last longer than the signer waits for a busy key holder. */
+const ATTEMPTS = 10;
+
 type Connection = Pick<ConnectedWorld, 'world' | 'context'>;
 
 /** Revokes every client certificate that was issued to the user so far. */
@@ -32,7 +35,7 @@ export async function revokeNatsCredential(
   const replace = owners
     .flatMap((holder) => selectSelfIssued(holder, selector))
     .map(({ publicKey }) => publicKey);
-  const reply = await requestSigner({ ...world, context }, 'revoke', { ...selector, replace });
+  const reply = await requestSigner({ ...world, context }, 'revoke', { ...selector, replace }, ATTEMPTS);
   // Read from the records, because the reply to the first attempt is lost if a connection that it uses is revoked.
   const reissuedBy = (await listKeyHolders(bucket))
     .filter(({ host }) => owners.some((owner) => owner.host === host))

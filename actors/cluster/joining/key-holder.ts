@@ -17,7 +17,8 @@ import { revokedKey, withRevoked } from './revocation.ts';
 
 /** The expiry of a credential that has none. */
 export const NEVER = Date.UTC(9999, 0);
-const REISSUE_TIMEOUT_MS = 3_000;
+/** A holder that misses this is locked out. One that is not running is detected at once. */
+const REISSUE_TIMEOUT_MS = 20_000;
 
 export interface SelfIssued {
   readonly role: 'admin' | 'system' | 'host' | 'node';
