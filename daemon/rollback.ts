@@ -13,6 +13,7 @@ import {
   writePlan,
 } from './state-directory.ts';
 import { removeStateFiles, stateFiles } from './state-files.ts';
+import { hasInstalledUnit, removeUnit, stopUnit } from './systemd-unit.ts';
 import { type StopOptions, stopCluster, terminateRoles } from './take-down.ts';
 
 /** Takes the pid of the supervisor that the failed start spawned, if it got that far. */
@@ -26,7 +27,10 @@ export async function prepareRollback(options: StopOptions): Promise<Rollback> {
   const { managed: existing } = stateFiles(paths.directory, previous);
   const wasRunning = roleProcesses(paths.directory).length + serverProcesses(paths.nats).length > 0;
   const hadContainers = previous !== undefined && mayHaveContainers(paths, previous);
+  const hadUnit = hasInstalledUnit(paths.directory);
   return async (supervisor) => {
+    if (!hadUnit) await removeUnit(paths.directory);
+    else if (!wasRunning) await stopUnit(paths.directory);
     // A concurrent `troupe up` now supervises this directory, so there is nothing to roll back.
     if (roleProcesses(paths.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
     if (supervisor !== undefined && !wasRunning)

@@ -32,7 +32,8 @@ import {
 } from './state-directory.ts';
 import { checkNamesAreFree } from './state-files.ts';
 import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
-import { type SpawnedProcess, spawnRole } from './supervised-process.ts';
+import { spawnRole } from './supervised-process.ts';
+import { environmentWarnings, hasInstalledUnit, startUnit } from './systemd-unit.ts';
 import { UsageError } from './usage-error.ts';
 
 export interface UpOptions {
@@ -46,6 +47,8 @@ export interface UpOptions {
   readonly keys?: ClusterKeyDirectory;
   /** Default: as at the previous start. A new cluster syncs each write if nats-server can. */
   readonly syncAlways?: boolean;
+  /** Installs a systemd unit. Once it is installed, every start uses it. */
+  readonly systemd?: boolean;
   readonly settings?: Partial<PlanSettings>;
   readonly store?: StoreFlags;
   readonly clock: Clock;
@@ -75,7 +78,8 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const previous = readPlan(statePaths(options.directory));
   if (running !== undefined && previous) {
     await applyStoreFlags(options, previous, true);
-    return waitUntilUp(options, previous, running, true);
+    const supervisor = options.systemd ? await startSupervisor(options, previous) : running;
+    return waitUntilUp(options, previous, supervisor, true);
   }
   const paths = statePaths(options.directory);
   const syncAlways = options.syncAlways ?? previous?.syncAlways ?? (await canSyncAlways());
@@ -89,22 +93,33 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   createStateDirectory(paths.directory);
   // A member keeps running after a failed start, because the others may be waiting for it to form a quorum.
   const rollBack = isReplicated(paths.nats) ? undefined : await prepareRollback(options);
-  let supervisor: SpawnedProcess | undefined;
+  let supervisor: number | undefined;
   try {
     writePlan(paths, plan);
     await applyStoreFlags(options, plan);
     if (options.keys) await importClusterKeys(options.keys, paths);
     if (external) await saveContext(paths.context, { ...external, cluster: plan.cluster });
     removeStaleKubeconfig(paths);
-    supervisor = spawnRole('up', [SUPERVISE], paths);
-    supervisor.unref();
-    return await waitUntilUp(options, plan, supervisor.pid, false);
+    supervisor = await startSupervisor(options, plan);
+    return await waitUntilUp(options, plan, supervisor, false);
   } catch (error) {
-    await rollBack?.(supervisor?.pid).catch(({ message }: Error) =>
+    await rollBack?.(supervisor).catch(({ message }: Error) =>
       logWarnings(options.progress, [`the start could not be rolled back: ${message}`]),
     );
     throw error;
   }
+}
+
+/** Resolves to its pid. */
+async function startSupervisor(options: UpOptions, plan: ClusterPlan): Promise<number | undefined> {
+  const paths = statePaths(options.directory);
+  if (options.systemd || hasInstalledUnit(paths.directory)) {
+    logWarnings(options.progress, environmentWarnings(process.env));
+    return startUnit(paths, plan);
+  }
+  const supervisor = spawnRole('up', [SUPERVISE], paths);
+  supervisor.unref();
+  return supervisor.pid;
 }
 
 function checkPlan(

@@ -10,6 +10,7 @@ import type { Progress } from './reporting.ts';
 import { roleProcesses, terminateProcesses } from './roles.ts';
 import { type ClusterPlan, readPlan, statePaths, usesExternalServer } from './state-directory.ts';
 import { removeStateFiles } from './state-files.ts';
+import { removeUnit, stopUnit } from './systemd-unit.ts';
 import { terminateServers } from './terminate-servers.ts';
 
 const SUPERVISOR_MS = 3_000;
@@ -52,6 +53,7 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
 /** Terminates the supervisor, host, node and nats-server. Containers keep running. */
 export async function terminateRoles({ directory, clock }: StopOptions): Promise<void> {
   const paths = statePaths(directory);
+  await stopUnit(paths.directory);
   await terminateProcesses(pidsOf(paths.directory, ['up']), { clock, withinMs: SUPERVISOR_MS });
   await terminateProcesses(pidsOf(paths.directory, ['host', 'node', 'demo']), {
     clock,
@@ -66,6 +68,7 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   const paths = statePaths(options.directory);
   const existed = await stopCluster(options);
   if (keepData) return existed;
+  await removeUnit(paths.directory);
   // A cluster that was taken down before may have left its volumes.
   const hasVolumes = persistentVolumes(paths.node).length > 0;
   if (!existed && (keepVolumes || !hasVolumes)) return false;

@@ -1,16 +1,9 @@
-// `troupe systemd-unit`: prints a service unit for a state directory. The unit is generated because it needs the
-// absolute paths of Node.js and of this package, which differ between installations.
+// `troupe systemd-unit`: prints a service unit for a state directory.
 import type { Command } from 'commander';
-import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
-import {
-  programPath,
-  roleArguments,
-  roleProcesses,
-  SUPERVISE,
-  terminateProcesses,
-} from '../../daemon/roles.ts';
-import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../../daemon/state-directory.ts';
+import { roleProcesses, terminateProcesses } from '../../daemon/roles.ts';
+import { readPlan, type StateDirectory, statePaths } from '../../daemon/state-directory.ts';
+import { unitText } from '../../daemon/systemd-unit.ts';
 import { terminateServers } from '../../daemon/terminate-servers.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -37,7 +30,7 @@ export const command: CommandDefinition<{ readonly directory?: string; readonly 
         `${paths.directory} holds no cluster: run "troupe up --detach" or join one first`,
       );
     }
-    io.stdout.write(unitText(paths.directory, plan, io.env.NATS_SERVER));
+    io.stdout.write(unitText(paths, plan, io.env.NATS_SERVER));
     return 0;
   },
 };
@@ -53,47 +46,4 @@ async function stopProcesses(paths: StateDirectory, clock: Clock): Promise<void>
     );
   }
   await terminateServers(paths.nats, clock);
-}
-
-function unitText(
-  directory: string,
-  { cluster, criSocket }: ClusterPlan,
-  natsServer: string | undefined,
-): string {
-  const stop = commandLine([programPath(), 'systemd-unit', '--stop', '--directory', directory]);
-  const environment = [`PATH=${systemPath()}`, ...(natsServer ? [`NATS_SERVER=${natsServer}`] : [])];
-  return `[Unit]
-Description=Troupe cluster ${quoted(cluster)}
-Wants=network-online.target
-After=network-online.target${criSocket === undefined ? '' : ' containerd.service'}
-RequiresMountsFor=${quoted(directory)}
-
-[Service]
-Type=exec
-Environment=${environment.map(quoted).join(' ')}
-# Takes over from processes that were started by hand.
-ExecStartPre=${stop}
-ExecStart=${commandLine(roleArguments('up', directory, [SUPERVISE]))}
-ExecStopPost=${stop}
-# containerd and its shims must outlive the service, or containers would terminate with it.
-KillMode=process
-Delegate=yes
-Restart=on-failure
-RestartSec=5
-TasksMax=infinity
-LimitNOFILE=524288
-
-[Install]
-WantedBy=multi-user.target
-`;
-}
-
-/** systemd expands variables in the arguments, but not in the path of the program. */
-function commandLine(args: readonly string[]): string {
-  return [process.execPath, ...args.map((arg) => arg.replaceAll('$', () => '$$'))].map(quoted).join(' ');
-}
-
-/** systemd reads JSON's escapes; `%` would begin a specifier. */
-function quoted(text: string): string {
-  return JSON.stringify(text).replaceAll('%', '%%');
 }

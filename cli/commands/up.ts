@@ -21,6 +21,7 @@ import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
+import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/systemd-unit.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
@@ -62,6 +63,7 @@ interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
   readonly tokenFile?: string;
   readonly natsKeys?: string;
   readonly syncAlways?: boolean;
+  readonly systemd?: boolean;
   readonly wait?: string;
   readonly supervise?: boolean;
 }
@@ -85,6 +87,7 @@ const FLAG_GROUPS = [
 function declare(on: Command): void {
   for (const declareGroup of FLAG_GROUPS) declareGroup(on);
   on.option('-d, --detach', 'leave the cluster running in the background')
+    .option('--systemd', 'like --detach, in a systemd unit that also starts at boot')
     .option('--directory <path>', DIRECTORY_HELP)
     .option('--node <name>', 'node name (default: the hostname)')
     .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
@@ -131,6 +134,7 @@ export const command: CommandDefinition<UpFlags> = {
         signal: session.io.signal,
         out: session.io.stderr,
       });
+    if (flags.systemd) checkCanInstallUnit(directory);
     const progress = new Progress(session.io.stderr, session.clock);
     const previous = readPlan(statePaths(directory));
     const cluster = chosen ?? previous?.cluster ?? DEFAULT_CLUSTER;
@@ -165,10 +169,10 @@ export const command: CommandDefinition<UpFlags> = {
         ? ` --cluster ${cluster}`
         : '';
     const hints = token
-      ? memberHints(command, locationFlag)
+      ? memberHints(command, locationFlag, hasInstalledUnit(directory))
       : nextStepHints(command, context, up.paths, locationFlag);
     for (const line of hints) session.print(line);
-    if (flags.detach) return 0;
+    if (flags.detach || flags.systemd) return 0;
     session.print('Press Ctrl-C to stop the cluster; its data is kept.');
     const interrupt = guardCleanup(session.io.signal, () => progress.log('still cleaning up'));
     try {
@@ -233,7 +237,7 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   const withinMs = parseDuration(flags.wait ?? '60s');
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
-  const { node } = flags;
+  const { node, systemd } = flags;
   const syncAlways =
     flags.syncAlways ?? (flags.forget?.includes('syncAlways') ? await canSyncAlways() : undefined);
   const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
@@ -241,7 +245,7 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
     throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
   const settings = { ...parseSettings(flags, 'up', parseRuntime(flags.runtime)), listen, flags: given.saved };
   await checkRuntime(settings);
-  const options = { directory, cluster, node, external, keys, syncAlways, settings, store: flags };
+  const options = { directory, cluster, node, external, keys, syncAlways, systemd, settings, store: flags };
   return bringUp({ ...options, clock, progress, withinMs, signal: io.signal });
 }
 

@@ -1,4 +1,5 @@
 // `troupe member invite`: prepares the cluster for more members, and prints the command with which they join.
+import { existsSync } from 'node:fs';
 import { defaultAddress, ipv4Routes } from '../../actors/node/agent/real/real-machine.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
@@ -10,6 +11,7 @@ import { sendRequest } from '../../daemon/members/requests.ts';
 import { CLIENT_PORT, ROUTE_PORT } from '../../daemon/members/server-options.ts';
 import { isLoopback } from '../../daemon/nats-server/index.ts';
 import { supervisorPid } from '../../daemon/start.ts';
+import { canInstallUnit, UNIT_PATH } from '../../daemon/systemd-unit.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
@@ -62,7 +64,11 @@ export async function invite(session: Session, local: LocalMember, flags: Invite
       );
       const theirs = `${CLIENT_PORT} and ${ROUTE_PORT} on each new member`;
       session.warn(`Open TCP ports ${port} and ${routePort} on ${address}, and ${theirs}.`);
-      session.print(`TROUPE_TOKEN=${text} troupe up --detach --join`);
+      // The other machines most likely resemble this one. If they do not, --systemd fails before it uses the token.
+      const hasSystemd = canInstallUnit();
+      if (hasSystemd && !existsSync(UNIT_PATH))
+        session.warn('To start this machine at boot too, run "troupe up --systemd" here.');
+      session.print(`TROUPE_TOKEN=${text} troupe up ${hasSystemd ? '--systemd' : '--detach'} --join`);
     }),
   );
 }

@@ -17,8 +17,8 @@ const ONE_SHOT: ReadonlySet<string> = new Set([
   ...['acceptDataLoss', 'detach', 'directory', 'drain', 'forget', 'join', 'supervise', 'wait'],
   // Secrets stay out of the plan.
   ...['token', 'tokenFile'],
-  // Their effect is stored elsewhere in the directory.
-  ...['encryptionKeyFile', 'name', 'natsKeys'],
+  // Their effect is stored elsewhere.
+  ...['encryptionKeyFile', 'name', 'natsKeys', 'systemd'],
 ]);
 
 /** Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. */

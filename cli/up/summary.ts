@@ -40,11 +40,7 @@ export function nextStepHints(
   ];
 }
 
-export function memberHints(command: string, directory: string): string[] {
-  return [
-    'Next:',
-    `  ${command} member list${directory}`,
-    'To start this member at boot:',
-    `  ${command} systemd-unit${directory} > /etc/systemd/system/troupe.service && systemctl enable troupe`,
-  ];
+export function memberHints(command: string, directory: string, hasUnit: boolean): string[] {
+  const atBoot = ['To start this member at boot, with systemd:', `  ${command} up --systemd${directory}`];
+  return ['Next:', `  ${command} member list${directory}`, ...(hasUnit ? [] : atBoot)];
 }

@@ -1,11 +1,12 @@
 // A power cut during writes, soon after a cluster was created. The machine loses its page cache, and its disk loses
 // what was not flushed. A second cluster without sync is the control, which shows that the cut does lose writes.
-import { EmulatedCluster, eventually, INSTALL_UNIT } from '../support/emulated-cluster.ts';
+import { EmulatedCluster, eventually } from '../support/emulated-cluster.ts';
 import { EMULATED_MS, type EmulatedMachine, startEmulatedMachine } from '../support/emulated-machine.ts';
 import { until } from '../support/real-cluster.ts';
 
 jest.setTimeout(EMULATED_MS);
 
+const INSTALL_UNIT = 'troupe systemd-unit > /etc/systemd/system/troupe.service';
 const WRITERS = 4;
 const WRITES = 100;
 

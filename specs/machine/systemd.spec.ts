@@ -1,6 +1,6 @@
 // A node as current distributions run it: under systemd, with cgroup v2 and containerd 2. The tests depend on their
 // order.
-import { EmulatedCluster, INSTALL_UNIT, scriptPod } from '../support/emulated-cluster.ts';
+import { EmulatedCluster, scriptPod } from '../support/emulated-cluster.ts';
 import { EMULATED_MS, type EmulatedMachine, startEmulatedMachine } from '../support/emulated-machine.ts';
 
 jest.setTimeout(EMULATED_MS);
@@ -21,10 +21,10 @@ afterAll(async () => {
   await machine?.remove();
 });
 
-/** Runs a systemctl command that starts the unit, and waits for the new agent. */
-function startUnit(command: string): Promise<string> {
+/** Resolves once the new agent is ready. */
+function restartUnit(): Promise<string> {
   const marker = `${cluster.directory}/node.ready`;
-  return machine.run(`rm ${marker}; systemctl ${command} troupe
+  return machine.run(`rm ${marker}; systemctl restart troupe
     until [ -e ${marker} ]; do systemctl is-active troupe > /dev/null; sleep 2; done`);
 }
 
@@ -52,8 +52,7 @@ test("a container has its limits, and its exec processes do not inherit the node
 
 test('the unit takes over the running containers', async () => {
   const before = await cluster.running('web');
-  await machine.run(INSTALL_UNIT);
-  await startUnit('enable --now');
+  await machine.run('troupe up --systemd --wait 10m; systemctl is-active troupe');
   expect(await cluster.exec('client', FETCH)).toBe('kept');
   expect(await cluster.running('web')).toEqual(before);
 });
@@ -78,7 +77,7 @@ test("the OOM killer prefers every pod to the node's processes", async () => {
 
 test('restarting the unit and reloading systemd keep containers and their limits', async () => {
   const before = await cluster.running('web');
-  await startUnit('restart');
+  await restartUnit();
   await machine.run('systemctl daemon-reload');
   expect(await cluster.exec('client', FETCH)).toBe('kept');
   expect(await cluster.exec('web', LIMITS)).toBe(`50000 100000\n${64 * 2 ** 20}\n1`);
@@ -103,7 +102,7 @@ test('under memory pressure, the pod that uses the memory is evicted', async () 
 });
 
 test('down removes the pods, their cgroups and their mounts', async () => {
-  await machine.run('systemctl disable --now troupe; troupe down --yes --volumes');
+  await machine.run('troupe down --yes --volumes');
   const left = await machine.run(`grep -shE 'containerd|nats-server|httpd' /proc/[0-9]*/comm || true
     grep ${cluster.directory} /proc/mounts || true; ls -A /var/lib/troupe; find /sys/fs/cgroup -name 'pod*'`);
   expect(left).toBe('');

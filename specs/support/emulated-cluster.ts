@@ -15,8 +15,6 @@ const REQUEST_MS = 120_000;
 /** Every request takes CPU time from the machine. */
 const POLL_MS = 3_000;
 
-export const INSTALL_UNIT = 'troupe systemd-unit > /etc/systemd/system/troupe.service';
-
 export class EmulatedCluster {
   /** The cluster's state directory in the machine. */
   readonly directory: string;

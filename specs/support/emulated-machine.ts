@@ -11,7 +11,7 @@ import { freePort } from '../../daemon/nats-server/process.ts';
 import { MAIN, startMirror, until } from './real-cluster.ts';
 
 /** Only catches hangs: emulation on a busy machine can be a hundred times slower than real time. */
-export const EMULATED_MS = 20 * 60_000;
+export const EMULATED_MS = 60 * 60_000;
 export const GUEST_ADDRESS = '10.0.2.15';
 export const GUEST_MIRROR = 'http://10.0.2.100:5000';
 const API_PORTS = [6443, 6444];
