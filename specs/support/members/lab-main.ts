@@ -1,17 +1,26 @@
-// `npm run test:members -- [--from CHECKOUT]` runs the member commands on the machines of a temporary lab, and checks
-// one history for each stage. With `--from`, it upgrades a cluster of the release that is built there. It needs root.
+// `npm run test:members -- [PART… | --from CHECKOUT]` runs the member commands on the machines of a temporary lab, and
+// checks one history for each stage. With `--from`, it upgrades a cluster of the release that is built there.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { labPaths } from '../../../lab/machines/plan.ts';
 import { enterMachineCommand } from '../../../lab/machines/power.ts';
 import { startLab } from '../lab.ts';
-import { runLifeCycle } from './life-cycle.ts';
+import { PARTS, runLifeCycle } from './life-cycle.ts';
 import { Machine } from './machine.ts';
 import { runUpgrade } from './upgrade.ts';
 
 async function main(): Promise<number> {
-  const { from } = parseArgs({ options: { from: { type: 'string' } } }).values;
+  const { values, positionals } = parseArgs({
+    options: { from: { type: 'string' } },
+    allowPositionals: true,
+  });
+  const { from } = values;
+  if (positionals.some((part) => from !== undefined || !PARTS.includes(part))) {
+    console.error(`usage: npm run test:members -- [${PARTS.join('] [')}], or --from CHECKOUT`);
+    return 2;
+  }
+  const parts = positionals.length > 0 ? positionals : PARTS;
   const lab = await startLab('--nodes', '3');
   const folder = mkdtempSync('/tmp/troupe-members-');
   const machineOf = (name: string) => {
@@ -27,7 +36,7 @@ async function main(): Promise<number> {
   const interrupted = new Promise<never>((_resolve, reject) => {
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => reject(new Error('interrupted')));
   });
-  const stages = from === undefined ? runLifeCycle(site) : runUpgrade(site, resolve(from));
+  const stages = from === undefined ? runLifeCycle(site, parts) : runUpgrade(site, resolve(from));
   const failures = await Promise.race([stages, interrupted]).catch((error: unknown) => {
     console.error(error);
     return 1;

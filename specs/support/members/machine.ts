@@ -1,4 +1,5 @@
 // A machine on which a user runs the member commands: a loopback address of this one, or a machine of a lab.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { runProgram } from '../../../actors/node/drivers/runtime/programs.ts';
 import { isAlive, roleProcesses, serverProcesses } from '../../../daemon/roles.ts';
 import { statePaths } from '../../../daemon/state-directory.ts';
@@ -6,6 +7,7 @@ import { newerServer } from '../newer-server.ts';
 import { type CommandResult, MAIN, until } from '../real-cluster.ts';
 
 const COMMAND_MS = 300_000;
+const POLL_MS = 1_500;
 export const WAIT = ['--wait', '240s'];
 
 export interface MemberRow {
@@ -36,6 +38,11 @@ export class Machine {
     this.enter = enter;
   }
 
+  /** Makes the Kubernetes API reachable from outside a lab's machine. */
+  get apiListen(): string[] {
+    return ['--api-listen', `${this.address}:6443`];
+  }
+
   /** Runs `troupe`, by default with this machine's state directory. */
   async run(args: readonly string[], env: object = {}, directory = this.directory): Promise<CommandResult> {
     const variables = Object.entries({ ...newerServer, ...env }).map(([name, value]) => `${name}=${value}`);
@@ -54,7 +61,9 @@ export class Machine {
 
   /** Runs the command that `troupe member invite` printed. */
   join(invitation: string, flags: readonly string[] = [], env: object = {}): Promise<CommandResult> {
-    const [variable, , ...args] = invitation.trim().split(' ');
+    const [variable, , ...words] = invitation.trim().split(' ');
+    // These machines share the real machine's /etc, so they must not install a unit.
+    const args = words.map((word) => (word === '--systemd' ? '--detach' : word));
     // Several machines share the loopback interface, and all share the hostname.
     const listen = this.enter().length === 0 ? ['--listen', this.address] : [];
     const own = ['--node', this.name, '--runtime', 'simulated', ...listen, ...WAIT];
@@ -72,7 +81,8 @@ export class Machine {
       const table = await this.members();
       const isHealthy =
         table.members.length === count && table.members.every((one) => one.status === 'Healthy');
-      return isHealthy ? table : undefined;
+      // Each poll starts a process.
+      return isHealthy ? table : sleep(POLL_MS, undefined);
     };
     return until(`${count} members are healthy`, poll, COMMAND_MS);
   }

@@ -1,11 +1,12 @@
 // Clients that stay connected while the members change, and check the history of each stage.
-import { copyFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { loadContext, saveContext } from '../../../daemon/context.ts';
 import { statePaths } from '../../../daemon/state-directory.ts';
 import { libraryClient } from '../../../lab/history/api-client.ts';
 import { checkHistory, summarize } from '../../../lab/history/check.ts';
+import type { Finding } from '../../../lab/history/checks/finding.ts';
 import { hasSucceeded, isRefused } from '../../../lab/history/history.ts';
 import { Workload } from '../../../lab/history/workload.ts';
 import { type Client, clientOf } from '../../../messaging/client/index.ts';
@@ -17,11 +18,20 @@ import type { Machine } from './machine.ts';
 import { withoutRenumbering } from './renumbering.ts';
 
 const CALLERS = Number(process.env.CALLERS ?? 200);
+/** All callers write at once in each round. More frequent rounds would overload a small machine. */
+const ROUND_MS = 5_000;
 const STEADY_WRITERS = 5;
 const STEADY_PAUSE_MS = 100;
-const SETTLE_MS = 3_000;
+const SETTLE_MS = 5_000;
 const WRITABLE_MS = 120_000;
 const clock = systemClock();
+
+export interface StageOptions {
+  /** No steady write may fail. */
+  readonly planned?: boolean;
+  /** Selects the findings that are printed, but do not fail the stage. */
+  readonly selectKnown?: (findings: readonly Finding[]) => Finding[];
+}
 
 export class Observer implements AsyncDisposable {
   readonly #connected: ConnectedWorld;
@@ -38,7 +48,7 @@ export class Observer implements AsyncDisposable {
     this.#folder = folder;
   }
 
-  /** Connects with a copy of the machine's present context, which is never updated. */
+  /** Connects with a copy of the machine's present context. */
   static async of({ directory }: Machine, folder: string): Promise<Observer> {
     const context = (await loadContext(statePaths(directory).context))!;
     const [creds, contextFile] = [join(folder, 'observer.creds'), join(folder, 'observer.json')];
@@ -51,14 +61,22 @@ export class Observer implements AsyncDisposable {
     return new Observer(await connectWithContext(options), service, folder);
   }
 
-  /** Runs `change` under the workload, and prints the verdict. With `planned`, no write may fail. */
-  async stage(title: string, change: () => Promise<unknown>, { planned = false } = {}): Promise<void> {
+  /** From now on, the clients use the machine's latest credentials when they reconnect. They keep their first CA. */
+  follow({ directory }: Machine): void {
+    const creds = join(this.#folder, 'observer.creds');
+    symlinkSync(join(directory, 'nats/admin.creds'), `${creds}.new`);
+    renameSync(`${creds}.new`, creds);
+  }
+
+  /** Runs `change` under the workload, and prints the verdict. */
+  async stage(title: string, change: () => Promise<unknown>, options: StageOptions = {}): Promise<void> {
+    const { planned = false, selectKnown } = options;
     this.#stages += 1;
     const namespace = `stage-${this.#stages}`;
     await this.#client.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
     const random = systemRandom();
     const clients = [libraryClient('library', this.#client, random)];
-    const workload = new Workload({ clients, namespace, clock, random, callers: CALLERS, intervalMs: 1_500 });
+    const workload = new Workload({ clients, namespace, clock, random, callers: CALLERS, intervalMs: ROUND_MS });
     await workload.start();
     const stop = new AbortController();
     const steady = Array.from({ length: STEADY_WRITERS }, (_, n) => this.#write(namespace, n, stop.signal));
@@ -75,14 +93,19 @@ export class Observer implements AsyncDisposable {
     const writes = (await Promise.all(steady)).flat();
     const history = await workload.finish();
     const findings = withoutRenumbering(checkHistory(history), history);
+    const known = selectKnown?.(findings) ?? [];
     const failed = writes.flatMap(({ error }) => error ?? []);
-    const problems = [...summarize(findings), ...(planned ? new Set(failed) : [])];
+    const problems = [
+      ...summarize(findings.filter((one) => !known.includes(one))),
+      ...(planned ? new Set(failed) : []),
+    ];
     const { operations, watches } = history;
     const [succeeded, refused] = [hasSucceeded, isRefused].map((holds) => operations.filter(holds).length);
     const counts = `${succeeded} succeeded, ${refused} refused, ${operations.length - succeeded! - refused!} unknown`;
     const slowest = (writes.reduce((most, { ms }) => Math.max(most, ms), 0) / 1_000).toFixed(1);
     const steadyCounts = `${failed.length} of ${writes.length} steady writes failed, slowest ${slowest} s`;
     console.log(`${problems.length > 0 ? 'FAIL' : 'ok  '} ${title}: ${counts}; ${steadyCounts}`);
+    for (const line of summarize(known)) console.log(`       known: ${line}`);
     if (problems.length === 0) return;
     this.failures += 1;
     const file = join(this.#folder, `${namespace}.json`);

@@ -3,20 +3,74 @@
 import { spawn } from 'node:child_process';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { roleProcesses } from '../../../daemon/roles.ts';
+import type { CheckName, Finding } from '../../../lab/history/checks/finding.ts';
 import { newerServer } from '../newer-server.ts';
 import { MAIN } from '../real-cluster.ts';
 import type { Site } from './life-cycle.ts';
 import { type Machine, WAIT } from './machine.ts';
 import { Observer } from './observer.ts';
+import { rotateClusterKeys } from './rotation.ts';
 
 const INSTALLED = '/var/lib/troupe-nats';
 const SIMULATED = ['--runtime', 'simulated'];
+
+/** Long enough for a client to send its writes again. */
+const STALL_MS = 2_500;
+const RETRY_CHECKS: readonly CheckName[] = [
+  'applied-twice',
+  'foreign-reply',
+  'false-conflict',
+  'refused-applied',
+  'unavailable-applied',
+];
+
+// COMPAT(0.2.0): a host remembers only an object's last eight requests, so it takes an older one's retry for a new write.
+function retryFaults(findings: readonly Finding[]): Finding[] {
+  const requestOf = ({ message }: Finding) => /^request \d+/.exec(message)?.[0];
+  const refused = findings.filter(({ check }) => check === 'refused-applied').map(requestOf);
+  return findings.filter(
+    (one) =>
+      RETRY_CHECKS.includes(one.check) ||
+      // A second application that no client saw.
+      (one.check === 'lost-write' && one.message.endsWith('reverted')) ||
+      // The 404 for the second copy of a deletion also counts as a read.
+      (one.check === 'stale-read' && refused.includes(requestOf(one))),
+  );
+}
 
 const serverDirectory = ({ directory }: Machine) => `${directory}-nats`;
 const nodeDirectory = ({ directory }: Machine) => `${directory}-node`;
 
 /** `checkout` holds a build of the earlier release. Resolves to the number of stages that failed. */
-export async function runUpgrade({ machines, folder }: Site, checkout: string): Promise<number> {
+export async function runUpgrade(site: Site, checkout: string): Promise<number> {
+  const { machines, folder } = site;
+  const [first] = machines;
+  await installEarlierRelease(site, checkout);
+  await using observer = await Observer.of(first, folder);
+  // The control, which shows the findings that the earlier release causes by itself.
+  await observer.stage('stalled hosts before the upgrade', () => stall(machines), { selectKnown: retryFaults });
+  for (const machine of machines)
+    await observer.stage(`upgrade of ${machine.name}`, () => upgrade(machine, machine === first), {
+      planned: true,
+      selectKnown: retryFaults,
+    });
+  await observer.stage('stalled hosts after the upgrade', () => stall(machines));
+  await rotateClusterKeys([first], observer);
+  return observer.failures;
+}
+
+async function stall(machines: readonly Machine[]): Promise<void> {
+  for (const { directory } of machines) {
+    const { pid } = roleProcesses(directory).find(({ role }) => role === 'host')!;
+    process.kill(pid, 'SIGSTOP');
+    await sleep(STALL_MS);
+    process.kill(pid, 'SIGCONT');
+  }
+}
+
+async function installEarlierRelease({ machines, folder }: Site, checkout: string): Promise<void> {
   const [first, ...others] = machines;
   for (const machine of machines) machine.main = join(checkout, 'dist/bin/main.js');
   const generated = join(folder, 'servers');
@@ -45,6 +99,7 @@ export async function runUpgrade({ machines, folder }: Site, checkout: string): 
     '--node',
     first.name,
     ...SIMULATED,
+    ...first.apiListen,
     ...WAIT,
   ]);
   const tokenFor = async (...flags: string[]) => ({
@@ -62,12 +117,6 @@ export async function runUpgrade({ machines, folder }: Site, checkout: string): 
       nodeDirectory(machine),
     );
   }
-  await using observer = await Observer.of(first, folder);
-  for (const machine of machines)
-    await observer.stage(`upgrade of ${machine.name}`, () => upgrade(machine, machine === first), {
-      planned: true,
-    });
-  return observer.failures;
 }
 
 async function upgrade(machine: Machine, isFirst: boolean): Promise<void> {
