@@ -42,7 +42,8 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
       trace.log('info', 'has joined', { role, name, cluster: token.cluster });
       return;
     } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT') || signal.aborted) throw error;
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT') || signal.aborted)
+        throw error;
       trace.log('warn', 'has not joined yet', { message: error.message });
     }
     await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);

@@ -109,7 +109,8 @@ async function sendJoinRequest(options: JoinOptions, body: object): Promise<unkn
       try {
         return await requestFirstResponder(nats.bus, subject, request, REQUEST_TIMEOUT_MS);
       } catch (error) {
-        const isTransient = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT') && !signal.aborted;
+        const isTransient =
+          hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT') && !signal.aborted;
         if (!isTransient || attempt >= ATTEMPTS) throw error;
       }
       await clock.sleep(RETRY_DELAY_MS * attempt, signal);

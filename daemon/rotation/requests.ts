@@ -38,7 +38,8 @@ export async function persist<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS') || clock.monotonic() >= until) throw error;
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS') || clock.monotonic() >= until)
+        throw error;
     }
   }
 }

@@ -76,7 +76,14 @@ export class Observer implements AsyncDisposable {
     await this.#client.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
     const random = systemRandom();
     const clients = [libraryClient('library', this.#client, random)];
-    const workload = new Workload({ clients, namespace, clock, random, callers: CALLERS, intervalMs: ROUND_MS });
+    const workload = new Workload({
+      clients,
+      namespace,
+      clock,
+      random,
+      callers: CALLERS,
+      intervalMs: ROUND_MS,
+    });
     await workload.start();
     const stop = new AbortController();
     const steady = Array.from({ length: STEADY_WRITERS }, (_, n) => this.#write(namespace, n, stop.signal));

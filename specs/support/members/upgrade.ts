@@ -50,7 +50,9 @@ export async function runUpgrade(site: Site, checkout: string): Promise<number> 
   await installEarlierRelease(site, checkout);
   await using observer = await Observer.of(first, folder);
   // The control, which shows the findings that the earlier release causes by itself.
-  await observer.stage('stalled hosts before the upgrade', () => stall(machines), { selectKnown: retryFaults });
+  await observer.stage('stalled hosts before the upgrade', () => stall(machines), {
+    selectKnown: retryFaults,
+  });
   for (const machine of machines)
     await observer.stage(`upgrade of ${machine.name}`, () => upgrade(machine, machine === first), {
       planned: true,
