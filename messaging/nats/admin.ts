@@ -1,5 +1,5 @@
 // Administrative requests that change which servers store a cluster's data: stream configurations, snapshots and the
-// peers of JetStream's meta group. Each request is sent once, and callers retry.
+// peers of JetStream's meta group. Except in a copy, each request is sent once, and callers retry.
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import { type ApiError, isJetStreamError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
@@ -11,10 +11,13 @@ import type { ClusterInfo, StreamConfig, StreamInfo } from './stream-api.ts';
 
 /** A request that is sent during an election gets no reply. */
 const REQUEST_MS = 3_000;
-/** For the requests of a copy, which are not retried. */
-const COPY_REQUEST_MS = 60_000;
-/** The last chunk of a restore is acknowledged only when the whole stream is stored. */
-const CHUNK_MS = 300_000;
+/** The timeout of each request and chunk in the first attempt of a copy. It doubles with each further attempt. */
+const COPY_TIMEOUT_MS = 10_000;
+const COPY_ATTEMPTS = 5;
+/** nats-server abandons a transfer after 5 s without a chunk, and accepts no other restore of the stream until then. */
+const COPY_PAUSE_MS = 6_000;
+/** The last chunk is acknowledged only when the whole stream is stored, at this speed or faster. */
+const RESTORE_BYTES_PER_MS = 1_000;
 const SURVEY_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
@@ -122,28 +125,52 @@ export class NatsAdmin implements AsyncDisposable {
     checked((await this.#link.request(subject, encode(value), headers, REQUEST_MS)).data);
   }
 
-  /** Copies a stream with its sequence numbers and durable consumers. Nothing may write to it meanwhile. */
+  /**
+   * Copies a stream with its sequence numbers and durable consumers. Nothing may write to it meanwhile. A transfer
+   * cannot recover from a lost chunk, such as when a route of the target reconnects, so it then starts again.
+   */
   async copyStream(stream: string, target: NatsAdmin): Promise<void> {
-    const { config, state } = await this.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, COPY_REQUEST_MS);
+    for (let attempt = 1; ; attempt += 1) {
+      const timeoutMs = COPY_TIMEOUT_MS * 2 ** (attempt - 1);
+      try {
+        if (attempt > 1) await target.#deleteIfExists(stream, timeoutMs);
+        return await this.#transfer(stream, target, timeoutMs);
+      } catch (error) {
+        const isForeign = attempt === 1 && isJetStreamError(error, JS_ERROR.restoreNameInUse);
+        if (isForeign || attempt === COPY_ATTEMPTS) throw error;
+        this.#link.trace.log('warn', 'the copy of a stream starts again', { stream, message: String(error) });
+      }
+      await this.#link.clock.sleep(COPY_PAUSE_MS);
+    }
+  }
+
+  async #deleteIfExists(stream: string, timeoutMs: number): Promise<void> {
+    try {
+      await this.#api(`STREAM.DELETE.${stream}`, undefined, timeoutMs);
+    } catch (error) {
+      if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw error;
+    }
+  }
+
+  async #transfer(stream: string, target: NatsAdmin, timeoutMs: number): Promise<void> {
+    const { config, state } = await this.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, timeoutMs);
     const { connection, clock } = this.#link;
     const restore = await target.#api<{ deliver_subject: string }>(
       `STREAM.RESTORE.${stream}`,
-      {
-        config,
-        state,
-      },
-      COPY_REQUEST_MS,
+      { config, state },
+      timeoutMs,
     );
     const inbox = this.#link.newInbox();
     const chunks = connection.subscribe(inbox);
-    const endWait = () => clock.after(CHUNK_MS, () => chunks.unsubscribe());
+    const endWait = () => clock.after(timeoutMs, () => chunks.unsubscribe());
     let timer = endWait();
     try {
-      await this.#api(`STREAM.SNAPSHOT.${stream}`, { deliver_subject: inbox }, COPY_REQUEST_MS);
+      await this.#api(`STREAM.SNAPSHOT.${stream}`, { deliver_subject: inbox }, timeoutMs);
       // The server sends a bounded window of unacknowledged chunks. An empty chunk ends both transfers.
       for await (const chunk of chunks) {
         timer.cancel();
-        const { data } = await target.#link.request(restore.deliver_subject, chunk.data, undefined, CHUNK_MS);
+        const waitMs = timeoutMs + (chunk.data.length === 0 ? state.bytes / RESTORE_BYTES_PER_MS : 0);
+        const { data } = await target.#link.request(restore.deliver_subject, chunk.data, undefined, waitMs);
         if (data.length > 0) checked(data);
         if (chunk.data.length === 0) break;
         chunk.respond(EMPTY);
@@ -153,7 +180,7 @@ export class NatsAdmin implements AsyncDisposable {
       timer.cancel();
       chunks.unsubscribe();
     }
-    const { state: copy } = await target.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, COPY_REQUEST_MS);
+    const { state: copy } = await target.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, timeoutMs);
     // Messages with a maximum age may expire during the copy.
     if (copy.last_seq === state.last_seq && (copy.messages === state.messages || config.max_age > 0)) return;
     const counts = (of: StreamInfo['state']) => `${of.messages} messages up to sequence ${of.last_seq}`;
@@ -163,7 +190,7 @@ export class NatsAdmin implements AsyncDisposable {
     );
   }
 
-  async #api<T = object>(verb: string, body: object, timeoutMs = REQUEST_MS): Promise<T> {
+  async #api<T = object>(verb: string, body: object | undefined, timeoutMs = REQUEST_MS): Promise<T> {
     return checked(
       (await this.#link.request(`$JS.API.${verb}`, encode(body), undefined, timeoutMs)).data,
     ) as T;
