@@ -9,7 +9,7 @@ import { openTestbed, terminateChild } from './testbed.ts';
 const IN_FLIGHT = 200;
 const BATCH = 5_000;
 /** Per host, so that each of several hosts has JIT-compiled as much code as a single host. */
-const WARM_UP_PODS = 4_000;
+const WARM_UP_PODS = 3_000;
 const SETTLE_MS = 30_000;
 /** Time for the hosts to balance the shards. */
 const BALANCE_MS = 5_000;

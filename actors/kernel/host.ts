@@ -193,6 +193,10 @@ export class Host implements ActivationHost, DeadlinesHost {
     return this.hosts.newestCommonVersion(plural);
   }
 
+  get hasPeers(): boolean {
+    return this.hosts.hasPeers;
+  }
+
   hasSeen(key: string): boolean {
     return this.view.get(key) !== undefined || !this.view.idle.isWhole(idOfKey(key).plural);
   }
@@ -322,7 +326,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private onViewChange({ key, revision, now }: Change): void {
     const id = idOfKey(key);
     const isOurs = this.hostedKind ? this.runsKind(id) : !isCustomPlural(id.plural);
-    if (now && isOurs && this.versions.observe(id.plural, now.record)) this.shards.scheduleBalance();
+    if (now && isOurs && this.versions.observe(id.plural, now.outline)) this.shards.scheduleBalance();
     if (!this.hasLease(id)) return;
     this.catalog.find(key)?.observeRevision(revision);
     if (this.hostedKind) this.ownership.checkInvocations(id, now?.record);

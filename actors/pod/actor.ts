@@ -13,6 +13,7 @@ import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
+import { podOutline } from './outline.ts';
 import { podPacking } from './packing.ts';
 import { explainPlacement } from './placement-report.ts';
 import { checkPodConditions, NODE_CONDITIONS } from './readiness-gates.ts';
@@ -27,9 +28,10 @@ export const Pod = defineKind({
   needsReconcile,
   observe: observePod,
   effects: podEffects,
-  // COMPAT(0.2.0): version 2 differs only in its packing, which older hosts cannot read.
+  // COMPAT(0.2.0): version 2 differs only in its packing and outline, which older hosts cannot read.
   upgrades: [{ up: (record) => record, down: (record) => record }],
   packing: podPacking,
+  outline: podOutline,
   status: podStatus,
   statusOwnership: { clientFields: ['message', 'reason'], ownConditions: NODE_CONDITIONS },
   reply: (event, record) => (event.type === 'node.reported' ? replyToReport(event, record) : undefined),

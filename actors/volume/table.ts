@@ -242,12 +242,11 @@ export class StorageTable {
   private applyChange(change: Change): void {
     const { key, now, revision } = change;
     const { plural, name } = idOfKey(key);
-    const record = now?.record;
-    if (plural === 'persistentvolumeclaims') this.updateClaim(key, record);
-    else if (plural === 'persistentvolumes') this.updateVolume(name, record);
-    else if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record.object, revision);
+    if (plural === 'persistentvolumeclaims') this.updateClaim(key, now?.record);
+    else if (plural === 'persistentvolumes') this.updateVolume(name, now?.record);
+    else if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.outline.object, revision);
     else if (plural === 'nodes') {
-      if (record) this.nodes.set(name, toStorageNode(record));
+      if (now) this.nodes.set(name, toStorageNode(now.record));
       else this.nodes.delete(name);
     } else if (isChangeOf(change, 'storageclasses') && change.now)
       this.classes.set(name, change.now.record.object);

@@ -63,6 +63,8 @@ export interface ActivationHost extends AdmissionHost {
   onIdle(activation: ActiveActor): void;
   /** The newest record version of a kind that every running host can read. */
   newestCommonVersion(plural: string): number;
+  /** True if other hosts read what this one stores. */
+  readonly hasPeers: boolean;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
   /** Called after a commit or a load, so that the host can index the record's deadlines. */

@@ -17,6 +17,7 @@ import {
   pruneOutcomes,
   smallestOutcomes,
 } from '../store/outcomes.ts';
+import { withOutline } from '../store/outline.ts';
 import {
   type ActorRecord,
   decodeRecord,
@@ -160,10 +161,13 @@ export class CachedRecord {
     });
     let stored = recordWith(this.outcomesWith(current));
     let value = encodeRecord(stored);
-    if (value.length > host.world.bus.maxPayloadBytes - HEADER_BYTES) {
+    const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
+    if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(current, smallestOutcomes));
       value = encodeRecord(stored);
     }
+    const outline = host.hasPeers && version === newestVersion(definition) && definition.outline?.(stored);
+    if (outline) value = withOutline(value, outline, maxBytes);
     // A user's machine might modify its context later.
     if (!definition.isHosted) host.view.expect(key, value, stored);
     const revision = await this.write(value, (expected) => {

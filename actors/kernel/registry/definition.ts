@@ -215,6 +215,8 @@ export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> 
   readonly upgrades?: readonly RecordUpgrade[];
   /** Applies to the records that are stored in the newest version. */
   readonly packing?: RecordPacking;
+  /** The fields for readers of `ViewEntry.outline`. Stored in the newest version, while there are other hosts. */
+  readonly outline?: (record: ActorRecord) => ActorRecord | undefined;
 }
 
 /** The admission hooks of a definition from the registry, which has converted the deprecated forms. */

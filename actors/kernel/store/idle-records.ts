@@ -187,7 +187,7 @@ export class IdleRecords {
     if (!this.options) return;
     const plural = pluralOf(key);
     if (!now) for (const load of this.loads) if (load.plural === plural) load.deleted.add(key);
-    if (!now || !isIdle(now.record)) {
+    if (!now || !isIdle(now.outline)) {
       this.kinds.get(plural)?.track(key, undefined);
       return;
     }

@@ -121,7 +121,8 @@ export function decodeRecord<Plural extends string>(
   if (!record?.object?.metadata || !record.actor) {
     throw new TroupeError('INTERNAL', `the value stored under "${key}" is not an object record`);
   }
-  return record as RecordOf<Plural>;
+  // A copy of the record must not take along the outline of this version.
+  return ('outline' in record ? { object: record.object, actor: record.actor } : record) as RecordOf<Plural>;
 }
 
 /** The value of a delete marker: the request history for the next object with that name. It has no object data. */

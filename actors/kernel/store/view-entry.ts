@@ -4,6 +4,7 @@ import { idOfKey } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { outlineIn } from './outline.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
 /**
@@ -22,6 +23,7 @@ export class ViewEntry<T = KubeObject> {
   /** The record as stored. */
   readonly value: Uint8Array;
   private decoded: ActorRecord | undefined;
+  private outlined: ActorRecord | undefined;
   /** Outlives the decoded form. 0 before the first decoding. */
   private knownObjectRevision = 0;
   /** Readers and their results, alternating. Cheaper in time and memory than a WeakMap for each reader. */
@@ -45,9 +47,18 @@ export class ViewEntry<T = KubeObject> {
     return this.decoded as ActorRecord<T>;
   }
 
+  /**
+   * The record, or only the fields of its kind's `outline` if it is not decoded. For code that runs for every change on
+   * every host.
+   */
+  get outline(): ActorRecord<T> {
+    if (!this.decoded) this.outlined ??= outlineIn(this.value);
+    return (this.outlined as ActorRecord<T> | undefined) ?? this.record;
+  }
+
   /** The object's resourceVersion. */
   get objectRevision(): number {
-    this.knownObjectRevision ||= this.record.actor.objectRevision ?? this.revision;
+    this.knownObjectRevision ||= this.outline.actor.objectRevision ?? this.revision;
     return this.knownObjectRevision;
   }
 
@@ -65,9 +76,10 @@ export class ViewEntry<T = KubeObject> {
    * Frees the decoded form, unless the view caches it. Do not call it in a change listener: later listeners read it.
    */
   compact(): void {
-    if (this.isCached || !this.decoded) return;
+    if (this.isCached || !(this.decoded || this.outlined)) return;
     this.knownObjectRevision = this.objectRevision;
     this.decoded = undefined;
+    this.outlined = undefined;
   }
 }
 
@@ -77,7 +89,7 @@ export function readEntry(entry: Entry, decoded?: ActorRecord): ViewEntry | unde
   try {
     idOfKey(entry.key);
     const seen = new ViewEntry(entry, decoded);
-    return isObject(seen.record.object.metadata) && isObject(seen.record.actor) ? seen : undefined;
+    return isObject(seen.outline.object.metadata) && isObject(seen.outline.actor) ? seen : undefined;
   } catch {
     return undefined;
   }
