@@ -1,4 +1,5 @@
 // How an agent applies a CSIDriver's settings, waits for an external attacher and maintains its CSINode.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { reconcileCsiNode } from '../../../../actors/node/agent/registration/csi-node.ts';
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
 import { supportsFsGroup } from '../../../../actors/node/drivers/storage/real-group.ts';
@@ -124,7 +125,7 @@ describe('with a host', () => {
   const callApi = async (verb: string, id: ActorId, body?: object) => {
     const subject = subjectsOf(world.cluster).fromNode('n1').api(verb, id);
     const data = body ? encode(body) : new Uint8Array(0);
-    return decodeReply(await world.network.bus('n1').request(subject, data, { timeoutMs: 5_000 }));
+    return decodeReply(await world.network.bus('n1').request(subject, data, { timeoutMs: 600_000 }));
   };
   beforeAll(async () => {
     world = new StorageWorld();
@@ -154,8 +155,13 @@ describe('with a host', () => {
     );
     const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: 'web', uid: metadata.uid };
     const account = { plural: 'serviceaccounts', namespace: 'default', name: 'default' };
-    const request = (audience: string) =>
-      world.clock.until(callApi('token', account, { spec: { audiences: [audience], boundObjectRef } }));
+    // A token is signed on another thread, so virtual time must not run ahead of real time.
+    const request = async (audience: string) => {
+      const reply = callApi('token', account, { spec: { audiences: [audience], boundObjectRef } });
+      const settled = Promise.allSettled([reply]);
+      while (!(await Promise.race([settled, sleep(1)]))) await world.clock.advance(1);
+      return reply;
+    };
     expect(await request('vault')).toMatchObject({ status: { token: expect.any(String) } });
     await expect(request('other')).rejects.toThrow('does not mount a token for this audience');
   });
