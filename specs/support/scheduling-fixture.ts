@@ -4,6 +4,7 @@ import type { ActorRecord } from '../../actors/kernel/store/record.ts';
 import type { View } from '../../actors/kernel/store/view.ts';
 import type { Change } from '../../actors/kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
+import { podOutline } from '../../actors/pod/outline.ts';
 import { podInfoOf } from '../../actors/pod/scheduling/pod-info.ts';
 import { type NodeRanking, rankNodes } from '../../actors/pod/scheduling/ranking.ts';
 import { keyOf } from '../../messaging/identity.ts';
@@ -122,7 +123,9 @@ export class SchedulingFixture {
 
   private emit(key: string, record: ActorRecord | undefined): void {
     const { revision } = this;
-    const now = record && { key, revision, record };
+    // Pods arrive as from another host.
+    const outline = record && key.startsWith('pods.') ? podOutline(record) : undefined;
+    const now = record && { key, revision, record, outline: outline ?? record };
     if (now) this.records.set(key, now);
     else this.records.delete(key);
     for (const listener of this.listeners) {

@@ -4,6 +4,7 @@
 import { BoundPods } from '../../../actors/access/node-authorizer/bound-pods.ts';
 import { referencedKeys } from '../../../actors/access/node-authorizer/references.ts';
 import type { View } from '../../../actors/kernel/store/view.ts';
+import { podOutline } from '../../../actors/pod/outline.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 
@@ -65,7 +66,10 @@ function setup() {
   };
   const bound = new BoundPods(view as unknown as View);
   const show = (name: string, object?: KubeObject) =>
-    emit({ key: `pods.shop.${name}`, now: object && { record: { object } } });
+    emit({
+      key: `pods.shop.${name}`,
+      now: object && { outline: podOutline({ object, actor: { context: {} } } as never) },
+    });
   return { bound, show };
 }
 
