@@ -8,8 +8,8 @@ import { openTestbed, terminateChild } from './testbed.ts';
 
 const IN_FLIGHT = 200;
 const BATCH = 5_000;
-/** Per host, so that each of several hosts has JIT-compiled as much code as a single host. */
-const WARM_UP_PODS = 3_000;
+/** Per host, so that each has JIT-compiled as much code as a single host. The nodes have room for 22,000 pods. */
+const WARM_UP_PODS = 2_500;
 const SETTLE_MS = 30_000;
 /** Time for the hosts to balance the shards. */
 const BALANCE_MS = 5_000;
