@@ -183,12 +183,12 @@ async function storedVersions(): Promise<number[]> {
 test('converges during a rolling upgrade of the hosts', async () => {
   await using work = churn('rolls');
   for (const host of plane.hosts) {
-    // No host writes version 2 while any host cannot read it.
-    expect(await storedVersions()).not.toContain(2);
+    // No host writes version 3 while any host cannot read it.
+    expect(await storedVersions()).not.toContain(3);
     await host.upgrade();
   }
   await until('pods are stored in the newer version', async () => {
-    return (await storedVersions()).includes(2) ? true : undefined;
+    return (await storedVersions()).includes(3) ? true : undefined;
   });
   await work.stop();
   await expectConverged(work);
