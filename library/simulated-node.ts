@@ -101,7 +101,7 @@ async function simulatedResponse(prober: Prober, request: PodRequest): Promise<P
   return { status: answer.status, headers: {}, body: new TextEncoder().encode(answer.body) };
 }
 
-function createSimulatedMachine({ world, images, latencyMs, fault }: DriverOptions): SimulatedMachine {
+export function createSimulatedMachine({ world, images, latencyMs, fault }: DriverOptions): SimulatedMachine {
   const { clock, random } = world;
   const files = new MemoryFiles();
   const volumes = new MemoryVolumes();

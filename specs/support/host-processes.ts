@@ -1,11 +1,17 @@
 // A control plane of local processes: a nats-server cluster, hosts run by the compiled command, and simulated nodes in
 // the spec's own process. Each part can be killed, paused and restarted.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { startAgent } from '../../actors/node/agent/agent.ts';
 import { saveContext } from '../../daemon/context.ts';
 import { type NatsCluster, type NatsServer, startNatsCluster } from '../../daemon/nats-server/index.ts';
-import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-node.ts';
+import {
+  createSimulatedMachine,
+  type SimulatedNode,
+  simulatedDrivers,
+} from '../../library/simulated-node.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
@@ -95,7 +101,12 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
     const nodes: SimulatedNode[] = [];
     for (let index = 1; index <= (options.nodes ?? 2); index += 1) {
       const node = `n${index}`;
-      const started = await startSimulatedNode({ world: await connect(node), cluster, node, shards: SHARDS });
+      const options = { world: await connect(node), cluster, node, shards: SHARDS };
+      const machine = createSimulatedMachine(options);
+      // A host that is killed after a forced deletion sends no stop request. The node's next report removes the pod.
+      const limits = { confirmMs: 10_000 };
+      const drivers = simulatedDrivers({ ...options, machine });
+      const started = { agent: await startAgent({ ...drivers, ...options, limits }), machine };
       closers.push(() => started.agent.stop({ leavePods: true }));
       nodes.push(started);
     }
