@@ -53,8 +53,8 @@ export function audited(
 export function auditResponse(key: IncomingMessage | Duplex, result: JsonResponse): void {
   const { status = 200, value, json } = result;
   auditOf(key)?.responded(status, {
-    bytes: json?.length,
-    read: () => (json ? JSON.parse(String(json)) : value),
+    bytes: json?.reduce((sum, { length }) => sum + length, 0),
+    read: () => (json ? JSON.parse(String(Buffer.concat(json))) : value),
   });
 }
 
