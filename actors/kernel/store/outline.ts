@@ -1,6 +1,6 @@
 // A record's outline: the few fields that other hosts index, stored after the record so that they need not decode it.
 // The stored value is `{"object":…,"actor":…,"outline":{…},"outlineAt":N}`, where N is the offset at which the actor
-// ends. If a NATS client edits the record, the offset no longer fits and the outline is ignored. Pure.
+// ends. The outline is ignored after an edit that changes the length of the record, but not after any other. Pure.
 import type { ActorRecord } from './record.ts';
 
 const START = ',"outline":';
