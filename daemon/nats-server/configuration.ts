@@ -172,6 +172,12 @@ export function writeConfiguration(paths: ServerPaths, input: ConfigurationInput
 
 export const SYNC_ALWAYS_SETTING = 'sync_interval: always';
 
+/**
+ * A stalled or partitioned host stays in its queue groups, and loses its share of all requests, until the server drops
+ * its connection. These settings do so after 15 to 20 s, and the server's defaults after 4 to 6 minutes.
+ */
+const CLIENT_PINGS = 'ping_interval: "5s"\nping_max: 3\n';
+
 /** `paths` are the file locations on the server's own machine. */
 export function configurationText(paths: ServerPaths, input: ConfigurationInput): string {
   const sync = input.syncAlways ? `\n  ${SYNC_ALWAYS_SETTING}` : '';
@@ -182,7 +188,7 @@ max_payload: ${OWN_MAX_PAYLOAD_BYTES}
 pid_file: ${quote(paths.pid)}
 log_file: ${quote(paths.log)}
 logfile_size_limit: 16MB
-${accessText(input, paths)}jetstream {
+${CLIENT_PINGS}${accessText(input, paths)}jetstream {
   store_dir: ${quote(paths.store)}
   max_file_store: ${MAX_FILE_STORE}${sync}${key}
 }
@@ -191,7 +197,7 @@ ${input.cluster ? clusterText(input.cluster, input) : ''}`;
 
 /**
  * A stalled or partitioned server keeps its connections open, and requests sent over them are lost. With these settings
- * its peers close their routes after 1.5 s of unanswered pings. Clients keep the default, so they may pause for longer.
+ * its peers close their routes after 1.5 s of unanswered pings. Clients may pause for longer.
  * Some versions ignore this `ping_max` while they negotiate compression, which would leave a new route only 150 ms.
  */
 const ROUTE_PINGS = '  ping_interval: "50ms"\n  ping_max: 30\n  compression: off\n';

@@ -1,6 +1,7 @@
 // The private nats-server: file permissions, authentication, adoption of a running server, and shutdown.
+import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { findServer, type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
@@ -91,6 +92,29 @@ test('stop kills a server that does not respond to SIGTERM', async () => {
   await server.stop();
   expect(isAlive(pid)).toBe(false);
 }, 20_000);
+
+test('removes a client that answers no pings from its queue group, but not after a short pause', async () => {
+  const server = await start();
+  const client = await connectTo(server, 'client');
+  const stalled = connect(server.port, '127.0.0.1');
+  try {
+    let received = '';
+    stalled.on('data', (data) => {
+      received += data;
+    });
+    const since = clock.monotonic();
+    stalled.write(`CONNECT ${JSON.stringify(server.credentials)}\r\nSUB work q 1\r\n`);
+    await once(stalled, 'end');
+    expect(received).toContain('Stale Connection');
+    expect(clock.monotonic() - since).toBeGreaterThan(10_000);
+    const isAbandoned = async () =>
+      (await codeOf(client.bus.request('work', text(''), { timeoutMs: 500 }))) === 'UNAVAILABLE';
+    while (!(await isAbandoned())) await clock.sleep(20);
+  } finally {
+    stalled.destroy();
+    await client.close();
+  }
+}, 90_000);
 
 test('reports a missing executable and how to install it', async () => {
   expect(() => findServer({ PATH: directory }, [])).toThrow(
