@@ -8,9 +8,9 @@ import { type NatsCluster, type NatsServer, startNatsCluster } from '../../daemo
 import { clientOf } from '../../messaging/client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { Login } from '../../messaging/nats/options.ts';
-import type { Durability } from '../../messaging/ports.ts';
+import type { Bucket, Durability } from '../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
-import { hasCode } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { clock, observe, text } from '../conformance/worlds.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { partitionProcess } from '../support/process-partition.ts';
@@ -75,6 +75,14 @@ async function streamInfo(world: NatsWorld, stream: string): Promise<StreamInfo 
   }
 }
 
+/** Fails with `TIMEOUT` or `UNAVAILABLE` while the meta group elects a leader. */
+async function updateStream(world: NatsWorld, stream: string, config: object): Promise<void> {
+  const subject = `$JS.API.STREAM.UPDATE.${stream}`;
+  const { data } = await world.bus.request(subject, text(JSON.stringify(config)), { timeoutMs: 3_000 });
+  const { error } = JSON.parse(new TextDecoder().decode(data)) as { error?: { description: string } };
+  if (error) throw new TroupeError('UNAVAILABLE', error.description);
+}
+
 /** Returns the leader of the bucket's stream. */
 async function leaderOf(world: NatsWorld, bucket: string): Promise<NatsServer> {
   for (const until = clock.monotonic() + HANG_MS; ; ) {
@@ -83,6 +91,11 @@ async function leaderOf(world: NatsWorld, bucket: string): Promise<NatsServer> {
     if (clock.monotonic() > until) throw new Error(`no leader of ${bucket}`);
     await clock.sleep(50);
   }
+}
+
+/** A server that returns from a fault starts an election, which can take longer than a read waits for a leader. */
+function lastRevisionOf(bucket: Bucket): Promise<number> {
+  return retryUntilClustered(() => bucket.lastRevision(), clock.monotonic() + HANG_MS);
 }
 
 test("only the owner can read the servers' configuration, and routes have a separate password", () => {
@@ -205,9 +218,7 @@ test.each([
     const until = clock.monotonic() + HANG_MS;
     await retryUntilClustered(() => world.store.bucket(name, { storage }), until);
     const config = { ...(await streamInfo(world, `KV_${name}`))!.config, deny_delete: denies };
-    await world.bus.request(`$JS.API.STREAM.UPDATE.KV_${name}`, text(JSON.stringify(config)), {
-      timeoutMs: HANG_MS,
-    });
+    await retryUntilClustered(() => updateStream(world, `KV_${name}`, config), until);
     const leader = await leaderOf(world, name);
     const ports = { clock, random: systemRandom(), trace: silentTrace };
     const leaderConnection = await connectNats({
@@ -233,7 +244,7 @@ test.each([
     } finally {
       for (const repair of repairs) await repair();
     }
-    expect(await retryUntilClustered(() => bucket.lastRevision(), clock.monotonic() + HANG_MS)).toBe(2);
+    expect(await lastRevisionOf(bucket)).toBe(2);
   },
   120_000,
 );
@@ -321,13 +332,13 @@ test.each(FAULT_CASES)(
       await writing.untilProgress(10);
       await reading.untilProgress();
       // The watch delivers new writes while the server is still unavailable.
-      const last = await bucket.lastRevision();
+      const last = await lastRevisionOf(bucket);
       await watch.arrivals.until((all) => Number(all.at(-1)?.split('@')[1]) >= last, HANG_MS);
     } finally {
       await repair();
     }
     await Promise.all([writing.stop(), reading.stop()]);
-    const last = await bucket.lastRevision();
+    const last = await lastRevisionOf(bucket);
     const seen = await watch.arrivals.until((all) => Number(all.at(-1)?.split('@')[1]) >= last, HANG_MS);
     expectGapless(seen, last);
     await expectStored(bucket, writing);
