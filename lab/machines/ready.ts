@@ -97,12 +97,12 @@ async function asClient<T>(
   }
 }
 
-/** Undefined while no host responds. */
+/** Undefined while no host serves the request. */
 async function nodesOf(client: Client): Promise<Node[] | undefined> {
   try {
     return (await client.list('nodes')).items as Node[];
   } catch (error) {
-    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
+    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) return undefined;
     throw error;
   }
 }
