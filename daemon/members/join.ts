@@ -41,7 +41,7 @@ import {
   writeMembership,
 } from './list.ts';
 import { connectAdmin, readList, retrying, writeList } from './list-store.ts';
-import { checkCanReplicate, newMember } from './server-options.ts';
+import { checkCanReplicate, newMember, withUnreservedRoutePort } from './server-options.ts';
 
 /** Long enough for another member's join, which this one waits for. */
 const QUEUE_MS = 180_000;
@@ -75,7 +75,7 @@ export async function joinAsMember(
       'SETUP',
       `cannot listen on ${hostPort(address, port)}: it is in use, or not on this machine`,
     );
-  const self: ClusterMember = { ...(await newMember(name, address, port)), joining: true };
+  let self: ClusterMember = { ...(await newMember(name, address, port)), joining: true };
   const paths = createStateDirectory(directory);
   const store = { directory: paths.nats, cluster: token.cluster, clock };
   const step = progress.step('contacting the cluster');
@@ -101,6 +101,7 @@ export async function joinAsMember(
       if (other) throw new TroupeError('CONFLICT', `member "${other.name}" is still joining`);
       checkCanJoin(stored.list, self);
       options.check(stored.list);
+      self = await withUnreservedRoutePort(self, stored.list.members);
       const joined = { ...stored.list, members: [...stored.list.members, self] };
       await writeList(admin, token.cluster, { ...stored, list: joined });
       return joined;

@@ -16,7 +16,7 @@ import {
   withRemoved,
   writeMembership,
 } from './list.ts';
-import { connectAdmin, readList, writeList } from './list-store.ts';
+import { connectAdmin, readList, type StoredList, writeList } from './list-store.ts';
 import { raiseReplicas, stalePeers } from './replication.ts';
 
 /** A join is cancelled if the new member's server does not respond for this long. */
@@ -43,7 +43,7 @@ export class MemberReconciler implements AsyncDisposable {
 
   /** Reads the list, and saves it if it is newer. A stale leader can return an older one. */
   async refresh(membership: Membership): Promise<Membership> {
-    const stored = await readList(await this.#connect(membership), this.#store.cluster);
+    const stored = await this.#readList(membership);
     if (!stored || stored.revision <= membership.revision) return membership;
     const updated = { ...membership, ...stored };
     if (!ownEntry(updated) && !ownRemoval(updated)) return membership;
@@ -79,6 +79,17 @@ export class MemberReconciler implements AsyncDisposable {
     await writeList(await this.#connect(membership), this.#store.cluster, { list: cancelled, revision });
   }
 
+  /** After a cancelled join, this member's server has no quorum, so only the other members have the list. */
+  async #readList(membership: Membership): Promise<StoredList | undefined> {
+    try {
+      return await readList(await this.#connect(membership), this.#store.cluster);
+    } catch (error) {
+      const removal = ownEntry(membership)?.joining && (await findRemoval(this.#store, membership));
+      if (removal) return removal;
+      throw error;
+    }
+  }
+
   async #connect(membership: Membership): Promise<NatsAdmin> {
     this.#admin ??= await connectAdmin(this.#store, [urlOf(ownEntry(membership)!)]);
     return this.#admin;
@@ -112,18 +123,23 @@ export class MemberReconciler implements AsyncDisposable {
   }
 }
 
-/** Asks each other member whether this one was removed while it was down. Its server must then not start. */
+/** Saves the list if this member was removed while it was down. Its server must then not start. */
 export async function learnOfRemoval(store: PrivateStore, membership: Membership): Promise<void> {
+  const found = await findRemoval(store, membership);
+  if (found) await writeMembership(store.directory, found);
+}
+
+/** Asks each other member for a list from which this one was removed. */
+async function findRemoval(store: PrivateStore, membership: Membership): Promise<Membership | undefined> {
   const lists = await Promise.allSettled(
     otherMembers(membership).map(async (member) => {
       await using admin = await connectAdmin(store, [urlOf(member)]);
       return await readList(admin, store.cluster);
     }),
   );
-  const found = lists
+  return lists
     .flatMap((result) =>
       result.status === 'fulfilled' && result.value ? [{ ...membership, ...result.value }] : [],
     )
     .find(ownRemoval);
-  if (found) await writeMembership(store.directory, found);
 }

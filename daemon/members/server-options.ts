@@ -48,6 +48,18 @@ export async function newMember(name: string, address: string, port?: number): P
   };
 }
 
+/** A standalone member has reserved its route port, but opens it only when the second member joins. */
+export async function withUnreservedRoutePort(
+  self: ClusterMember,
+  members: readonly ClusterMember[],
+): Promise<ClusterMember> {
+  const isReserved = members.some(
+    ({ address, routePort }) => address === self.address && routePort === self.routePort,
+  );
+  if (!isReserved) return self;
+  return withUnreservedRoutePort({ ...self, routePort: await freePort(self.address) }, members);
+}
+
 /** With `replace`, servers that have the previous password can no longer open a route. */
 export async function createRouteKey(nats: string, { replace = false } = {}): Promise<void> {
   if (replace || !existsSync(routeKeyPath(nats)))
