@@ -76,6 +76,8 @@ async function cpuPerPod(
       count: Math.min(BATCH, count - done),
       prefix: `${prefix}${done}-`,
       inFlight: IN_FLIGHT,
+      // Otherwise creates outrun starts, and hosts that share two cores fall so far behind that they lose their leases.
+      untilRunning: true,
     });
   }
   return (Math.max(...hosts.map(({ pid }, index) => cpuSeconds(pid!) - before[index]!)) * 1_000) / count;
