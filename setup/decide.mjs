@@ -141,6 +141,19 @@ export function summaryOf(parts, chosen) {
   return { lines, last: `${passed} passed, ${failed} failed`, code: failed === 0 && passed > 0 ? 0 : 1 };
 }
 
+const LISTED_FILES = 10;
+
+/** Returns a table of the spec files that took the most CPU time. A file is `{path, cpuMs, wallMs}`. */
+export function costTable(files) {
+  if (files.length === 0) return [];
+  const seconds = (ms) => `${(ms / 1000).toFixed(1)} s`.padStart(9);
+  const row = ({ path, cpuMs, wallMs }) => `${seconds(cpuMs)}${seconds(wallMs)}  ${path}`;
+  const sum = (field) => files.reduce((total, file) => total + file[field], 0);
+  const costliest = [...files].sort((a, b) => b.cpuMs - a.cpuMs).slice(0, LISTED_FILES);
+  const total = { path: `all files (${files.length})`, cpuMs: sum('cpuMs'), wallMs: sum('wallMs') };
+  return ['      CPU     wall  most expensive spec files', ...costliest.map(row), row(total)];
+}
+
 /** Counts the results of one jest run from the reporter's file. `result` is undefined if no file was written. */
 export function jestPart({ name, result, code, late }) {
   if (result === undefined) {

@@ -1,6 +1,8 @@
-// A jest reporter that writes the counts of passed and failed specs to the file named by TROUPE_SPEC_COUNTS. If a
-// handle that a spec leaked keeps jest from exiting, it lists the open handles and fails the run.
+// A jest reporter that writes the counts of passed and failed specs, and the cost of each spec file, to the file named
+// by TROUPE_SPEC_COUNTS. If a handle that a spec leaked keeps jest from exiting, it lists the open handles and fails
+// the run.
 import { writeFileSync } from 'node:fs';
+import { relative } from 'node:path';
 
 /** Longer than Linux's TCP connect timeout. */
 const LINGER_MS = 150_000;
@@ -18,6 +20,11 @@ export default class CountReporter {
       failed: results.numFailedTests,
       skipped: results.numPendingTests + results.numTodoTests,
       brokenFiles: results.numRuntimeErrorTestSuites,
+      files: results.testResults.map(({ testFilePath, perfStats }) => ({
+        path: relative('.', testFilePath),
+        cpuMs: Math.round(perfStats.cpuMs ?? 0),
+        wallMs: perfStats.runtime,
+      })),
     };
     writeFileSync(process.env.TROUPE_SPEC_COUNTS, JSON.stringify(counts));
     // The timer itself does not keep the process alive.

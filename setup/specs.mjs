@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TOOLS } from './build.mjs';
-import { jestPart, specFolders, summaryOf } from './decide.mjs';
+import { costTable, jestPart, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
 import { ensureNewerPrograms } from './newer-programs.mjs';
 import { print, step } from './progress.mjs';
@@ -74,7 +74,7 @@ function report(checks, runs, args) {
   if (runs.every(({ passed, failed }) => passed + failed === 0))
     parts.push({ ...part('specs', false), why: `no spec in this suite matches "${args.join(' ')}"` });
   const summary = summaryOf(parts, args.length > 0);
-  for (const line of summary.lines) print(line);
+  for (const line of [...costTable(runs.flatMap(({ files = [] }) => files)), ...summary.lines]) print(line);
   process.stdout.write(`${summary.last}\n`);
   return summary.code;
 }
@@ -113,9 +113,10 @@ async function jest(root, { folders, side = 'real', options = [], args, endsAt, 
       env: { TROUPE_SPEC_COUNTS: file, TROUPE_SPEC_SIDE: side },
     });
     const timeoutMessage = late ? 'jest did not end within its time' : undefined;
-    const counted = jestPart({ name, result: countsIn(file), code, late: timeoutMessage });
+    const result = countsIn(file);
+    const counted = jestPart({ name, result, code, late: timeoutMessage });
     done(counted.failed === 0 ? 'passed' : 'failed');
-    return counted;
+    return { ...counted, files: result?.files };
   } catch (error) {
     if (!(error instanceof SetupProblem)) throw error;
     done('failed');

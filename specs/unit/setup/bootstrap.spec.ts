@@ -1,4 +1,4 @@
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -74,20 +74,6 @@ test('copies non-compiled assets to dist, and removes outputs whose source is go
   expect(existsSync(join(root, 'dist/bin/chunk.js'))).toBe(true);
   expect(existsSync(join(root, 'dist/old/page.html'))).toBe(false);
   expect(existsSync(join(root, 'dist/.built'))).toBe(true);
-});
-
-test('the reporter writes the counts of a run', async () => {
-  const file = join(root, 'counts.json');
-  const results = { numPassedTests: 3, numFailedTests: 1, numPendingTests: 2, numTodoTests: 1 };
-  const code = `import Reporter from ${JSON.stringify(pathToFileURL(join(SETUP, 'reporter.mjs')).href)};
-    new Reporter().onRunComplete(new Set(), ${JSON.stringify({ ...results, numRuntimeErrorTestSuites: 4 })});`;
-  execFileSync(process.execPath, ['--input-type=module', '-e', code], { env: { TROUPE_SPEC_COUNTS: file } });
-  expect(JSON.parse(await readFile(file, 'utf8'))).toEqual({
-    passed: 3,
-    failed: 1,
-    skipped: 3,
-    brokenFiles: 4,
-  });
 });
 
 test("forwards a signal to the child and exits with the child's exit code", async () => {

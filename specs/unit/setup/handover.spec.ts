@@ -143,6 +143,22 @@ test('long specs run in test:system, and not in test', async () => {
   expect(bootstrap('test:system').stdout).toContain('--testMatch=**/*.long.spec.ts\nreal sim ');
 });
 
+test.each(['test', 'test:system'])(
+  '`npm run %s` lists the ten files that took the most CPU time',
+  async (suite) => {
+    const files = Array.from({ length: 12 }, (_, n) => ({
+      path: `${n}.spec.ts`,
+      cpuMs: n * 1_000,
+      wallMs: 500,
+    }));
+    await rm(join(root, 'specs/conformance'), { recursive: true });
+    await write({ [JEST]: jestStub({ ...PASSING, files }, 0) });
+    const table = bootstrap(suite).stderr.split('most expensive spec files\n')[1]!;
+    expect(table.match(/\d+(?=\.spec)/g)!.join(' ')).toBe('11 10 9 8 7 6 5 4 3 2');
+    expect(table).toContain('all files (12)');
+  },
+);
+
 test('a filter that matches no spec fails', async () => {
   await write({ [JEST]: jestStub({ ...PASSING, passed: 0 }, 0) });
   const { status, stderr } = bootstrap('test', 'typo');

@@ -10,7 +10,8 @@ const [url, leaves] = process.argv.slice(1);
 const { default: Reporter } = await import(url);
 if (leaves) setInterval(() => {}, 1_000);
 new Reporter({}, { lingerMs: 100 }).onRunComplete(new Set(), {
-  numPassedTests: 3, numFailedTests: 0, numPendingTests: 1, numTodoTests: 1, numRuntimeErrorTestSuites: 0,
+  numPassedTests: 3, numFailedTests: 1, numPendingTests: 1, numTodoTests: 1, numRuntimeErrorTestSuites: 4,
+  testResults: [{ testFilePath: process.cwd() + '/specs/a.spec.ts', perfStats: { cpuMs: 20.4, runtime: 30 } }],
 });
 `;
 
@@ -39,8 +40,9 @@ test.each([
   expect({ status, stderr }).toEqual(expected);
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual({
     passed: 3,
-    failed: 0,
+    failed: 1,
     skipped: 2,
-    brokenFiles: 0,
+    brokenFiles: 4,
+    files: [{ path: 'specs/a.spec.ts', cpuMs: 20, wallMs: 30 }],
   });
 });
