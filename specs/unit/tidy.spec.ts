@@ -124,6 +124,7 @@ const USED_BY_SPECS = [
 
 /** Programs that a spec or an npm script starts as a process. */
 const SPEC_PROGRAMS = [
+  'specs/sim/support/golden-main.ts',
   'specs/sim/support/self-test-main.ts',
   'specs/support/agent-process.ts',
   'specs/support/members/lab-main.ts',
