@@ -7,9 +7,9 @@
 import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EventDetails } from '../kernel/registry/definition.ts';
+import type { PodContext } from './context.ts';
 import { boundNodeName } from './context-updates.ts';
 import type { PodEvent } from './events.ts';
-import type { PodContext } from './machine.ts';
 
 type Granted = Extract<PodEvent, { type: 'pod.granted' }>;
 type Unschedulable = Extract<PodEvent, { type: 'pod.unplaced' }>;

@@ -9,6 +9,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { kernelEffect } from '../kernel/registry/machine-types.ts';
+import type { PodContext } from './context.ts';
 import {
   applyNodeReadiness,
   BY_TAINT,
@@ -17,9 +18,9 @@ import {
   taintEvictionDeadline,
 } from './disruption.ts';
 import type { PodEvent, PodEvict } from './events.ts';
-import type { PodContext } from './machine.ts';
 import { externalConditions, keepTransitionTimes, podReadyCondition } from './readiness-gates.ts';
-import { type Condition, factForStatusChange, type ReportedStatus } from './status.ts';
+import type { Condition, ReportedStatus } from './reported-status.ts';
+import { factForStatusChange } from './status.ts';
 
 export type NodeReportEvent = Extract<PodEvent, { type: 'node.reported' }>;
 

@@ -2,7 +2,7 @@
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ObservedNode } from './disruption.ts';
 import type { SchedulingDecision } from './events.ts';
-import type { Condition, ReportedStatus } from './status.ts';
+import type { Condition, ReportedStatus } from './reported-status.ts';
 
 export interface PodContext {
   readonly object: Pod;

@@ -3,8 +3,8 @@
 import type { Taint, Toleration } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { NodeState } from './events.ts';
+import type { Condition } from './reported-status.ts';
 import { tolerates } from './scheduling/taints.ts';
-import type { Condition } from './status.ts';
 
 /** The node state that a pod stores while its node is missing, unready or tainted. */
 export interface ObservedNode {

@@ -11,11 +11,8 @@
 import { and } from 'xstate';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { failedScheduling } from './binding.ts';
-import type { PodContext } from './context.ts';
 import { boundNodeName, runRequestId } from './context-updates.ts';
 import { podSetup } from './setup-machine.ts';
-
-export type { PodContext };
 
 /** Eviction transitions: graceful termination by the node, or immediate deletion. */
 const EVICT_BOUND = [

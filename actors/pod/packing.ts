@@ -2,7 +2,7 @@
 // differences from the status are stored. Pure.
 import { sameJson } from '../../schemas/same-json.ts';
 import type { ActorRecord, RecordPacking } from '../kernel/store/record.ts';
-import type { ReportedStatus } from './status.ts';
+import type { ReportedStatus } from './reported-status.ts';
 
 interface ReportDelta {
   /** The fields of the report that differ from the status. */

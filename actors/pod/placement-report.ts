@@ -12,7 +12,7 @@ import { notFound } from '../kernel/api/verbs.ts';
 import type { KindVerb } from '../kernel/registry/definition.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
-import type { PodContext } from './machine.ts';
+import type { PodContext } from './context.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
 import { disruptionBudgetsIn, PREEMPTION_DISABLED } from './preemption.ts';
 import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';

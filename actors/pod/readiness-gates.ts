@@ -5,8 +5,8 @@ import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { timestamp } from '../../schemas/time.ts';
+import type { Condition, ReportedStatus } from './reported-status.ts';
 import { awaitsOtherScheduler } from './scheduling-hold.ts';
-import type { Condition, ReportedStatus } from './status.ts';
 
 /** Condition types that the node and the Pod actor own. */
 export const NODE_CONDITIONS: readonly string[] = [

@@ -7,23 +7,9 @@ import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
-import type { PodContext } from './machine.ts';
+import type { PodContext } from './context.ts';
+import type { Condition, ReportedStatus } from './reported-status.ts';
 import { GATED_MESSAGE, schedulingHoldReason } from './scheduling-hold.ts';
-
-export interface Condition {
-  readonly type: string;
-  readonly status: string;
-  readonly reason?: string;
-  readonly message?: string;
-  readonly lastTransitionTime?: string;
-}
-
-export interface ReportedStatus {
-  readonly phase?: string;
-  readonly conditions?: readonly Condition[];
-  readonly containerStatuses?: readonly { state?: { waiting?: { reason?: string } } }[];
-  readonly [more: string]: unknown;
-}
 
 const BACKING_OFF = new Set(['CrashLoopBackOff', 'ImagePullBackOff', 'ErrImagePull']);
 

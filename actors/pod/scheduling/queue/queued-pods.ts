@@ -7,7 +7,7 @@
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { isParked } from '../../binding.ts';
-import type { PodContext } from '../../machine.ts';
+import type { PodContext } from '../../context.ts';
 import { type PodInfo, podInfoOf } from '../pod-info.ts';
 import { QUEUEING_HINTS } from '../queueing-hints.ts';
 import { podPriorityOf } from '../refusals.ts';

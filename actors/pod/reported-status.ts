@@ -1,0 +1,16 @@
+// The parts of a pod's status that the Pod actor reads from its node's reports.
+
+export interface Condition {
+  readonly type: string;
+  readonly status: string;
+  readonly reason?: string;
+  readonly message?: string;
+  readonly lastTransitionTime?: string;
+}
+
+export interface ReportedStatus {
+  readonly phase?: string;
+  readonly conditions?: readonly Condition[];
+  readonly containerStatuses?: readonly { state?: { waiting?: { reason?: string } } }[];
+  readonly [more: string]: unknown;
+}
