@@ -4,8 +4,8 @@
 
 import type { TaskCall } from '../schemas/custom/costly.ts';
 import type { TroupeError } from '../schemas/errors.ts';
-import type { AuditLog } from './audit/log.ts';
 import type { JetStream } from './jetstream.ts';
+import type { Family } from './telemetry/metrics.ts';
 import type { Tracer } from './telemetry/tracer.ts';
 
 /** The source of time and timers. All waiting uses it, so that a simulation can control time. */
@@ -330,8 +330,8 @@ export interface World {
   readonly trace: Trace;
   /** Absent when distributed tracing is off. */
   readonly tracer?: Tracer;
-  /** @internal Absent when there is no audit log. */
-  readonly audit?: AuditLog;
+  /** @internal The audit log, if any. The kernel only exports its metrics; writers call `auditLogOf`. */
+  readonly audit?: { families(): Family[] };
   /** @internal Absent in a simulation and in an embedded cluster, which validate on the calling thread. */
   readonly worker?: TaskWorker;
 }

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Gateway, startGateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
+import { auditLogOf } from '../../messaging/audit/log.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
@@ -59,7 +60,7 @@ export async function serveOnLoopback(cluster: string, world: World): Promise<Lo
       random,
       trace,
       tracer: world.tracer,
-      audit: world.audit,
+      audit: auditLogOf(world),
       worker: world.worker,
     });
     if (await publishAuthority(world, cluster, { certificate: certificates.authority, isTemporary: true })) {

@@ -1,6 +1,6 @@
 // The audit log of one process. The gateway and the NATS API begin a RequestAudit for each request, and the log sends
 // the resulting events to its sinks.
-import type { Clock, Random, Trace } from '../ports.ts';
+import type { Clock, Random, Trace, World } from '../ports.ts';
 import { type Family, family } from '../telemetry/metrics.ts';
 import { ANNOTATION, type AuditEvent } from './event.ts';
 import type { AuditPolicy } from './policy.ts';
@@ -73,4 +73,8 @@ export class AuditLog implements AuditDestination {
   async close(): Promise<void> {
     await Promise.all(this.#queues.map((queue) => queue.close(CLOSE_MS)));
   }
+}
+
+export function auditLogOf({ audit }: World): AuditLog | undefined {
+  return audit instanceof AuditLog ? audit : undefined;
 }

@@ -10,11 +10,17 @@ import {
 import { connect, isIP } from 'node:net';
 import { Duplex, Readable } from 'node:stream';
 import { checkServerIdentity, connect as connectTls } from 'node:tls';
-import type { RemoteConnection } from '../client/remote.ts';
+
+/** An open connection, such as one to a port of a pod. Write to send; iterate to receive. */
+interface Connection extends AsyncIterable<Uint8Array> {
+  write(bytes: Uint8Array): Promise<void>;
+  end(): Promise<void>;
+  close(): Promise<void>;
+}
 
 export interface HttpTarget {
   /** An address to dial, or an open connection, which the request closes. */
-  readonly to: { readonly host: string; readonly port: number } | RemoteConnection;
+  readonly to: { readonly host: string; readonly port: number } | Connection;
   /** Absent for plain HTTP. */
   readonly tls?: {
     /** The name that the certificate must have. */
@@ -157,7 +163,7 @@ async function readText(response: IncomingMessage): Promise<HttpText> {
   return { status: response.statusCode!, text: Buffer.concat(chunks).toString() };
 }
 
-function duplexOf(connection: RemoteConnection): Duplex {
+function duplexOf(connection: Connection): Duplex {
   const input = Readable.from(connection, { objectMode: false });
   // A failed write is reported by the reading side, which knows the cause.
   const settle = (work: Promise<void>, done: () => void) => void work.catch(() => {}).then(done);

@@ -1,6 +1,7 @@
 // Audits the requests of the NATS API. The host that serves a request records it. A limited user's request that is
 // refused never gets that far, so the host that refuses it records it. A gateway records its own requests.
 import { GATEWAY_SENDER, USER_SENDER } from '../../../messaging/access.ts';
+import { auditLogOf } from '../../../messaging/audit/log.ts';
 import type { AccessDecision, RequestAudit } from '../../../messaging/audit/request-audit.ts';
 import { asTroupeError, decode, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
@@ -19,7 +20,7 @@ const QUIET_WATCH_MS = 1_000;
 
 /** Undefined if the request is not recorded here. */
 export function auditNatsRequest(host: RequestObserverHost, message: Message): ObservedRequest | undefined {
-  const log = host.world.audit;
+  const log = auditLogOf(host.world);
   if (!log) return undefined;
   const { subject, data, headers, reply } = message;
   // A node chooses its own headers, so only its subject counts.
@@ -93,7 +94,7 @@ function trustedAccess(
 
 /** Records a limited user's request that is not forwarded. */
 export function auditRefusal(host: RequestObserverHost, message: Message, cause: unknown): void {
-  const log = host.world.audit;
+  const log = auditLogOf(host.world);
   if (!log) return;
   const { credential, subject = '' } = parseUserSubject(message.subject);
   const audit = log.begin(describeNatsRequest(host.registry, message, subject, false));
