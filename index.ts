@@ -1,4 +1,7 @@
 // The public exports of the library.
+
+export type { AuditEvent } from './actors/access/audit/event.ts';
+export type { AuditPolicy } from './actors/access/audit/policy.ts';
 export { type RunningHost, type StartHostOptions, startHost } from './actors/host.ts';
 export type { Admission, AdmissionRequest } from './actors/kernel/admission/plugin.ts';
 export {
@@ -39,6 +42,17 @@ export type { Retention } from './actors/kernel/store/retention.ts';
 export type { StreamMessage, StreamSubscription } from './actors/kernel/subscriptions/subscription.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export * as toolkit from './actors/workload/toolkit.ts';
+export type { ActorRef, TypedKind } from './client/handle.ts';
+export {
+  Client,
+  type RemoteConnection,
+  type RemoteInput,
+  type RemoteProcess,
+} from './client/index.ts';
+export type * from './client/kind-types.ts';
+export type { ObjectRef } from './client/object-ref.ts';
+export type { RefOf, Resource, ResourceOptions } from './client/resource.ts';
+export type * from './client/types.ts';
 export type { AuditOptions } from './daemon/audit/options.ts';
 export { startNatsServer } from './daemon/nats-server/index.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
@@ -49,19 +63,6 @@ export type { Dashboard, DashboardClient, DashboardOptions } from './library/das
 export type { Logger } from './library/logger.ts';
 export { type SimulatedNodeOptions, simulatedDrivers, startSimulatedNode } from './library/simulated-node.ts';
 export type { ActorAddress } from './messaging/actor-address.ts';
-export type { AuditEvent } from './messaging/audit/event.ts';
-export type { AuditPolicy } from './messaging/audit/policy.ts';
-export type { ActorRef, TypedKind } from './messaging/client/handle.ts';
-export {
-  Client,
-  type RemoteConnection,
-  type RemoteInput,
-  type RemoteProcess,
-} from './messaging/client/index.ts';
-export type * from './messaging/client/kind-types.ts';
-export type { ObjectRef } from './messaging/client/object-ref.ts';
-export type { RefOf, Resource, ResourceOptions } from './messaging/client/resource.ts';
-export type * from './messaging/client/types.ts';
 export { ManualClock, memoryNetwork, seededRandom } from './messaging/memory/index.ts';
 export { connectNats } from './messaging/nats/index.ts';
 export type { Bus, Clock, Random, Store, Trace, World } from './messaging/ports.ts';

@@ -1,5 +1,5 @@
 // Binds 1,000 PersistentVolumeClaims at once, either to volumes that one real node provisions or to existing volumes.
-import { type Client, clientOf } from '../messaging/client/index.ts';
+import { type Client, clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';

@@ -10,7 +10,7 @@ import { ServiceInformer } from '../actors/node/agent/network/services/informer.
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { PacketRules, PortRoutes } from '../actors/node/ports/proxy.ts';
-import { clientOf } from '../messaging/client/index.ts';
+import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';

@@ -2,7 +2,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
 import { decodeRecord, encodeRecord } from '../actors/kernel/store/record.ts';
-import { clientOf } from '../messaging/client/index.ts';
+import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { Cart } from './cart-machine.ts';

@@ -1,5 +1,5 @@
 // The load generator: creates pods through the NATS API and measures the time until each is announced Running.
-import { clientOf } from '../messaging/client/index.ts';
+import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';

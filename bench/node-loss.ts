@@ -4,8 +4,8 @@
 import { performance } from 'node:perf_hooks';
 import { startHost } from '../actors/host.ts';
 import { EVICTION_RATE_LIMITS } from '../actors/node/zones.ts';
+import { clientOf } from '../client/index.ts';
 import { type SimulatedNode, startSimulatedNode } from '../library/simulated-node.ts';
-import { clientOf } from '../messaging/client/index.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { type Figure, quantile } from './figures.ts';
 import { CLUSTER, openTestbed } from './testbed.ts';

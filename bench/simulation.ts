@@ -3,10 +3,10 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { parseObjects } from '../client/inputs.ts';
 import { runScenario } from '../lab/engine/run.ts';
 import { assertPassed, parseScenario, simulate } from '../lab/index.ts';
 import { SimWorld } from '../lab/sim/world.ts';
-import { parseObjects } from '../messaging/client/inputs.ts';
 import type { Figure } from './figures.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');

@@ -2,7 +2,7 @@
 // after the history has expired, and the restart time. Each baseline is the same figure before the churn.
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { clientOf } from '../messaging/client/index.ts';
+import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import type { Figure } from './figures.ts';

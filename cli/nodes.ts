@@ -1,5 +1,5 @@
 // Selects nodes by name or label from a command line, and cordons and uncordons them.
-import { type Client, kindNamed } from '../messaging/client/index.ts';
+import { type Client, kindNamed } from '../client/index.ts';
 import type { Node } from '../schemas/node.ts';
 import { markDryRun, parseDryRun } from './change/dry-run.ts';
 import type { CommandDefinition } from './command.ts';

@@ -1,6 +1,6 @@
 // Selects the pod and container for commands such as `exec`, `attach` and `cp`, with kubectl's messages.
 
-import { type Client, containerNamesOf } from '../messaging/client/index.ts';
+import { type Client, containerNamesOf } from '../client/index.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../schemas/pod/phase.ts';
 import { UsageError } from './errors.ts';

@@ -1,6 +1,6 @@
 // Parses the `KIND[,KIND] [NAME…]` and `KIND/NAME…` arguments of a command line, with kubectl's error messages.
 
-import { type Client, kindNamed } from '../messaging/client/index.ts';
+import { type Client, kindNamed } from '../client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { BUILT_IN, type Kind, type KindTable } from '../schemas/kinds.ts';
 import { errorText, UsageError } from './errors.ts';

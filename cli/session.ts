@@ -1,8 +1,8 @@
 // The context that every command receives: standard streams, global options and the cluster connection. A session opens
 // at most one connection, and closes it.
 
+import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
 import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
-import { type Client, DEFAULT_NAMESPACE } from '../messaging/client/index.ts';
 import type { Bus, Clock } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { UsageError } from './errors.ts';

@@ -1,7 +1,7 @@
 // Connects a process in a container to this terminal, or to piped input and output, until the process exits.
 
+import type { RemoteProcess } from '../client/index.ts';
 import type { Output } from '../daemon/reporting.ts';
-import type { RemoteProcess } from '../messaging/client/index.ts';
 import type { Io } from './io.ts';
 
 export interface TerminalPipeOptions {

@@ -3,9 +3,9 @@
 
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { clientOf } from '../client/index.ts';
 import type { Context } from '../daemon/context.ts';
 import type { Output } from '../daemon/reporting.ts';
-import { clientOf } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock } from '../messaging/ports.ts';

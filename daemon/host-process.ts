@@ -1,13 +1,13 @@
 // `troupe host`: runs a host in the foreground until it is signalled to stop. It logs to standard error, one JSON
 // object per line. The log field `cure` is the suggested fix for a warning.
 
+import type { AuditLog } from '../actors/access/audit/log.ts';
 import { startHost } from '../actors/host.ts';
 import type { HostOptions } from '../actors/kernel/host-options.ts';
 import type { Retention } from '../actors/kernel/store/retention.ts';
 import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
-import type { AuditLog } from '../messaging/audit/log.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { openAuditLog } from './audit/open.ts';

@@ -2,7 +2,7 @@
 // timeout, or immediately if the supervisor exits, with the last lines of the logs.
 
 import { readFileSync } from 'node:fs';
-import { type Client, clientOf } from '../messaging/client/index.ts';
+import { type Client, clientOf } from '../client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import { findCondition, isConditionTrue } from '../schemas/conditions.ts';

@@ -17,7 +17,7 @@ import {
   updatePlainRecord,
   writePlainRecord,
 } from '../actors/kernel/store/plain-records.ts';
-import { type Client, clientOf } from '../messaging/client/index.ts';
+import { type Client, clientOf } from '../client/index.ts';
 import { credsText, newUser } from '../messaging/nats/trust.ts';
 import type { Bucket, World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';

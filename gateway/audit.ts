@@ -1,9 +1,9 @@
 // Audits the requests of the HTTPS API. The code that serves a request reports to its audit through `auditOf`, which is
 // undefined when there is no audit log.
 import ipaddr from 'ipaddr.js';
+import type { AuditLog } from '../actors/access/audit/log.ts';
+import type { AccessDecision, AuditedRequest, RequestAudit } from '../actors/access/audit/request-audit.ts';
 import type { AccessCheck } from '../messaging/access.ts';
-import type { AuditLog } from '../messaging/audit/log.ts';
-import type { AccessDecision, AuditedRequest, RequestAudit } from '../messaging/audit/request-audit.ts';
 import type { Attributes } from '../schemas/access/attributes.ts';
 import { ANONYMOUS, UNAUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';

@@ -1,7 +1,7 @@
 // Bounds a gateway's connections. A connection has no user until its first authorized request. At the limit, the oldest
 // such connection is closed to make room, so clients that only connect cannot lock out a health check or a user.
-import type { FairQueue } from '../messaging/flow-control/fair-queue.ts';
-import { type FlowControl, tenantOf } from '../messaging/flow-control/flow-control.ts';
+import type { FairQueue } from '../actors/flow-control/fair-queue.ts';
+import { type FlowControl, tenantOf } from '../actors/flow-control/flow-control.ts';
 import { isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import type { GatewayLimits } from './limits.ts';
 import type { Socket } from './server.ts';

@@ -1,9 +1,10 @@
 // Applies the limits of a gateway to each authorized request. A request is rejected before its body is used, or between
 // two pages of a read, so the 429 means that it was not applied.
+
+import { type FairQueue, type Release, tooMany } from '../actors/flow-control/fair-queue.ts';
+import { FlowControl, LARGE_BYTES, tenantOf } from '../actors/flow-control/flow-control.ts';
+import { Ticket } from '../actors/flow-control/ticket.ts';
 import { paced } from '../actors/kernel/admission/pacing.ts';
-import { type FairQueue, type Release, tooMany } from '../messaging/flow-control/fair-queue.ts';
-import { FlowControl, LARGE_BYTES, tenantOf } from '../messaging/flow-control/flow-control.ts';
-import { Ticket } from '../messaging/flow-control/ticket.ts';
 import type { Clock, TaskWorker } from '../messaging/ports.ts';
 import { isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import type { Flow } from '../schemas/flow-control/classifier.ts';

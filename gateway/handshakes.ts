@@ -1,7 +1,7 @@
 // Paces TLS handshakes while several tenants are active, because each costs as much as several requests. A connection
 // has no user yet, so client addresses take turns. Within one address the newest connection goes first: a client behind
 // the same proxy or tunnel as a burst of connections then need not wait for that burst.
-import { type FlowControl, PAUSE_FACTOR } from '../messaging/flow-control/flow-control.ts';
+import { type FlowControl, PAUSE_FACTOR } from '../actors/flow-control/flow-control.ts';
 import type { Socket } from './server.ts';
 
 export class Handshakes {

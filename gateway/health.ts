@@ -1,7 +1,8 @@
 // The health endpoints, in kube-apiserver's format. `/livez` and `/healthz` report that the process serves HTTPS.
 // `/readyz` also reports that it can serve a consistent read.
+
+import type { Client } from '../client/index.ts';
 import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.ts';
-import type { Client } from '../messaging/client/index.ts';
 import { decodeReply } from '../messaging/envelope.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { resourceNotFound } from './objects/target.ts';

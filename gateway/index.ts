@@ -1,7 +1,7 @@
 // The gateway serves the Kubernetes API over HTTPS, for kubectl and other Kubernetes clients. It is stateless: it
 // translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
-import type { AuditLog } from '../messaging/audit/log.ts';
-import type { Client } from '../messaging/client/index.ts';
+import type { AuditLog } from '../actors/access/audit/log.ts';
+import type { Client } from '../client/index.ts';
 import type { Clock, Random, TaskWorker, Trace } from '../messaging/ports.ts';
 import { sharedAbortController } from '../messaging/shared-abort.ts';
 import type { Tracer } from '../messaging/telemetry/tracer.ts';

@@ -1,6 +1,7 @@
 // Authenticates and authorizes the gateway's clients. A host makes the decision in one round trip, which is skipped for
 // an administrator's certificate.
 
+import { Client } from '../client/index.ts';
 import {
   ACCESS_VERB,
   type AccessCheck,
@@ -8,7 +9,6 @@ import {
   type ReviewRequest,
   untilRevoked,
 } from '../messaging/access.ts';
-import { Client } from '../messaging/client/index.ts';
 import { ABORTED } from '../messaging/shared-abort.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import { type Flow, FlowClassifier } from '../schemas/flow-control/classifier.ts';

@@ -1,8 +1,8 @@
 // Handles one HTTP request from its headers to the end of its response. An error becomes a Status response if no
 // headers were sent yet, and otherwise closes the connection. No error escapes to the process.
 
-import type { Client } from '../messaging/client/index.ts';
-import { combineSignals } from '../messaging/client/signals.ts';
+import type { Client } from '../client/index.ts';
+import { combineSignals } from '../client/signals.ts';
 import { asTroupeError } from '../messaging/envelope.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
 import { ABORTED } from '../messaging/shared-abort.ts';

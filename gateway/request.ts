@@ -1,6 +1,6 @@
 // The request that route handlers receive: its method, path and user, and its size-limited, decoded body.
 
-import type { Client } from '../messaging/client/index.ts';
+import type { Client } from '../client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
 import type { UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';

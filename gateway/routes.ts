@@ -1,7 +1,7 @@
 // The gateway's routing table. Handlers receive the path parameters, and an unknown path is a 404.
 
 import createRouter from 'find-my-way';
-import type { Discovery } from '../messaging/client/discovery.ts';
+import type { Discovery } from '../client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';

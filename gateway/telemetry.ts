@@ -1,7 +1,8 @@
 // Counts and traces the gateway's requests, and routes the paths that serve metrics.
-import { Client } from '../messaging/client/index.ts';
+
+import type { FlowControl } from '../actors/flow-control/flow-control.ts';
+import { Client } from '../client/index.ts';
 import { HEADER } from '../messaging/envelope.ts';
-import type { FlowControl } from '../messaging/flow-control/flow-control.ts';
 import { render } from '../messaging/telemetry/exposition.ts';
 import { METRICS_TYPE, RequestMetrics, single } from '../messaging/telemetry/metrics.ts';
 import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';

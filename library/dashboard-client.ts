@@ -1,7 +1,8 @@
 // A client that can open the dashboard. The dashboard's code loads on first use.
+
+import { Client } from '../client/index.ts';
 import type { DashboardOptions } from '../dashboard/server/cluster-source.ts';
 import type { Dashboard } from '../dashboard/server/server.ts';
-import { Client } from '../messaging/client/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { checkArgument, fields, must, text } from '../schemas/options.ts';
 

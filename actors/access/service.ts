@@ -3,8 +3,6 @@
 
 import { ACCESS_VERB, type AccessCheck, type ReviewRequest } from '../../messaging/access.ts';
 import { asTroupeError, decode, encode, respondError } from '../../messaging/envelope.ts';
-import { FairQueue } from '../../messaging/flow-control/fair-queue.ts';
-import { LARGE_BYTES } from '../../messaging/flow-control/flow-control.ts';
 import type { Message } from '../../messaging/ports.ts';
 import { SERVICE_GROUP } from '../../messaging/service.ts';
 import { STREAM_CHANNELS } from '../../messaging/stream/index.ts';
@@ -12,6 +10,8 @@ import { parseApi } from '../../messaging/subjects.ts';
 import { parseUserSubject, userInbox } from '../../messaging/user-subjects.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { FairQueue } from '../flow-control/fair-queue.ts';
+import { LARGE_BYTES } from '../flow-control/flow-control.ts';
 import { streamErrorHeaders } from '../kernel/api/api-service.ts';
 import type { Host } from '../kernel/host.ts';
 import { decideAccess } from './audit/decision.ts';

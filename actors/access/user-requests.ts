@@ -2,13 +2,13 @@
 
 import { USER_SENDER } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
-import { tenantOf } from '../../messaging/flow-control/flow-control.ts';
 import type { Message } from '../../messaging/ports.ts';
 import { parseApi } from '../../messaging/subjects.ts';
 import { userHeader } from '../../messaging/user-header.ts';
 import { parseUserSubject } from '../../messaging/user-subjects.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import { DISCOVERY } from '../../schemas/discovery.ts';
+import { tenantOf } from '../flow-control/flow-control.ts';
 import { apiOptionsOf, READ_VERBS } from '../kernel/api/requests.ts';
 import { withPacedJsonBody } from '../kernel/api/yaml-body.ts';
 import type { Host } from '../kernel/host.ts';

@@ -1,5 +1,5 @@
 // One nats-server that syncs every write, a host, and the counter's service in another process.
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import { CLUSTER, openTestbed } from '../testbed.ts';
 import { Counter } from './counter-machine.ts';
 import type { Counters } from './side.ts';

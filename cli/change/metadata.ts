@@ -1,8 +1,8 @@
 // Shared implementation of `label` and `annotate`: sets and removes keys on one object at a time. Each patch carries
 // the resourceVersion, so a concurrent change causes a conflict and a retry.
 
-import type { Client } from '../../messaging/client/index.ts';
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
+import type { Client } from '../../client/index.ts';
+import { retryOnConflict } from '../../client/retry-on-conflict.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

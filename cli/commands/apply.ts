@@ -1,7 +1,7 @@
 // `troupe apply`: creates or updates objects from manifest files.
 
 import { asApplied } from '../../actors/kernel/api/merge.ts';
-import type { Client, FieldValidation, WriteOptions } from '../../messaging/client/index.ts';
+import type { Client, FieldValidation, WriteOptions } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';

@@ -1,7 +1,7 @@
 // `troupe cp`: copies files and directories to and from a container, using the container's `tar`.
 import { lstat, stat } from 'node:fs/promises';
 import path from 'node:path';
-import type { Client, RemoteProcess } from '../../messaging/client/index.ts';
+import type { Client, RemoteProcess } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { type FileSpec, parseFileSpec, type RemoteFileSpec } from '../copy/file-spec.ts';

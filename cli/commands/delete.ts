@@ -1,5 +1,5 @@
 // `troupe delete`: deletes objects and, by default, waits until they are removed.
-import type { Client, DeleteOptions } from '../../messaging/client/index.ts';
+import type { Client, DeleteOptions } from '../../client/index.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';

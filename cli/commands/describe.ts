@@ -1,6 +1,6 @@
 // `troupe describe`: prints a readable description of one or more objects, with their Events.
-import type { Client } from '../../messaging/client/index.ts';
-import { ownedReplicaSets } from '../../messaging/client/rollout/revisions.ts';
+import type { Client } from '../../client/index.ts';
+import { ownedReplicaSets } from '../../client/rollout/revisions.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';

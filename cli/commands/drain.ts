@@ -1,6 +1,6 @@
 // `troupe drain`: cordons a node, evicts its pods and waits until they are deleted. Evictions that a
 // PodDisruptionBudget refuses are retried. Follows kubectl's rules, flags and messages.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,6 +1,6 @@
 // `troupe facts`: streams the cluster's facts, one per line.
 
-import type { Fact } from '../../messaging/client/index.ts';
+import type { Fact } from '../../client/index.ts';
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { groupOf } from '../../schemas/kind.ts';

@@ -1,6 +1,6 @@
 // `troupe get`: lists or watches objects, printed as tables, JSON, YAML or names.
 
-import type { WatchEvent } from '../../messaging/client/index.ts';
+import type { WatchEvent } from '../../client/index.ts';
 import type { Column } from '../../schemas/columns/column.ts';
 import { columnsOf } from '../../schemas/columns/columns.ts';
 import { byLastSeen } from '../../schemas/columns/events.ts';

@@ -1,6 +1,6 @@
 // `troupe patch`: updates fields of an object.
 
-import { parseObjectId } from '../../messaging/client/target.ts';
+import { parseObjectId } from '../../client/target.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';

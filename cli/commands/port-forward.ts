@@ -1,7 +1,7 @@
 // `troupe port-forward`: forwards local ports to a pod, or to a pod of a Service, until Ctrl-C or until the pod
 // terminates.
 
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';

@@ -1,15 +1,11 @@
 // `troupe rollout`: shows the status and history of a workload's rollout, and pauses, resumes, restarts or undoes it.
 import { canonicalTemplate } from '../../actors/workload/deployment/template.ts';
-import type { Client } from '../../messaging/client/index.ts';
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
-import { RolloutError } from '../../messaging/client/rollout/error.ts';
-import { rolloutProgress } from '../../messaging/client/rollout/progress.ts';
-import {
-  findRollbackTarget,
-  listRevisions,
-  type WorkloadRevision,
-} from '../../messaging/client/rollout/revisions.ts';
-import { rolledBack } from '../../messaging/client/rollout/undo.ts';
+import type { Client } from '../../client/index.ts';
+import { retryOnConflict } from '../../client/retry-on-conflict.ts';
+import { RolloutError } from '../../client/rollout/error.ts';
+import { rolloutProgress } from '../../client/rollout/progress.ts';
+import { findRollbackTarget, listRevisions, type WorkloadRevision } from '../../client/rollout/revisions.ts';
+import { rolledBack } from '../../client/rollout/undo.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';

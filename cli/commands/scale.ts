@@ -1,6 +1,6 @@
 // `troupe scale`: sets the replica count of a Deployment, ReplicaSet or StatefulSet.
 
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
+import { retryOnConflict } from '../../client/retry-on-conflict.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -1,6 +1,6 @@
 // `troupe taint`: adds and removes node taints, which prevent scheduling or evict pods.
 
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
+import { retryOnConflict } from '../../client/retry-on-conflict.ts';
 import type { Node } from '../../schemas/node.ts';
 import { markDryRun, parseDryRun } from '../change/dry-run.ts';
 import { applyTaintChange, parseTaintChange, taintResultText } from '../change/taints.ts';

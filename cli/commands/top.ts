@@ -1,5 +1,5 @@
 // `troupe top`: prints the current resource usage of pods and nodes, as tables or as metrics.k8s.io lists.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { MetricsList, NodeMetrics, PodMetrics } from '../../schemas/usage.ts';
 import type { CommandDefinition } from '../command.ts';

@@ -1,8 +1,8 @@
 // `troupe why`: names the root cause of an object's problem. For a pod it also explains the placement, with each node's
 // filter result and score.
 
-import type { Client } from '../../messaging/client/index.ts';
-import { qualifiedKindName } from '../../messaging/client/target.ts';
+import type { Client } from '../../client/index.ts';
+import { qualifiedKindName } from '../../client/target.ts';
 import { type Cause, diagnoseLive, formatCause } from '../../schemas/diagnosis/diagnose.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -2,9 +2,9 @@
 // and has an IP, fetches its web page, and prints the pod table and the messages about the pod. The caller starts and
 // stops the cluster.
 
+import { type Client, clientOf, type Fact, kindNamed } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import type { StartedCluster } from '../../daemon/start.ts';
-import { type Client, clientOf, type Fact, kindNamed } from '../../messaging/client/index.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { columnsOf } from '../../schemas/columns/columns.ts';

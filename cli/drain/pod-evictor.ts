@@ -1,6 +1,6 @@
 // Evicts the pods of a node concurrently, under one shared timeout. Each eviction is retried while a
 // PodDisruptionBudget refuses it, and is complete once the pod is deleted.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { markDryRun } from '../change/dry-run.ts';

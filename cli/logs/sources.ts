@@ -1,6 +1,6 @@
 // Selects the containers whose logs `troupe logs` prints: one or all containers of a named pod, of one pod of a Service
 // or workload, or of every pod that a selector matches. Uses kubectl's error messages.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { UsageError } from '../errors.ts';

@@ -1,9 +1,10 @@
 // What the actions of `troupe member` share: the member on this machine, and a client of its cluster.
+
+import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import type { Membership } from '../../daemon/members/list.ts';
 import type { ClusterPlan, StateDirectory } from '../../daemon/state-directory.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
 import type { Bus } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Session } from '../session.ts';

@@ -1,7 +1,7 @@
 // Resolves a `POD` or `TYPE/NAME` argument to a pod. For a Service or workload it picks the pod most likely to respond,
 // and waits if there is none yet. Follows kubectl's ranking and messages. It does not connect to the pod.
 
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { selectorText } from '../../schemas/columns/workloads.ts';
 import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';

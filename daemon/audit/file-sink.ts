@@ -3,7 +3,7 @@
 import { closeSync, mkdirSync, openSync, realpathSync, statSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { AuditSink } from '../../messaging/audit/sink-queue.ts';
+import type { AuditSink } from '../../actors/access/audit/sink-queue.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 const LINE_FEED = Buffer.from('\n');

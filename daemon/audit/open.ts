@@ -1,9 +1,9 @@
 // Opens the audit log of a host process or an embedded cluster.
-import { DEFAULT_AUDIT_POLICY } from '../../messaging/audit/default-policy.ts';
-import { AuditLog } from '../../messaging/audit/log.ts';
-import { natsSink } from '../../messaging/audit/nats-sink.ts';
-import { checkedPolicy } from '../../messaging/audit/read-policy.ts';
-import type { AuditSink } from '../../messaging/audit/sink-queue.ts';
+import { DEFAULT_AUDIT_POLICY } from '../../actors/access/audit/default-policy.ts';
+import { AuditLog } from '../../actors/access/audit/log.ts';
+import { natsSink } from '../../actors/access/audit/nats-sink.ts';
+import { checkedPolicy } from '../../actors/access/audit/read-policy.ts';
+import type { AuditSink } from '../../actors/access/audit/sink-queue.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { fileSink, prepareLogFile } from './file-sink.ts';

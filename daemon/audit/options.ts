@@ -1,8 +1,8 @@
 // The settings of an audit log, as `startCluster` takes them and as a plan stores them.
 import { readFileSync } from 'node:fs';
-import type { AuditEvent } from '../../messaging/audit/event.ts';
-import type { AuditPolicy } from '../../messaging/audit/policy.ts';
-import { checkedPolicy, parsePolicy } from '../../messaging/audit/read-policy.ts';
+import type { AuditEvent } from '../../actors/access/audit/event.ts';
+import type { AuditPolicy } from '../../actors/access/audit/policy.ts';
+import { checkedPolicy, parsePolicy } from '../../actors/access/audit/read-policy.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { fields, integer, ofType, type Rule, refuse, text } from '../../schemas/options.ts';
 

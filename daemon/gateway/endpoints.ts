@@ -3,7 +3,7 @@
 // killed host cannot remove itself. The EndpointSlices are mirrored from the Endpoints.
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:net';
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

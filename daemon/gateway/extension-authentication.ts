@@ -1,5 +1,5 @@
 // Publishes the ConfigMap from which extension API servers and controllers learn how to authenticate requests.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { type ApiCertificates, PROXY_NAME } from './certificates.ts';
 
 export async function publishAuthentication(

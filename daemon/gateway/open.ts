@@ -3,9 +3,9 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import type { View } from '../../actors/kernel/store/view.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import type { Gateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { waitAtMost } from '../host-process.ts';

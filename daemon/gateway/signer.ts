@@ -1,7 +1,7 @@
 // Issues the certificates of approved CertificateSigningRequests for the API's client signer. Every gateway runs this,
 // and the first write of the status wins.
-import type { Client } from '../../messaging/client/index.ts';
-import { combineSignals } from '../../messaging/client/signals.ts';
+import type { Client } from '../../client/index.ts';
+import { combineSignals } from '../../client/signals.ts';
 import type { Trace } from '../../messaging/ports.ts';
 import { parseCertificateRequest } from '../../messaging/system/pem.ts';
 import {

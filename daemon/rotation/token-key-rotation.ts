@@ -12,7 +12,7 @@ import {
   readPlainRecord,
   updatePlainRecord,
 } from '../../actors/kernel/store/plain-records.ts';
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { SECRET_TYPE, type Secret } from '../../schemas/secret.ts';

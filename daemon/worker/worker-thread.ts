@@ -1,7 +1,7 @@
 // Runs costly validations and YAML bodies on a worker thread, one at a time, with tenants taking turns. The thread
 // starts with the first task and ends when it is idle, so a host that has no such work does not pay for its memory.
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
-import { FairQueue } from '../../messaging/flow-control/fair-queue.ts';
+import { FairQueue } from '../../actors/flow-control/fair-queue.ts';
 import type { Clock, TaskWorker, Timer } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { packageFile } from '../../messaging/system/package-files.ts';

@@ -1,7 +1,7 @@
 // Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
 
-import type { Client } from '../../messaging/client/index.ts';
-import { DEFAULT_NAMESPACE, qualifiedKindName } from '../../messaging/client/target.ts';
+import type { Client } from '../../client/index.ts';
+import { DEFAULT_NAMESPACE, qualifiedKindName } from '../../client/target.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
 import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';

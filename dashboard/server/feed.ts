@@ -3,8 +3,8 @@
 // authorization, which a watch passes only when it starts.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client } from '../../messaging/client/index.ts';
-import { qualifiedKindName } from '../../messaging/client/target.ts';
+import type { Client } from '../../client/index.ts';
+import { qualifiedKindName } from '../../client/target.ts';
 import { asTroupeError } from '../../messaging/envelope.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';

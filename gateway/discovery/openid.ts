@@ -1,6 +1,7 @@
 // OpenID discovery of the ServiceAccount issuer, with which other services verify tokens without a TokenReview.
+
+import type { Client } from '../../client/index.ts';
 import { ACCESS_VERB, type IssuerKeys } from '../../messaging/access.ts';
-import type { Client } from '../../messaging/client/index.ts';
 import type { JsonResponse } from '../responses.ts';
 
 export const CONFIGURATION_PATH = '/.well-known/openid-configuration';

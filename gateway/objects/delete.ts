@@ -1,5 +1,5 @@
 // The delete and deletecollection verbs. Their options are in the body or, for older clients, in the query.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

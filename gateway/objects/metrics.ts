@@ -1,5 +1,5 @@
 // metrics.k8s.io: the current resource usage of pods and nodes.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';

@@ -1,5 +1,5 @@
 // Handles PATCH requests. The media type of the body selects the patch type.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';

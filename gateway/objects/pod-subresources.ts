@@ -1,5 +1,5 @@
 // The subresources that change a pod's spec: `binding`, `ephemeralcontainers` and `resize`.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

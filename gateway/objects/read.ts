@@ -2,7 +2,7 @@
 // unchanged.
 
 import { encodeContinueToken, parseContinueToken } from '../../actors/kernel/api/paging.ts';
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { encode, statusOf } from '../../messaging/envelope.ts';
 import type { Options } from '../../messaging/verb-options.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';

@@ -2,7 +2,7 @@
 // `Accept`. For an unsupported representation the gateway returns complete objects, which every client can read.
 
 import { withImpliedManager } from '../../actors/kernel/api/ownership/update.ts';
-import type { WatchEvent } from '../../messaging/client/index.ts';
+import type { WatchEvent } from '../../client/index.ts';
 import { type Kind, listKindOf } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayRequest } from '../request.ts';

@@ -1,7 +1,7 @@
 // Handles requests for subresources, such as an object's status and scale and a pod's eviction.
 
-import type { Client } from '../../messaging/client/index.ts';
-import { retryOnConflict } from '../../messaging/client/retry-on-conflict.ts';
+import type { Client } from '../../client/index.ts';
+import { retryOnConflict } from '../../client/retry-on-conflict.ts';
 import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';

@@ -1,6 +1,6 @@
 // Resolves an API path to its target: a kind, a namespace, an object and a subresource.
 
-import type { Discovery } from '../../messaging/client/discovery.ts';
+import type { Discovery } from '../../client/discovery.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';

@@ -1,6 +1,6 @@
 // The watch verb: streams the existing objects, if requested, and then every change, as JSON lines. A watch ends when
 // it times out, when the client stops reading, or when the cluster is unreachable for too long. Clients then resume it.
-import type { Client, ObjectList } from '../../messaging/client/index.ts';
+import type { Client, ObjectList } from '../../client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';

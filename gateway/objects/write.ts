@@ -1,6 +1,6 @@
 // The create and replace verbs, and the options of all writes: field validation, field manager and dry run.
-import type { Client } from '../../messaging/client/index.ts';
-import type { ApiResponse } from '../../messaging/client/request.ts';
+import type { Client } from '../../client/index.ts';
+import type { ApiResponse } from '../../client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

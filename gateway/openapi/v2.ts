@@ -1,7 +1,7 @@
 // OpenAPI v2. The JSON form is converted from the v3 documents. The protobuf form is empty:
 // kubectl reads it only before it reports an unknown kind, and fails without it.
 
-import type { Discovery } from '../../messaging/client/discovery.ts';
+import type { Discovery } from '../../client/discovery.ts';
 import type { Untyped } from '../../schemas/any.ts';
 import { fieldSchema, type JsonSchema, PRESERVE } from '../../schemas/custom/json-schema.ts';
 import { type Kind, type KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';

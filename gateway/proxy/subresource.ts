@@ -1,6 +1,6 @@
 // The `proxy` subresource of pods and Services: `…/services/[https:]name[:port]/proxy/<path>`.
-import type { Client } from '../../messaging/client/index.ts';
-import type { RemoteConnection } from '../../messaging/client/remote.ts';
+import type { Client } from '../../client/index.ts';
+import type { RemoteConnection } from '../../client/remote.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Backend, backendsOf, noEndpoints } from '../../schemas/service/backends.ts';

@@ -1,6 +1,6 @@
 // Connects a command in a container to its client, over either transport. Forwards stdin, stdout and stderr, and
 // finally sends a Status with the exit code in the format that kubectl expects.
-import type { ExecOptions, RemoteProcess } from '../../messaging/client/index.ts';
+import type { ExecOptions, RemoteProcess } from '../../client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { parseTerminalSizes } from './sizes.ts';

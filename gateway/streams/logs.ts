@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import type { WebSocket } from 'ws';
-import type { LogOptions } from '../../messaging/client/index.ts';
+import type { LogOptions } from '../../client/index.ts';
 import type { ServerResponse } from '../server.ts';
 import { keepAlive } from './keep-alive.ts';
 import { flagParam, integerParam, type PodStreamRequest, podKeyOf } from './stream-request.ts';

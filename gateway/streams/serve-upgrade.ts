@@ -2,8 +2,8 @@
 // that an error can still be an ordinary HTTP response. Closing the connection ends all that was started for it.
 
 import { createWebSocketStream } from 'ws';
-import { combineSignals } from '../../messaging/client/signals.ts';
-import { SpdyConnection, type StreamHandler } from '../../messaging/spdy/connection.ts';
+import { SpdyConnection, type StreamHandler } from '../../actors/node/drivers/spdy/connection.ts';
+import { combineSignals } from '../../client/signals.ts';
 import type { IncomingMessage, TLSSocket } from '../server.ts';
 import { relayCommand, requestedStreams, startCommand } from './command.ts';
 import { keepAlive } from './keep-alive.ts';

@@ -1,5 +1,5 @@
 // A request for a pod stream, and parsers for its query parameters.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface PodStreamRequest {

@@ -1,7 +1,7 @@
 // An exec or attach client over a WebSocket. The first byte of each message is its channel. With a base64
 // protocol, messages are text and the channel is a digit.
 import type { RawData, WebSocket } from 'ws';
-import { Backlog, ChunkQueue } from '../../messaging/spdy/chunk-queue.ts';
+import { Backlog, ChunkQueue } from '../../actors/node/drivers/spdy/chunk-queue.ts';
 import type { CommandClient, Output } from './command.ts';
 
 const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, status: 3, size: 4, close: 255 } as const;

@@ -1,8 +1,8 @@
 // Runs the steps that need only the API: user actions, pod kills, drains and other work. They are the same in the
 // simulation and on lab machines.
 
-import { Rollout } from '../../messaging/client/rollout/rollout.ts';
-import { parseObjectId } from '../../messaging/client/target.ts';
+import { Rollout } from '../../client/rollout/rollout.ts';
+import { parseObjectId } from '../../client/target.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,5 +1,5 @@
 // Runs the steps that wait for the cluster, `settle` and `node-upgrade`. A timeout fails the run.
-import { parseObjectId } from '../../messaging/client/target.ts';
+import { parseObjectId } from '../../client/target.ts';
 import type { AwaitedStep } from '../scenarios/scenario.ts';
 import type { ApiSteps } from './api-steps.ts';
 import type { Problem } from './check.ts';

@@ -1,8 +1,8 @@
 // The cluster state that invariants read: the stored objects, the states of their actors, and the running containers.
 
-import type { TypedKind } from '../../messaging/client/handle.ts';
-import type { Kinds } from '../../messaging/client/kind-types.ts';
-import { kindNamed } from '../../messaging/client/target.ts';
+import type { TypedKind } from '../../client/handle.ts';
+import type { Kinds } from '../../client/kind-types.ts';
+import { kindNamed } from '../../client/target.ts';
 import type { AnyType, UntypedObject } from '../../schemas/any.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import { orThrow } from '../../schemas/or-throw.ts';

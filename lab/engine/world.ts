@@ -1,7 +1,7 @@
 // The scenario engine's interface to a cluster under test. The simulation and the lab's machines implement it.
 
+import type { Client } from '../../client/index.ts';
 import type { Heal } from '../../library/fault-injection.ts';
-import type { Client } from '../../messaging/client/index.ts';
 import type { Clock, Random, Timer } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,5 +1,5 @@
 // Copies the objects and nodes of a live cluster as the input of a simulation. It sends only list requests.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { RBAC_GROUP } from '../../schemas/access/rbac.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../schemas/kind.ts';

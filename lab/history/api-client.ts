@@ -1,5 +1,5 @@
 // The workload's access to a cluster, and its implementation on the library.
-import type { Client, WatchEvent } from '../../messaging/client/index.ts';
+import type { Client, WatchEvent } from '../../client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Random } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -1,5 +1,5 @@
 // Sends the requests and opens the watches of a workload, and records the replies and events. It never retries.
-import type { ObjectList } from '../../messaging/client/index.ts';
+import type { ObjectList } from '../../client/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { ERRORS, hasCode, type Status, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -3,11 +3,11 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
+import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { fetchServerInfo } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
 import type { Step } from '../../daemon/reporting.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';

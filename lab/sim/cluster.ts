@@ -3,7 +3,7 @@
 import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
 import { inNewestVersion } from '../../actors/kernel/registry/versions.ts';
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import { idOfKey, shardOf } from '../../messaging/identity.ts';
 import {
   type MemoryNetwork,

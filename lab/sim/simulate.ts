@@ -1,7 +1,7 @@
 // Runs many seeds of a scenario in this process, for test runners such as Jest and vitest.
 
-import { parseObjects } from '../../messaging/client/inputs.ts';
-import type { AnyManifest } from '../../messaging/client/kind-types.ts';
+import { parseObjects } from '../../client/inputs.ts';
+import type { AnyManifest } from '../../client/kind-types.ts';
 import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
 import type { Divergence, Seed, SimResult } from '../engine/result.ts';
 import { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from '../engine/summary.ts';

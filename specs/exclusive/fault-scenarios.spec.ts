@@ -6,7 +6,7 @@
 // acknowledged writes. `FAULT_SCENARIOS=all npx jest specs/exclusive/fault-scenarios` applies every fault to every machine and
 // process, and takes half an hour.
 import { execFileSync } from 'node:child_process';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import { compareVersions } from '../../messaging/nats/index.ts';
 import { systemRandom } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';

@@ -3,7 +3,7 @@
 // seed fails.
 
 import { PlacedPods } from '../../actors/pod/scheduling/placed-pods.ts';
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { advanceUntilDone } from '../support/advance-until-done.ts';

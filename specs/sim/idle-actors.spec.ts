@@ -3,7 +3,7 @@
 import { startHost } from '../../actors/host.ts';
 import { recordIn } from '../../actors/kernel/history/changes.ts';
 import { objectRevisionOf } from '../../actors/kernel/store/record.ts';
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import type { Entry } from '../../messaging/ports.ts';
 import { CARTS, Cart, cartNames, REMINDER_MS } from '../support/idle-actors.ts';
 import { CLUSTER, ServiceSimulation } from './support/service-simulation.ts';

@@ -1,5 +1,5 @@
 // A few seeds of the self-test. `npm run test:seeds -- 1 5000` runs many, through support/self-test-main.ts.
-import { ReorderBuffer } from '../../messaging/client/reorder-buffer.ts';
+import { ReorderBuffer } from '../../client/reorder-buffer.ts';
 import { replaceMethod } from './support/planting.ts';
 import { selfTest } from './support/self-test.ts';
 

@@ -3,7 +3,7 @@
 
 import { startHost } from '../../actors/host.ts';
 import { consumerOf } from '../../actors/kernel/subscriptions/subscription.ts';
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import type { NetworkFaults } from '../../messaging/memory/index.ts';

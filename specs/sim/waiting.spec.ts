@@ -2,7 +2,7 @@
 // pod long before its next retry, and to the highest priority first. If either guarantee is removed, some seed fails.
 import { QueuedPods } from '../../actors/pod/scheduling/queue/queued-pods.ts';
 import { SchedulingQueue } from '../../actors/pod/scheduling/queue/scheduling-queue.ts';
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

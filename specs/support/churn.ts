@@ -1,6 +1,6 @@
 // A workload that keeps creating and deleting pods during faults, and records which requests were acknowledged. Each
 // request is retried until it gets a reply, so its outcome is always known.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock } from '../conformance/worlds.ts';
 import { scriptPod } from './script-pod.ts';

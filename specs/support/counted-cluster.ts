@@ -1,7 +1,7 @@
 // A host and simulated nodes on the memory network, with a count of every message, read and write.
 import { startHost } from '../../actors/host.ts';
+import { clientOf } from '../../client/index.ts';
 import { startSimulatedNode } from '../../library/simulated-node.ts';
-import { clientOf } from '../../messaging/client/index.ts';
 import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';

@@ -1,6 +1,7 @@
 // A gateway in front of an in-process cluster, and an HTTPS client that authenticates with a certificate.
 import type { IncomingMessage } from 'node:http';
 import { Agent, request as openRequest } from 'node:https';
+import type { Client } from '../../client/index.ts';
 import {
   type CertificateWithKey,
   newAuthority,
@@ -10,7 +11,6 @@ import {
 import { startGateway } from '../../gateway/index.ts';
 import type { GatewayLimits } from '../../gateway/limits.ts';
 import { type Cluster, type ClusterOptions, startCluster } from '../../library/cluster.ts';
-import type { Client } from '../../messaging/client/index.ts';
 import type { TaskWorker } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 

@@ -5,6 +5,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { startAgent } from '../../actors/node/agent/agent.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import { saveContext } from '../../daemon/context.ts';
 import { type NatsCluster, type NatsServer, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import {
@@ -12,7 +13,6 @@ import {
   type SimulatedNode,
   simulatedDrivers,
 } from '../../library/simulated-node.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,6 +1,6 @@
 // A test fixture for kernel specs: the memory network and a manual clock.
 import { type RunningHost, type StartHostOptions, startHost } from '../../actors/host.ts';
-import { clientOf } from '../../messaging/client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import {
   ManualClock,
   type MemoryNetwork,

@@ -2,10 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { parse } from 'yaml';
+import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { credsText, newUser, type Seeds, systemJwt, userJwt } from '../../messaging/nats/trust.ts';

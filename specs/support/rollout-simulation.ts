@@ -2,7 +2,7 @@
 // restart, and messages and writes are lost, delayed or duplicated. It checks the pod counts at every commit, and that
 // the cluster converges.
 
-import { type Client, clientOf } from '../../messaging/client/index.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,5 +1,5 @@
 // Runs a shell script in a pod on a real cluster and returns its output, for specs of a container's environment.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 

@@ -1,5 +1,5 @@
 // Reads continuously through a host's API while objects change.
-import type { Client } from '../../messaging/client/index.ts';
+import type { Client } from '../../client/index.ts';
 import { clock } from '../conformance/worlds.ts';
 
 /** Alternates `get` and `list` requests until it is stopped. */

@@ -2,7 +2,7 @@
 // Each load asks for several times that at once.
 import { createInterface } from 'node:readline';
 import { type RunningHost, startHost } from '../../actors/host.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { configMap } from '../support/api-world.ts';

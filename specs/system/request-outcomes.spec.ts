@@ -1,11 +1,11 @@
 // The contract of the API on three NATS servers, two hosts and two replicas of a user's service, over HTTPS and the
 // library, with 200 concurrent callers on hot keys while processes are stalled and killed.
 import { join } from 'node:path';
+import { clientOf } from '../../client/index.ts';
 import { libraryClient } from '../../lab/history/api-client.ts';
 import { checkHistory, summarize } from '../../lab/history/check.ts';
 import { hasSucceeded } from '../../lab/history/history.ts';
 import { Workload } from '../../lab/history/workload.ts';
-import { clientOf } from '../../messaging/client/index.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { gatewayOf } from '../support/gateway.ts';
 import { type ControlPlane, startControlPlane } from '../support/host-processes.ts';

@@ -1,7 +1,7 @@
 // A host runs costly validations and long YAML bodies on a real worker thread, with the results that it would compute itself.
 import { type RunningHost, startHost } from '../../actors/host.ts';
+import { type Client, clientOf } from '../../client/index.ts';
 import { workerThread } from '../../daemon/worker/worker-thread.ts';
-import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { TaskWorker } from '../../messaging/ports.ts';

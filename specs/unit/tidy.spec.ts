@@ -12,6 +12,8 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const LAYERS = [
   'schemas',
   'messaging',
+  'client',
+  'actors/flow-control',
   'actors/kernel',
   'actors/access',
   'actors/admission',

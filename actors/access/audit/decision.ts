@@ -1,6 +1,5 @@
 // Explains an access check to the audit log of a gateway, which knows neither the user of a token nor the bindings.
 import type { AccessCheck } from '../../../messaging/access.ts';
-import type { AccessDecision } from '../../../messaging/audit/request-audit.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
@@ -8,6 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { impersonate } from '../authentication.ts';
 import { authorize, grantFor, type PolicyHost } from '../authorizer.ts';
+import type { AccessDecision } from './request-audit.ts';
 
 /**
  * Authorizes the request of an authenticated user, and returns the effective user. With `wantsDecision`, the result or

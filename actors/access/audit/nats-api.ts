@@ -1,8 +1,6 @@
 // Audits the requests of the NATS API. The host that serves a request records it. A limited user's request that is
 // refused never gets that far, so the host that refuses it records it. A gateway records its own requests.
 import { GATEWAY_SENDER, USER_SENDER } from '../../../messaging/access.ts';
-import { auditLogOf } from '../../../messaging/audit/log.ts';
-import type { AccessDecision, RequestAudit } from '../../../messaging/audit/request-audit.ts';
 import { asTroupeError, decode, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';
@@ -13,7 +11,9 @@ import { ADMINISTRATOR, AUTHENTICATED } from '../../../schemas/access/user.ts';
 import type { ObservedRequest, RequestObserverHost } from '../../kernel/api/request-observer.ts';
 import { credentialFromRecord, credentialKey, isCredentialId, userOf } from '../credentials.ts';
 import { allowReason } from './decision.ts';
+import { auditLogOf } from './log.ts';
 import { describeNatsRequest, jsonBodyOf, type NatsRequest, orUndefined } from './nats-request.ts';
+import type { AccessDecision, RequestAudit } from './request-audit.ts';
 
 /** A watch that has neither failed nor sent an event after this long has started. */
 const QUIET_WATCH_MS = 1_000;

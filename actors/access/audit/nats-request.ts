@@ -1,7 +1,6 @@
 // Describes a request of the NATS API as the Kubernetes request that needs the same permission, so that one audit
 // policy covers both APIs. The request may be malformed in any way.
-import { ANNOTATION } from '../../../messaging/audit/event.ts';
-import type { AuditedRequest } from '../../../messaging/audit/request-audit.ts';
+
 import { decode, HEADER } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
@@ -15,6 +14,8 @@ import { withJsonBody } from '../../kernel/api/yaml-body.ts';
 import { servedKind } from '../../kernel/registry/discovery.ts';
 import type { Registry } from '../../kernel/registry/registry.ts';
 import { permissionsFor } from '../nats-verbs.ts';
+import { ANNOTATION } from './event.ts';
+import type { AuditedRequest } from './request-audit.ts';
 
 export interface NatsRequest extends AuditedRequest {
   /** True if the body is an object, a patch or an event for a known kind. */

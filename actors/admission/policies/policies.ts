@@ -1,7 +1,6 @@
 // ValidatingAdmissionPolicy and its binding: the plugin that finds the policies and parameters of a request, and
 // turns their violations into a denial or warnings.
 
-import { tenantOf } from '../../../messaging/flow-control/flow-control.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import {
@@ -17,6 +16,7 @@ import { orThrow } from '../../../schemas/or-throw.ts';
 import { detailsOf, qualifiedName } from '../../../schemas/qualified-resource.ts';
 import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { authorize } from '../../access/authorizer.ts';
+import { tenantOf } from '../../flow-control/flow-control.ts';
 import { findObject } from '../../kernel/admission/objects.ts';
 import { paced } from '../../kernel/admission/pacing.ts';
 import {

@@ -1,7 +1,7 @@
 // Calls a webhook or an extension API server from a host. A pod is reached through its node's agent over NATS, so a
 // host needs no route to the pod network and never dials a pod's address.
 
-import { RemoteConnection } from '../../../messaging/client/remote.ts';
+import { RemoteConnection } from '../../../client/remote.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { openStream, STREAM_CHANNELS } from '../../../messaging/stream/index.ts';

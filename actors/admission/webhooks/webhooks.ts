@@ -1,6 +1,5 @@
 // The two kinds of admission webhook configuration, and the plugins that call their webhooks.
 
-import { tenantOf } from '../../../messaging/flow-control/flow-control.ts';
 import type { Untyped } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { REVIEW_VERSIONS } from '../../../schemas/extension/client-config.ts';
@@ -14,6 +13,7 @@ import { converted, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { jsonPatch } from '../../../schemas/patch/json-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
+import { tenantOf } from '../../flow-control/flow-control.ts';
 import { decodeMutated } from '../../kernel/admission/chain.ts';
 import { paced } from '../../kernel/admission/pacing.ts';
 import {

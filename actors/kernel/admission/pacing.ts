@@ -1,10 +1,11 @@
 // Keeps costly validations from blocking a host. One that takes more than about a millisecond runs on the host's worker
 // thread, if it has one. The others are paced, since many in a row would delay heartbeats and every other request.
 // Neither changes the result of a validation.
-import { Pacer } from '../../../messaging/flow-control/pacer.ts';
+
 import type { Clock, World } from '../../../messaging/ports.ts';
 import { Deferral, deferrable } from '../../../schemas/custom/costly.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { Pacer } from '../../flow-control/pacer.ts';
 
 /** How long the validations of one source may run before they pause for the same time. */
 const SLICE_MS = 5;

@@ -2,7 +2,6 @@
 //
 //   merge and decode → mutating plugins → schema validation → validating plugins → decide → reserve
 import { asTroupeError } from '../../../messaging/envelope.ts';
-import { tenantOf } from '../../../messaging/flow-control/flow-control.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { Deferral } from '../../../schemas/custom/costly.ts';
@@ -10,6 +9,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
+import { tenantOf } from '../../flow-control/flow-control.ts';
 import type { ActivationHost, ActiveActor } from '../activation/activation-host.ts';
 import { type Decision, type LoadedRecord, verbOf } from '../activation/decide.ts';
 import type { ActorMessage } from '../activation/mailbox.ts';

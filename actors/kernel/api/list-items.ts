@@ -1,9 +1,9 @@
 // Encodes the objects of a page of a list, in slices, so that a large page does not block the host.
 import { encode } from '../../../messaging/envelope.ts';
-import { LARGE_BYTES } from '../../../messaging/flow-control/flow-control.ts';
-import type { Pace } from '../../../messaging/flow-control/pacer.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { LARGE_BYTES } from '../../flow-control/flow-control.ts';
+import type { Pace } from '../../flow-control/pacer.ts';
 import { presentRecord } from '../store/record.ts';
 import { storedJson } from '../store/stored-object.ts';
 import type { ViewEntry } from '../store/view-entry.ts';

@@ -2,10 +2,6 @@
 // means that it was not applied. Gateways queue their own clients, and administrators and nodes are exempt, so only the
 // requests of limited NATS credentials take seats.
 import { HEADER } from '../../../messaging/envelope.ts';
-import { type FairQueue, tooMany } from '../../../messaging/flow-control/fair-queue.ts';
-import { FlowControl, tenantOf } from '../../../messaging/flow-control/flow-control.ts';
-import type { Pace } from '../../../messaging/flow-control/pacer.ts';
-import { Ticket } from '../../../messaging/flow-control/ticket.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
@@ -13,6 +9,10 @@ import { userOf } from '../../../messaging/user-header.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Flow } from '../../../schemas/flow-control/classifier.ts';
+import { type FairQueue, tooMany } from '../../flow-control/fair-queue.ts';
+import { FlowControl, tenantOf } from '../../flow-control/flow-control.ts';
+import type { Pace } from '../../flow-control/pacer.ts';
+import { Ticket } from '../../flow-control/ticket.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import type { HostMembership } from '../sharding/host-membership.ts';
 import { parseNumberHeader, READ_VERBS } from './requests.ts';

@@ -1,7 +1,7 @@
 // Paces what a host sends to all watches of one tenant. One large change can fan out to thousands of watches, and
 // sending it at once would delay every other message of the host, or make NATS disconnect it as a slow consumer.
 import { BoundedQueue } from '../../../messaging/bounded-queue.ts';
-import type { FlowControl } from '../../../messaging/flow-control/flow-control.ts';
+import type { FlowControl } from '../../flow-control/flow-control.ts';
 
 /** After this many bytes within `WINDOW_MS`, the output pauses until they have left the process. */
 const WINDOW_BYTES = 512 * 1024;

@@ -10,8 +10,8 @@ import {
   type Snapshot,
   sendTo,
 } from 'xstate';
+import type { TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import type { TypedKind } from '../../../messaging/client/handle.ts';
 import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Publication } from './outgoing.ts';

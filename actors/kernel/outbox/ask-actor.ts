@@ -1,7 +1,7 @@
 // The actor logic with which a machine asks another actor and waits for its reply.
 import { type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
+import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import type { ReplyTo, TypedKind } from '../../../messaging/client/handle.ts';
 import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { scopeOfInvocation } from '../machines/live-actor.ts';

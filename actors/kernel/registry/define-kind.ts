@@ -2,7 +2,7 @@
 
 import type * as t from 'io-ts';
 import type { AnyEventObject, AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
-import type { TypedKind } from '../../../messaging/client/handle.ts';
+import type { TypedKind } from '../../../client/handle.ts';
 import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';

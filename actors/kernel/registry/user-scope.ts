@@ -1,8 +1,8 @@
 // The scope of a user's effects, and the event that reports related objects to a user's machine.
 
 import type { AnyEventObject } from 'xstate';
+import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import type { ReplyTo, TypedKind } from '../../../messaging/client/handle.ts';
 import { hashOf, idOfKey } from '../../../messaging/identity.ts';
 import type { UntypedObject } from '../../../schemas/any.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';

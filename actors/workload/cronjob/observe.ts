@@ -1,7 +1,7 @@
 // Summarises the Jobs of a CronJob for its machine.
 //
 // In the `cronjob.seen` event, a Job with `leaving` is being deleted, and `end` is its outcome.
-import type { Kinds } from '../../../messaging/client/kind-types.ts';
+import type { Kinds } from '../../../client/kind-types.ts';
 import { INSTANTIATE } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope, ViewEntry } from '../toolkit.ts';
 import { builtInKind, requeueAfter, summarize } from '../toolkit.ts';

@@ -5,8 +5,8 @@ import { assign, enqueueActions, setup } from 'xstate';
 import { startHost } from '../../../actors/host.ts';
 import { outcomesAtRevision } from '../../../actors/kernel/store/outcomes.ts';
 import { decodeRecord } from '../../../actors/kernel/store/record.ts';
+import { clientOf } from '../../../client/index.ts';
 import { actorOf, askActor, defineKind, effect } from '../../../index.ts';
-import { clientOf } from '../../../messaging/client/index.ts';
 import { add, Ledger } from '../../support/ledger.ts';
 import { CLUSTER, networkFaults, ServiceSimulation } from './service-simulation.ts';
 

@@ -1,9 +1,10 @@
 // Bugs in the outcomes of requests, for the `request-outcomes` invariant to find. Each is planted between the bus and
 // the hosts, or in the client's watch, so it depends on the public subjects and not on how the kernel works.
+
+import { ReorderBuffer } from '../../../client/reorder-buffer.ts';
 import type { CheckName } from '../../../lab/history/checks/finding.ts';
 import { SimCluster } from '../../../lab/sim/cluster.ts';
 import type { ProcessOptions } from '../../../lab/sim/process.ts';
-import { ReorderBuffer } from '../../../messaging/client/reorder-buffer.ts';
 import { HEADER, respondError } from '../../../messaging/envelope.ts';
 import type { Bus, Message } from '../../../messaging/ports.ts';
 import { type ErrorCode, TroupeError } from '../../../schemas/errors.ts';

@@ -1,8 +1,8 @@
 // A client that keeps a cache from a watch, as an informer does, and the invariants of the events that it receives.
 import { isDeepStrictEqual } from 'node:util';
+import type { Client } from '../../../client/index.ts';
 import { pathOf } from '../../../lab/engine/objects.ts';
 import { always, eventually, type Invariant } from '../../../lab/index.ts';
-import type { Client } from '../../../messaging/client/index.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Invariants } from './invariants.ts';

@@ -1,6 +1,7 @@
 // Clients that stay connected while the members change, and check the history of each stage.
 import { copyFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { type Client, clientOf } from '../../../client/index.ts';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { loadContext, saveContext } from '../../../daemon/context.ts';
 import { statePaths } from '../../../daemon/state-directory.ts';
@@ -9,7 +10,6 @@ import { checkHistory, summarize } from '../../../lab/history/check.ts';
 import type { Finding } from '../../../lab/history/checks/finding.ts';
 import { hasSucceeded, isRefused } from '../../../lab/history/history.ts';
 import { Workload } from '../../../lab/history/workload.ts';
-import { type Client, clientOf } from '../../../messaging/client/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { CounterService } from '../outcomes/counter-service.ts';

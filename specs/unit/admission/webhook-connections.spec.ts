@@ -1,8 +1,8 @@
 // The connections to a webhook: which certificates they trust, and when they are reused.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import type { RemoteConnection } from '../../../client/remote.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
-import type { RemoteConnection } from '../../../messaging/client/remote.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { ConnectionPool } from '../../../messaging/system/http.ts';
 import {

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { stringify } from 'yaml';
-import { DEFAULT_AUDIT_POLICY } from '../../../messaging/audit/default-policy.ts';
-import { LEVELS, STAGES, settingsFor } from '../../../messaging/audit/policy.ts';
-import { checkedPolicy, parsePolicy } from '../../../messaging/audit/read-policy.ts';
-import { redactBody, redactText, redactUri } from '../../../messaging/audit/redaction.ts';
+import { DEFAULT_AUDIT_POLICY } from '../../../actors/access/audit/default-policy.ts';
+import { LEVELS, STAGES, settingsFor } from '../../../actors/access/audit/policy.ts';
+import { checkedPolicy, parsePolicy } from '../../../actors/access/audit/read-policy.ts';
+import { redactBody, redactText, redactUri } from '../../../actors/access/audit/redaction.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 const HEAD = 'apiVersion: audit.k8s.io/v1\nkind: Policy\n';

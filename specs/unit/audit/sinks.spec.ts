@@ -2,10 +2,10 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { natsSink } from '../../../actors/access/audit/nats-sink.ts';
+import { type AuditSink, MAX_QUEUED_BYTES, SinkQueue } from '../../../actors/access/audit/sink-queue.ts';
 import { fileSink, prepareLogFile } from '../../../daemon/audit/file-sink.ts';
 import { startCluster } from '../../../index.ts';
-import { natsSink } from '../../../messaging/audit/nats-sink.ts';
-import { type AuditSink, MAX_QUEUED_BYTES, SinkQueue } from '../../../messaging/audit/sink-queue.ts';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Bus } from '../../../messaging/ports.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';

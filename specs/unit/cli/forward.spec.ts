@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { forwardConnection } from '../../../cli/forward/connection.ts';
 import { listenAt } from '../../../cli/forward/listen.ts';
 import { parseListenAddresses, parsePortPairs } from '../../../cli/forward/ports.ts';
-import { RemoteConnection } from '../../../messaging/client/remote.ts';
+import { RemoteConnection } from '../../../client/remote.ts';
 import { memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { acceptStream, openStream } from '../../../messaging/stream/index.ts';
 import { systemClock } from '../../../messaging/system/index.ts';

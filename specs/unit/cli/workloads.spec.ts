@@ -4,8 +4,8 @@
 import { parse, parseAllDocuments } from 'yaml';
 import { describeDeployment, describeReplicaSet } from '../../../cli/describe/workload.ts';
 import { DescribeWriter } from '../../../cli/describe/writer.ts';
-import { Client } from '../../../messaging/client/client.ts';
-import { rolloutProgress } from '../../../messaging/client/rollout/progress.ts';
+import { Client } from '../../../client/client.ts';
+import { rolloutProgress } from '../../../client/rollout/progress.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { REVISION } from '../../../schemas/workload/well-known-keys.ts';

@@ -1,4 +1,4 @@
-import type { Client } from '../../../messaging/client/index.ts';
+import type { Client } from '../../../client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { podOf, ScriptedApi, type ScriptedRequest } from './scripted-api.ts';
 

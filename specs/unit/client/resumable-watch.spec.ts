@@ -1,4 +1,4 @@
-import { CLIENT_LIMITS, type WatchEvent } from '../../../messaging/client/index.ts';
+import { CLIENT_LIMITS, type WatchEvent } from '../../../client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { bookmark, podOf, ScriptedApi, type ScriptedRequest, take } from './scripted-api.ts';
 

@@ -1,6 +1,6 @@
 // A scripted NATS API with a manual clock. It exposes a client to conditions that a healthy cluster rarely produces:
 // lost replies, broken streams and expired revisions.
-import { type Client, type ClientOptions, clientOf } from '../../../messaging/client/index.ts';
+import { type Client, type ClientOptions, clientOf } from '../../../client/index.ts';
 import { decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Message } from '../../../messaging/ports.ts';

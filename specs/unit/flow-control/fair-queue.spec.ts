@@ -1,6 +1,6 @@
 // The fair queue, the seats of priority levels, and the classification of requests.
-import { FairQueue, type Release } from '../../../messaging/flow-control/fair-queue.ts';
-import { PriorityLevels } from '../../../messaging/flow-control/priority-levels.ts';
+import { FairQueue, type Release } from '../../../actors/flow-control/fair-queue.ts';
+import { PriorityLevels } from '../../../actors/flow-control/priority-levels.ts';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { ADMINISTRATOR, AUTHENTICATED, serviceAccountUser } from '../../../schemas/access/user.ts';

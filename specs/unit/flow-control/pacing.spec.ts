@@ -1,10 +1,10 @@
 // Work that would block the event loop runs in slices: pages of lists, large responses and TLS handshakes.
 import { EventEmitter } from 'node:events';
 import { gunzipSync } from 'node:zlib';
+import { Pacer } from '../../../actors/flow-control/pacer.ts';
 import { GatewayFlowControl } from '../../../gateway/flow-control.ts';
 import { GATEWAY_LIMITS } from '../../../gateway/limits.ts';
 import type { Socket } from '../../../gateway/server.ts';
-import { Pacer } from '../../../messaging/flow-control/pacer.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { configMap } from '../../support/api-world.ts';

@@ -2,7 +2,7 @@
 // host, which sends no batches.
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
-import { clientOf } from '../../../messaging/client/index.ts';
+import { clientOf } from '../../../client/index.ts';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';

@@ -1,7 +1,7 @@
 // `/readyz`, `/livez` and HTTPS reads while a gateway's host loses the store.
 import { startHost } from '../../../actors/host.ts';
+import { clientOf } from '../../../client/index.ts';
 import { healthResponse, readinessProbe } from '../../../gateway/health.ts';
-import { clientOf } from '../../../messaging/client/index.ts';
 import { memoryNetwork, type NetworkFaults } from '../../../messaging/memory/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
 import { apiWorld, configMap } from '../../support/api-world.ts';

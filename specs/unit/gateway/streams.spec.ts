@@ -1,8 +1,8 @@
 // Logs, exec and port-forward through the gateway over real HTTPS, in every protocol that clients use. Includes clients
 // that disconnect, do not read, or send invalid frames.
 import { createHash } from 'node:crypto';
-import { openFrame } from '../../../messaging/spdy/frames.ts';
-import { HeaderWriter } from '../../../messaging/spdy/headers.ts';
+import { openFrame } from '../../../actors/node/drivers/spdy/frames.ts';
+import { HeaderWriter } from '../../../actors/node/drivers/spdy/headers.ts';
 import { gatewayOf } from '../../support/gateway.ts';
 import {
   POD,

@@ -1,5 +1,5 @@
 // A gateway fails fast when no host is reachable.
-import { clientOf } from '../../../messaging/client/index.ts';
+import { clientOf } from '../../../client/index.ts';
 import { memoryNetwork } from '../../../messaging/memory/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
 import { gatewayOf } from '../../support/gateway.ts';

@@ -1,5 +1,5 @@
 // A client sends events straight to the actor's owner once a host has offered the route.
-import { clientOf } from '../../../messaging/client/index.ts';
+import { clientOf } from '../../../client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { add, Ledger } from '../../support/ledger.ts';
 import { startKinds } from '../../support/user-kinds.ts';

@@ -1,8 +1,8 @@
 // Historical reads: compared with recorded lists, at the edge of the retention window, and with invalid options.
 
 import { diffOf } from '../../../actors/kernel/history/diff.ts';
+import type { ObjectList } from '../../../client/types.ts';
 import { startCluster } from '../../../index.ts';
-import type { ObjectList } from '../../../messaging/client/types.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { configMapOf } from '../../support/retention.ts';

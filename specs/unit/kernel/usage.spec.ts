@@ -1,5 +1,5 @@
 // The `usage` verb queries nodes concurrently within one timeout, and omits an unresponsive node with a warning.
-import { clientOf } from '../../../messaging/client/index.ts';
+import { clientOf } from '../../../client/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 

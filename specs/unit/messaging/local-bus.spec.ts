@@ -1,6 +1,6 @@
 // A gateway calls the host of its own process without NATS.
 import { startHost } from '../../../actors/host.ts';
-import { clientOf } from '../../../messaging/client/index.ts';
+import { clientOf } from '../../../client/index.ts';
 import { respondError } from '../../../messaging/envelope.ts';
 import { LocalBus } from '../../../messaging/local-bus.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';

@@ -1,5 +1,5 @@
 // The `why` request over NATS, for a pending pod, a running pod and a missing pod.
-import type { Client } from '../../../messaging/client/index.ts';
+import type { Client } from '../../../client/index.ts';
 import { decodeReply } from '../../../messaging/envelope.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 

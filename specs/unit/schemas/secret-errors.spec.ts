@@ -2,8 +2,8 @@
 import { inspect } from 'node:util';
 import fc from 'fast-check';
 import { withJsonBody } from '../../../actors/kernel/api/yaml-body.ts';
+import { identifyObject } from '../../../client/target.ts';
 import { decodeBody } from '../../../gateway/bodies/decode.ts';
-import { identifyObject } from '../../../messaging/client/target.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { parseManifests } from '../../../schemas/manifest.ts';

@@ -1,8 +1,6 @@
 // The CRI streams for exec, attach and port forwarding. Each uses its own SPDY connection to the runtime's streaming
 // server, with the subprotocol `v4.channel.k8s.io` or `portforward.k8s.io`.
 
-import type { SpdyConnection } from '../../../../messaging/spdy/connection.ts';
-import type { SpdyStream } from '../../../../messaging/spdy/stream.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type {
   Connection,
@@ -11,6 +9,8 @@ import type {
   RuntimeErrorDetails,
   TerminalSize,
 } from '../../ports/runtime.ts';
+import type { SpdyConnection } from '../spdy/connection.ts';
+import type { SpdyStream } from '../spdy/stream.ts';
 import { sanitizeRuntimeMessage } from './cri-errors.ts';
 import { upgradeToSpdy } from './spdy-upgrade.ts';
 

@@ -1,7 +1,7 @@
 // Upgrades a container runtime's streaming URL to a SPDY connection. The URL is single-use and reachable only at the
 // runtime's own address. It is a credential, so it never appears in an error.
 import { request } from 'node:http';
-import { SpdyConnection } from '../../../../messaging/spdy/connection.ts';
+import { SpdyConnection } from '../spdy/connection.ts';
 
 /** Short, because the runtime is local and responds from memory. */
 const UPGRADE_TIMEOUT_MS = 10_000;

@@ -1,5 +1,5 @@
 // Priority admission: the values that a new pod gets from its PriorityClass, Kubernetes' errors, and updates.
-import type { Client } from '../../../../messaging/client/index.ts';
+import type { Client } from '../../../../client/index.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../../support/kernel-world.ts';
 

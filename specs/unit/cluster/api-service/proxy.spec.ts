@@ -1,8 +1,8 @@
 // The errors, redirects and rewritten links of the `proxy` subresource.
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { Client } from '../../../../client/index.ts';
 import { rewriteLinks } from '../../../../gateway/proxy/rewrite-links.ts';
-import { Client } from '../../../../messaging/client/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../../support/gateway.ts';
 

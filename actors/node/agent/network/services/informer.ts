@@ -1,7 +1,7 @@
 // Watches all Services and EndpointSlices through the NATS API. The two watches resume automatically after a host or
 // NATS outage. The last known state is cached on disk for an agent that starts while the cluster is unreachable.
 
-import { watchObjects } from '../../../../../messaging/client/resumable-watch.ts';
+import { watchObjects } from '../../../../../client/resumable-watch.ts';
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Random, World } from '../../../../../messaging/ports.ts';
 import { Session } from '../../../../../messaging/session.ts';

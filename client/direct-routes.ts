@@ -1,0 +1,83 @@
+// Sends an event straight to the mailbox of a user's actor, which saves the hop through a host. A host offers that
+// route in a reply, and only if it would do nothing but forward the kind's events for this client. Only the first copy
+// of a request is sent this way, so retries and their errors are those of the API.
+
+import { decode, HEADER } from '../messaging/envelope.ts';
+import { type ActorId, shardOf } from '../messaging/identity.ts';
+import type { Bus, Clock, Message } from '../messaging/ports.ts';
+import type { Subjects } from '../messaging/subjects.ts';
+import { RESERVED_EVENT, shardsInRoute } from '../messaging/user-event.ts';
+import { hasCode, type Status, TroupeError } from '../schemas/errors.ts';
+import { isTooDeep } from '../schemas/validate.ts';
+
+/** After this time the client asks a host again, so that it notices when the route is no longer offered. */
+const ROUTE_MS = 10_000;
+/** Larger events go through a host, which checks their size. */
+const MAX_EVENT_BYTES = 64 * 1024;
+
+export type RequestBus = Pick<Bus, 'request'>;
+
+interface DirectEvent {
+  readonly verb: string;
+  readonly id: ActorId;
+  readonly isMinimal?: boolean;
+}
+
+/** False for an event that a host might refuse. */
+export function isRoutable(event: unknown, data: Uint8Array): boolean {
+  const { type } = (event ?? {}) as { type?: unknown };
+  const isNamed = typeof type === 'string' && !RESERVED_EVENT.test(type);
+  return isNamed && data.length <= MAX_EVENT_BYTES && !isTooDeep(event);
+}
+
+export class DirectRoutes {
+  readonly #bus: Bus;
+  readonly #clock: Clock;
+  readonly #subjects: Subjects;
+  readonly #byPlural = new Map<string, { readonly shards: number; readonly untilMs: number }>();
+  /** NATS has denied this connection a mailbox subject. */
+  #isDenied = false;
+
+  constructor(bus: Bus, clock: Clock, subjects: Subjects) {
+    this.#bus = bus;
+    this.#clock = clock;
+    this.#subjects = subjects;
+  }
+
+  /** Takes the place of the bus for the first copy of an event's API request. */
+  busFor({ verb, id, isMinimal }: DirectEvent): RequestBus {
+    const viaHost: Bus['request'] = async (...request) =>
+      this.#learn(id.plural, await this.#bus.request(...request));
+    const route = this.#byPlural.get(id.plural);
+    if (!route || route.untilMs < this.#clock.monotonic() || this.#isDenied) return { request: viaHost };
+    const mailbox = this.#subjects.hosted(id.plural).mailbox(shardOf(id, route.shards), id);
+    const options = JSON.stringify({ mustHandle: verb === 'ask', wants: isMinimal ? 'nothing' : undefined });
+    return {
+      request: async (subject, data, given) => {
+        const headers = Object.assign({}, given.headers, { [HEADER.from]: 'api', [HEADER.options]: options });
+        try {
+          return checkNotMoved(await this.#bus.request(mailbox, data, { ...given, headers }));
+        } catch (error) {
+          this.#byPlural.delete(id.plural);
+          this.#isDenied ||= hasCode(error, 'FORBIDDEN');
+          if (!hasCode(error, 'UNAVAILABLE', 'FORBIDDEN')) throw error;
+          return viaHost(subject, data, given);
+        }
+      },
+    };
+  }
+
+  #learn(plural: string, reply: Message): Message {
+    const shards = shardsInRoute(reply.headers[HEADER.route]);
+    if (shards) this.#byPlural.set(plural, { shards, untilMs: this.#clock.monotonic() + ROUTE_MS });
+    return reply;
+  }
+}
+
+/** A former owner can still be subscribed, so its reply does not prove that the new owner missed the event. */
+function checkNotMoved(reply: Message): Message {
+  if (reply.headers[HEADER.serviceErrorCode] !== '503') return reply;
+  const status = decode(reply.data) as Status | undefined;
+  if (status?.details?.moved) throw new TroupeError('TIMEOUT', status.message ?? 'the actor has moved');
+  return reply;
+}

@@ -1,0 +1,63 @@
+// The kinds that a client knows: the built-in ones, and those that it discovers from the cluster.
+
+import { DISCOVERY, discoveredKind, type KindSummary } from '../schemas/discovery.ts';
+import { hasCode } from '../schemas/errors.ts';
+import { BUILT_IN, type Kind, KindTable, SERVED_KINDS } from '../schemas/kinds.ts';
+import { callApi, type Requester } from './request.ts';
+import { kindNamed } from './target.ts';
+
+/** How long discovered kinds are cached. */
+const CACHE_MS = 5_000;
+
+export class Discovery {
+  readonly #requester: Requester;
+  #cache = { text: '[]', table: BUILT_IN, at: 0 };
+
+  /** @internal */
+  constructor(requester: Requester) {
+    this.#requester = requester;
+  }
+
+  /** Fetches the kinds from the cluster. Returns the same table instance as long as the kinds do not change. */
+  async refresh(): Promise<KindTable> {
+    const items = await this.#fetch('');
+    const text = JSON.stringify(items);
+    const table =
+      text === this.#cache.text
+        ? this.#cache.table
+        : new KindTable([...SERVED_KINDS, ...items.map(discoveredKind)]);
+    this.#cache = { text, table, at: this.#requester.clock.monotonic() };
+    return table;
+  }
+
+  /** Returns a table that satisfies `has`, refreshing it if necessary. Built-in kinds need no request. */
+  async tableWith(has: (table: KindTable) => unknown): Promise<KindTable> {
+    if (has(BUILT_IN)) return BUILT_IN;
+    const { table, at } = this.#cache;
+    return this.#requester.clock.monotonic() - at < CACHE_MS && has(table) ? table : this.refresh();
+  }
+
+  /** Resolves a name such as `po` or `orders.example.dev` to its kind. Errors: `UNSUPPORTED`. */
+  async named(kindName: string): Promise<Kind> {
+    return kindNamed(kindName, await this.tableWith((table) => table.find(kindName)));
+  }
+
+  /** A discovered kind with its `jsonSchema`; empty when it is no longer served. */
+  async withSchema({ plural }: Kind): Promise<Kind[]> {
+    return (await this.#fetch(plural)).map(discoveredKind);
+  }
+
+  async #fetch(name: string): Promise<KindSummary[]> {
+    try {
+      const { value } = await callApi(this.#requester, {
+        verb: 'get',
+        id: { plural: DISCOVERY, namespace: '', name },
+      });
+      return (value as { items: KindSummary[] }).items;
+    } catch (error) {
+      // COMPAT(0.1.0): tolerates hosts without discovery.
+      if (hasCode(error, 'UNSUPPORTED', 'NOT_FOUND')) return [];
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,79 @@
+// A typed handle on one object of a kind from `defineKind`.
+
+import { HEADER } from '../messaging/envelope.ts';
+import type { ActorId } from '../messaging/identity.ts';
+import { isReply } from '../messaging/reply.ts';
+import type { UntypedObject } from '../schemas/any.ts';
+import type { Kind } from '../schemas/kind.ts';
+import type { ObjectMeta } from '../schemas/object.ts';
+import { ObjectRef, type ObjectSource } from './object-ref.ts';
+import type { RawClient } from './raw-client.ts';
+import type { RequestIdOption } from './types.ts';
+
+/** A kind with the types of its objects, of the events that it accepts and of its `replies` option. */
+export interface TypedKind<Own, Event, Replies = unknown> {
+  readonly kind: Kind;
+  /** For type inference only. It has no value. */
+  readonly types?: { readonly object: Own; readonly event: Event; readonly replies?: Replies };
+}
+
+/** The declared reply to events of this type, or `Otherwise`. */
+export type ReplyTo<Replies, Type, Otherwise> = Type extends keyof Replies
+  ? Replies[Type] extends (state: never) => infer Reply
+    ? Reply
+    : Otherwise
+  : Otherwise;
+
+/** Events are applied in the order of the calls. Writes fail with `NO_HOST` while no service hosts the kind. */
+export class ActorRef<Own extends UntypedObject, Event, Replies = unknown> extends ObjectRef<Own> {
+  readonly #rawClient: RawClient;
+  readonly #kind: Kind;
+
+  /** @internal */
+  constructor(client: ObjectSource & { readonly raw: RawClient }, kind: Kind, id: ActorId) {
+    super(client, kind, id);
+    this.#rawClient = client.raw;
+    this.#kind = kind;
+  }
+
+  /** Creates the object, or updates its spec. Errors: `INVALID`. */
+  async apply(
+    spec: SpecInputOf<Own>,
+    metadata: Pick<ObjectMeta, 'labels' | 'annotations'> = {},
+    options: RequestIdOption = {},
+  ): Promise<Own> {
+    const { apiVersion, kind } = this.#kind;
+    const request = {
+      body: { apiVersion, kind, metadata, spec },
+      options: { fieldValidation: 'Strict', ...options },
+    };
+    return (await this.#rawClient.ask('apply', this.id, request)).value as Own;
+  }
+
+  /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
+  async send(event: Event, options?: RequestIdOption): Promise<boolean> {
+    const { headers } = await this.#rawClient.ask('send', this.id, { body: event, options, isMinimal: true });
+    return headers[HEADER.result] !== 'unchanged';
+  }
+
+  /**
+   * Resolves to the kind's declared reply, or else to the object after the event. Errors: `NOT_FOUND`; `CONFLICT` when
+   * the state refuses the event or does not handle it.
+   */
+  async ask<Type extends string>(
+    event: Event & { readonly type: Type },
+    options?: RequestIdOption,
+  ): Promise<ReplyTo<Replies, Type, Own>> {
+    const { value } = await this.#rawClient.ask('ask', this.id, { body: event, options });
+    return (isReply(value) ? value.value : value) as ReplyTo<Replies, Type, Own>;
+  }
+}
+
+/** A Standard Schema may fill in defaults, so `defineKind` adds its input type to the object's, without a value. */
+type SpecInputOf<Own extends UntypedObject> = Own['~specInput'] extends
+  | { readonly type: infer Input }
+  | undefined
+  ? unknown extends Input
+    ? Own['spec']
+    : Input
+  : Own['spec'];

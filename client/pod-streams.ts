@@ -1,0 +1,65 @@
+// Opens the streams of a pod for a client: logs, exec, attach and port-forward.
+
+import type { ActorId } from '../messaging/identity.ts';
+import type { ByteStream, StreamVerb } from '../messaging/stream/index.ts';
+import type { KubeObject } from '../schemas/object.ts';
+import { containerNamesOf } from './inputs.ts';
+import { callApi, type Requester } from './request.ts';
+import { combineSignals } from './signals.ts';
+import { openApiStream } from './streams.ts';
+import { kindNamed, parseObjectId } from './target.ts';
+import type { LogOptions } from './types.ts';
+
+export class PodStreams {
+  readonly #requester: Requester;
+
+  constructor(requester: Requester) {
+    this.#requester = requester;
+  }
+
+  async *logs(id: ActorId, { signal, onOpen, ...body }: LogOptions) {
+    const container = body.container ?? (await this.#defaultContainer(id));
+    if (this.#requester.signal.aborted || signal?.aborted) return;
+    const stream = await this.open('logs', id, { ...body, container }, signal);
+    try {
+      onOpen?.();
+      yield* stream.read('log');
+      await stream.done;
+    } finally {
+      stream.cancel();
+    }
+  }
+
+  async stream(
+    verb: StreamVerb,
+    name: string,
+    request: { body: object; container: string | undefined; signal: AbortSignal | undefined },
+  ): Promise<ByteStream> {
+    const id = parseObjectId(kindNamed('pods'), name);
+    const container = request.container ?? (await this.#defaultContainer(id));
+    return this.open(verb, id, { ...request.body, container }, request.signal);
+  }
+
+  /** The stream ends when the client is closed or `signal` is aborted. */
+  async open(
+    verb: StreamVerb,
+    id: ActorId,
+    body: object,
+    signal: AbortSignal | undefined,
+  ): Promise<ByteStream> {
+    const combined = combineSignals(this.#requester.signal, signal);
+    try {
+      const stream = await openApiStream(this.#requester, verb, id, body, combined.signal);
+      stream.signal.addEventListener('abort', combined.release);
+      return stream;
+    } catch (error) {
+      combined.release();
+      throw error;
+    }
+  }
+
+  async #defaultContainer(id: ActorId): Promise<string | undefined> {
+    const { value } = await callApi(this.#requester, { verb: 'get', id });
+    return containerNamesOf(value as KubeObject).default;
+  }
+}

@@ -1,0 +1,254 @@
+// Sends one request to the NATS API, and retries it after transient errors. A write is numbered (../session.ts) or has
+// the caller's own ID, so the cluster applies it once however often it arrives. A rejected request is not retried.
+
+import { ACCESS_VERB } from '../messaging/access.ts';
+import { decodeReply, encode, HEADER } from '../messaging/envelope.ts';
+import { checkPoint } from '../messaging/history.ts';
+import { type ActorId, keyOf } from '../messaging/identity.ts';
+import { staleStampRevision, wasApplied } from '../messaging/outcome.ts';
+import type { Bus, Clock, Headers, Message, Random } from '../messaging/ports.ts';
+import { MINIMAL_REPLY } from '../messaging/reply.ts';
+import type { Session } from '../messaging/session.ts';
+import type { Subjects } from '../messaging/subjects.ts';
+import { userHeader } from '../messaging/user-header.ts';
+import { isMutation } from '../messaging/verb-options.ts';
+import type { UserInfo } from '../schemas/access/user.ts';
+import { backOff } from '../schemas/back-off.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
+import type { KubeObject } from '../schemas/object.ts';
+import { type DirectRoutes, isRoutable } from './direct-routes.ts';
+import { hedgedRequest } from './hedged-request.ts';
+import { CLIENT_LIMITS } from './limits.ts';
+import { inSendOrder, type Turn } from './send-order.ts';
+import { WriteAttempts } from './write-attempts.ts';
+
+export interface Requester {
+  readonly bus: Bus;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly subjects: Subjects;
+  readonly session: Session;
+  readonly routes?: DirectRoutes;
+  readonly onBehalfOf?: UserInfo;
+  readonly sender?: string;
+  readonly traceparent?: () => string | undefined;
+  readonly requestTimeoutMs: number;
+  readonly pendingWriteMs?: number;
+  readonly onRetry: (reason: TroupeError) => void;
+  /** Called for each warning in a reply. */
+  readonly onWarning: (warning: string) => void;
+  /** Aborted when the client is closed. */
+  readonly signal: AbortSignal;
+}
+
+export interface ApiRequest {
+  readonly verb: string;
+  readonly id: ActorId;
+  readonly body?: unknown;
+  readonly options?: object;
+  /** @internal */
+  readonly acceptsBatch?: boolean;
+  /** For an event: the reply needs no body, so the event can share a commit with later ones. */
+  readonly isMinimal?: boolean;
+}
+
+export interface ApiResponse {
+  readonly value: unknown;
+  /** @internal The body instead of `value`, if it is a batch. */
+  readonly batch?: Uint8Array;
+  readonly headers: Headers;
+  readonly warnings: readonly string[];
+  /** True if the request was sent more than once. */
+  readonly repeated: boolean;
+}
+
+const EMPTY = new Uint8Array(0);
+
+/** Builds the headers of a request, including its ID and any options. */
+export function requestHeaders(
+  requester: Requester,
+  options: object | undefined,
+  acceptsBatch = false,
+): Headers {
+  const { random, onBehalfOf, sender = 'client' } = requester;
+  const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: sender };
+  if (onBehalfOf) headers[HEADER.user] = userHeader(onBehalfOf);
+  const traceparent = requester.traceparent?.();
+  if (traceparent) headers[HEADER.traceparent] = traceparent;
+  if (acceptsBatch) headers[HEADER.batch] = '1';
+  if (options) checkPoint(options);
+  const text = options && JSON.stringify(options);
+  if (text && text !== '{}') headers[HEADER.options] = text;
+  return headers;
+}
+
+/**
+ * Errors: the error that the cluster returns; `UNAVAILABLE` if the request was not applied in time; `TIMEOUT` if the
+ * outcome is unknown.
+ */
+export function callApi(requester: Requester, request: ApiRequest): Promise<ApiResponse> {
+  const isEvent = request.verb === 'send' || request.verb === 'ask';
+  return isEvent ? sendEvent(requester, request) : sendRequest(requester, request);
+}
+
+/** The event is encoded at once, since the caller may change it while it waits for its turn. */
+async function sendEvent(requester: Requester, request: ApiRequest): Promise<ApiResponse> {
+  const data = encode(request.body);
+  const traceparent = requester.traceparent?.();
+  const isDirect = !traceparent && !requester.onBehalfOf && isRoutable(request.body, data);
+  const traced = {
+    ...requester,
+    traceparent: () => traceparent,
+    routes: isDirect ? requester.routes : undefined,
+  };
+  return inSendOrder(requester.session, keyOf(request.id), (turn) =>
+    sendRequest(traced, request, turn, data),
+  );
+}
+
+async function sendRequest(
+  requester: Requester,
+  request: ApiRequest,
+  turn?: Turn,
+  encoded?: Uint8Array,
+): Promise<ApiResponse> {
+  const { bus, subjects, session } = requester;
+  const { verb, id, body } = request;
+  const { requestId, ...options } = (request.options ?? {}) as { requestId?: unknown };
+  const subject = subjects.api(verb, id);
+  const given = requestHeaders(requester, options, request.acceptsBatch);
+  const headers: Record<string, string> = Object.assign({}, given);
+  if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
+  if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
+  const data = encoded ?? (body === undefined ? EMPTY : encode(body));
+  if (!isMutation(verb, body, options)) {
+    return sendWithRetries(requester, request, (timeoutMs) => {
+      const timed = isRead(verb) ? headers : withTimeoutHeader(headers, timeoutMs);
+      return bus.request(subject, data, { timeoutMs, headers: timed });
+    });
+  }
+  const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
+  // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
+  const attempts = new WriteAttempts(
+    session,
+    session.begin(name, given[HEADER.id]!),
+    requestId !== undefined,
+    turn,
+  );
+  let next = (turn && !headers[HEADER.options] && requester.routes?.busFor(request)) || bus;
+  const send: Send = (timeoutMs) => {
+    const via = next;
+    next = bus;
+    return attempts.send(via, subject, data, withTimeoutHeader(headers, timeoutMs), timeoutMs);
+  };
+  try {
+    return await sendWithRetries(requester, request, send, attempts);
+  } catch (error) {
+    throw attempts.toCallerError(error);
+  } finally {
+    attempts.end();
+  }
+}
+
+/** Sends one copy, and waits `timeoutMs` for its reply. */
+type Send = (timeoutMs: number) => Promise<Message>;
+
+function isRead(verb: string): boolean {
+  return verb === 'get' || verb === 'list' || verb === ACCESS_VERB;
+}
+
+async function sendWithRetries(
+  requester: Requester,
+  { verb, id }: ApiRequest,
+  send: Send,
+  attempts?: WriteAttempts,
+): Promise<ApiResponse> {
+  const { clock, random, session, requestTimeoutMs, signal } = requester;
+  // Events have no actor that could detect a duplicate, and their revisions come from another bucket.
+  const isEvent = id.plural === 'events';
+  const isSentOnce = isEvent && attempts !== undefined;
+  const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readHedgeMs : CLIENT_LIMITS.writeHedgeMs;
+  const startedAt = clock.monotonic();
+  let endsAt = startedAt + requestTimeoutMs;
+  let sent = 0;
+  /** The last error that was not a timeout. */
+  let lastError: TroupeError | undefined;
+  for (let attempt = 0; ; attempt += 1) {
+    if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the client is closed');
+    const leftMs = endsAt - clock.monotonic();
+    const attemptMs = Math.max(1, isSentOnce ? leftMs : Math.min(leftMs, CLIENT_LIMITS.attemptMs));
+    const sendCopy = (timeoutMs: number) => {
+      sent += 1;
+      return send(timeoutMs);
+    };
+    try {
+      const timing = { clock, timeoutMs: attemptMs, hedgeMs: isSentOnce ? attemptMs + 1 : hedgeMs };
+      const reply = parseReply(requester, await hedgedRequest(sendCopy, timing), sent > 1);
+      const revision = Number((reply.value as Partial<KubeObject> | undefined)?.metadata?.resourceVersion);
+      if (!isEvent && revision > session.revision) session.revision = revision;
+      return reply;
+    } catch (error) {
+      if (attempts?.isUnresolvable || wasApplied(error)) throw error;
+      if (attempts && staleStampRevision(error) !== undefined && clock.monotonic() < endsAt) continue;
+      const isTransient = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
+      // An error with causes is a rejection, such as by a disruption budget, and not a full queue.
+      if (!isTransient || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
+        throw error;
+      if (error.code !== 'TIMEOUT') lastError = error;
+      const isPending = !isRead(verb) && error.code === 'TIMEOUT';
+      endsAt = startedAt + ((isPending && requester.pendingWriteMs) || requestTimeoutMs);
+      const pauseMs = clientBackoffMs(attempt, random);
+      // A last copy that has no time for a reply would turn "not applied" into "unknown".
+      const replyMs = attempts && !isPending ? Math.min(CLIENT_LIMITS.replyMs, requestTimeoutMs / 4) : 0;
+      if (clock.monotonic() + pauseMs + replyMs >= endsAt) throw finalError(error, lastError);
+      requester.onRetry(error);
+      await clock.sleep(pauseMs, signal);
+    }
+  }
+}
+
+function checkedId(id: unknown): string {
+  if (typeof id === 'string' && /^[!-~]{1,200}$/.test(id)) return id;
+  throw new TroupeError(
+    'BAD_REQUEST',
+    'requestId: must be 1 to 200 printable ASCII characters without spaces',
+  );
+}
+
+function parseReply(requester: Requester, message: Message, repeated: boolean): ApiResponse {
+  const { data, headers } = message;
+  const isBatch = headers[HEADER.batch] !== undefined;
+  const value = isBatch ? undefined : decodeReply(message);
+  const reply = { value, headers, warnings: reportWarnings(requester, message), repeated };
+  return isBatch ? { ...reply, batch: data } : reply;
+}
+
+/** Adds the client's timeout, so that a host that cannot complete the request replies with an error in time. */
+function withTimeoutHeader(headers: Headers, timeoutMs: number): Headers {
+  return { ...headers, [HEADER.timeout]: String(Math.ceil(timeoutMs)) };
+}
+
+/** The final error. After a timeout it includes the last explicit error, which is more informative. */
+function finalError(last: TroupeError, lastError: TroupeError | undefined): TroupeError {
+  if (last.code !== 'TIMEOUT' || lastError === undefined) return last;
+  return new TroupeError('TIMEOUT', `${last.message}; before that: ${lastError.message}`, {
+    cause: lastError,
+  });
+}
+
+function reportWarnings({ onWarning }: Requester, { headers }: Message): string[] {
+  const text = headers[HEADER.warning];
+  const warnings = text === undefined ? [] : (JSON.parse(text) as string[]);
+  for (const warning of warnings) onWarning(warning);
+  return warnings;
+}
+
+/**
+ * Exponential backoff with jitter: a random delay in the upper half of the range, so that clients do not retry
+ * together.
+ */
+export function clientBackoffMs(attempt: number, random: Random): number {
+  const { firstPauseMs, longestPauseMs } = CLIENT_LIMITS;
+  const fullMs = backOff(attempt, firstPauseMs, longestPauseMs);
+  return fullMs / 2 + random.next() * (fullMs / 2);
+}

@@ -1,0 +1,43 @@
+// Opens the streams of the NATS API: logs, exec, attach and portforward. A request is retried only if it certainly was
+// not delivered, because a command must not run twice.
+
+import { encode } from '../messaging/envelope.ts';
+import type { ActorId } from '../messaging/identity.ts';
+import { type ByteStream, openStream, STREAM_CHANNELS, type StreamVerb } from '../messaging/stream/index.ts';
+import { hasCode } from '../schemas/errors.ts';
+import { clientBackoffMs, type Requester, requestHeaders } from './request.ts';
+
+/** Errors: the error that the cluster returns; `UNAVAILABLE` if no host responds, `TIMEOUT` if the node does not. */
+export async function openApiStream(
+  requester: Requester,
+  verb: StreamVerb,
+  id: ActorId,
+  body: object,
+  signal: AbortSignal,
+): Promise<ByteStream> {
+  const { bus, clock, random, subjects, requestTimeoutMs } = requester;
+  const { up, down } = STREAM_CHANNELS[verb];
+  const headers = requestHeaders(requester, undefined);
+  const endsAt = clock.monotonic() + requestTimeoutMs;
+  for (let attempt = 0; ; attempt += 1) {
+    try {
+      return await openStream({
+        bus,
+        clock,
+        subject: subjects.api(verb, id),
+        data: encode(body),
+        headers,
+        incoming: down,
+        outgoing: up,
+        peer: 'the node of the pod',
+        signal,
+      });
+    } catch (error) {
+      const pauseMs = clientBackoffMs(attempt, random);
+      const canRetry = hasCode(error, 'UNAVAILABLE') && clock.monotonic() + pauseMs < endsAt;
+      if (!canRetry || signal.aborted) throw error;
+      requester.onRetry(error);
+      await clock.sleep(pauseMs, signal);
+    }
+  }
+}

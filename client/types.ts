@@ -1,0 +1,208 @@
+// The client's types: the options and results of its verbs, watch events and facts.
+export type { Fact } from '../messaging/fact.ts';
+export type {
+  ChangeCause,
+  FieldChange,
+  ObjectChange,
+  ObjectHistory,
+  PointInTime,
+} from '../messaging/history.ts';
+
+import type { PointInTime } from '../messaging/history.ts';
+import type { Bus, Clock, Random } from '../messaging/ports.ts';
+import type { Session } from '../messaging/session.ts';
+import type { UserInfo } from '../schemas/access/user.ts';
+import type { TroupeError } from '../schemas/errors.ts';
+import type { KubeObject } from '../schemas/object.ts';
+import type { PatchType } from '../schemas/patch/apply-patch.ts';
+
+/** Options of a {@link Client}. */
+export interface ClientOptions {
+  readonly bus: Bus;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Name of the cluster, as in its subjects. */
+  readonly cluster: string;
+  /** @internal For the gateway: the authorized user that writes are attributed to. */
+  readonly onBehalfOf?: UserInfo;
+  /** @internal The `Troupe-From` header. Default `client`. */
+  readonly sender?: string;
+  /** @internal For the gateway: the clients of all users number their writes together. */
+  readonly session?: Session;
+  /** Returns the W3C `traceparent` to send with a request. */
+  readonly traceparent?: () => string | undefined;
+  /** Timeout of one request, including retries. Default 30,000. */
+  readonly requestTimeoutMs?: number;
+  /** Timeout of a write that a host may be working on, as during a webhook call. Default: `requestTimeoutMs`. */
+  readonly pendingWriteMs?: number;
+  /** Called for each warning about an accepted request, such as an unknown field. */
+  readonly onWarning?: (warning: string) => void;
+  /** Called for each failed attempt that will be retried. */
+  readonly onRetry?: (reason: TroupeError) => void;
+  // COMPAT(0.2.0): the former name of `onRetry`.
+  /** @deprecated Use `onRetry`. */
+  readonly onRepeat?: (reason: TroupeError) => void;
+}
+
+/** How unknown fields are handled: rejected, accepted with a warning or accepted silently. */
+export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
+
+export interface RequestIdOption {
+  /**
+   * An idempotency key. The object remembers it for two minutes, and answers a request with the same key with the
+   * first outcome. It is only needed to repeat a call yourself, after a `TIMEOUT` or from another process.
+   */
+  readonly requestId?: string;
+}
+
+export interface WriteOptions extends RequestIdOption {
+  /** The name under which `managedFields` records the write. Default `troupe`. */
+  readonly fieldManager?: string;
+  /** Namespace for objects that specify none. Default `default`. */
+  readonly namespace?: string;
+  /** Default `Warn`. */
+  readonly fieldValidation?: FieldValidation;
+  /** If true, validates the request and returns the result without storing it. */
+  readonly dryRun?: boolean;
+}
+
+export interface PatchOptions extends RequestIdOption {
+  /** The name under which `managedFields` records the write. Default `troupe`. */
+  readonly fieldManager?: string;
+  /** Default `Warn`; `Strict` on a handle. */
+  readonly fieldValidation?: FieldValidation;
+  readonly dryRun?: boolean;
+  /** Fail with CONFLICT if the object has changed since this revision. */
+  readonly resourceVersion?: string;
+  /** `json` is RFC 6902, and `strategic` is for built-in kinds. Default `merge`. */
+  readonly patchType?: PatchType;
+  /** Patches a subresource: the status, or one that the kind defines. */
+  readonly subresource?: 'status' | 'binding' | 'ephemeralcontainers' | 'resize' | 'finalize' | (string & {});
+}
+
+export interface DeleteOptions extends RequestIdOption {
+  /** If true, validates the request without deleting anything. */
+  readonly dryRun?: boolean;
+  /** Seconds allowed for graceful termination; 0 deletes immediately. */
+  readonly gracePeriodSeconds?: number;
+  readonly propagationPolicy?: 'Background' | 'Foreground' | 'Orphan';
+  /** Fail with CONFLICT if the stored object does not match. */
+  readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
+}
+
+export interface EvictOptions
+  extends Pick<DeleteOptions, 'gracePeriodSeconds' | 'preconditions' | 'requestId'> {
+  /** Only checks whether the eviction would be allowed. */
+  readonly dryRun?: boolean;
+}
+
+/** The current and desired replicas of a workload. */
+export type Scale = KubeObject<{ replicas: number }, { replicas: number; selector: string }>;
+
+export interface ScaleOptions extends RequestIdOption {
+  /** If true, validates the request without changing anything. */
+  readonly dryRun?: boolean;
+  /** Fail with CONFLICT if the object has changed since this revision. */
+  readonly resourceVersion?: string;
+}
+
+export interface ListOptions {
+  /** Default: all namespaces. */
+  readonly namespace?: string;
+  /** As in `-l`: `app=web,tier in (a,b)`. */
+  readonly labelSelector?: string;
+  /** As in `--field-selector`: `spec.nodeName=n1`. */
+  readonly fieldSelector?: string;
+}
+
+/** Selects the snapshot and the page of a list. */
+export interface PageOptions {
+  /** The objects as they were at this revision or time, within the retention window. */
+  readonly asOf?: PointInTime;
+  /** Return one page of at most this many objects. Default: all pages, joined. */
+  readonly limit?: number;
+  /** `metadata.continue` of the previous page. */
+  readonly continue?: string;
+  readonly resourceVersion?: string;
+  /** Default `NotOlderThan`. */
+  readonly resourceVersionMatch?: 'NotOlderThan' | 'Exact';
+  readonly signal?: AbortSignal;
+}
+
+export interface UsageOptions {
+  /** Default: all namespaces. */
+  readonly namespace?: string;
+  /** Selects one object, such as `default/web`. */
+  readonly name?: string;
+  /** As in `-l`. */
+  readonly labelSelector?: string;
+}
+
+export interface WatchOptions extends ListOptions {
+  /** Start after this revision, without the initial objects. */
+  readonly resourceVersion?: string;
+  readonly signal?: AbortSignal;
+}
+
+export interface LogOptions {
+  /** Default: the pod's default container, else its first. */
+  readonly container?: string;
+  /** If true, keeps streaming new output. */
+  readonly follow?: boolean;
+  /** If true, reads the log of the previous container instance. */
+  readonly previous?: boolean;
+  /** If true, prefixes each line with a timestamp. */
+  readonly timestamps?: boolean;
+  readonly tailLines?: number;
+  readonly sinceSeconds?: number;
+  /** RFC 3339. */
+  readonly sinceTime?: string;
+  readonly limitBytes?: number;
+  /** Called when the log is opened, even if it is empty. */
+  readonly onOpen?: () => void;
+  readonly signal?: AbortSignal;
+}
+
+export interface StreamOptions {
+  /** Aborts the stream. */
+  readonly signal?: AbortSignal;
+}
+
+export interface ExecOptions extends StreamOptions {
+  /** Default: the pod's default container, else its first. */
+  readonly container?: string;
+  /** If true, stdin is writable. Otherwise it is empty. */
+  readonly stdin?: boolean;
+  /** If true, allocates a terminal; all output then goes to `stdout`. */
+  readonly tty?: boolean;
+}
+
+/** The result of a list request. */
+export interface ObjectList<T extends KubeObject = KubeObject> {
+  readonly apiVersion: string;
+  readonly kind: string;
+  /** `resourceVersion`: the revision of the store this list shows. */
+  readonly metadata: { readonly resourceVersion: string; readonly continue?: string };
+  readonly items: T[];
+}
+
+/** A watch event. A BOOKMARK carries only the revision that the watch has reached. */
+export interface WatchEvent<T extends KubeObject = KubeObject> {
+  readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
+  readonly object: T;
+}
+
+/** The result of applying one object. */
+export interface Applied {
+  readonly object: KubeObject;
+  readonly result: 'created' | 'configured' | 'unchanged';
+  readonly warnings: readonly string[];
+}
+
+export interface UntilOptions {
+  /** Timeout. Default 60,000. */
+  readonly withinMs?: number;
+  /** Describes the condition in the timeout message. Default: the predicate's source. */
+  readonly expected?: string;
+  readonly signal?: AbortSignal;
+}
