@@ -1,6 +1,7 @@
 // A complete cluster in one process: hosts, nodes and a client, on an in-memory bus or on NATS. It is for tests and for
 // programs that embed Troupe. Each host and node has its own connection, so that nothing works only locally.
 
+import type { AuditLog } from '../actors/access/audit/log.ts';
 import { type RunningHost, startHost } from '../actors/host.ts';
 import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { View } from '../actors/kernel/store/view.ts';
@@ -175,7 +176,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const transport = await openTransport({ ...options, directory }, { clock, random, trace });
     closers.push(() => transport.close());
     const tracing = await applicationTracing(cluster, trace);
-    let audit: World['audit'];
+    let audit: AuditLog | undefined;
     const worldOf = async (name: string): Promise<World> => {
       const { bus, store, close } = await transport.connect(name);
       closers.push(close);

@@ -2,6 +2,7 @@
 // retried, and never stop the host.
 
 import { existsSync, readFileSync } from 'node:fs';
+import { auditLogOf } from '../../actors/access/audit/log.ts';
 import type { View } from '../../actors/kernel/store/view.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import type { Gateway } from '../../gateway/index.ts';
@@ -139,7 +140,7 @@ interface RunningGateway {
 
 async function open(task: GatewayTask, client: Client, attempt: number): Promise<RunningGateway> {
   const { paths, world, renewer, listen } = task;
-  const { clock, random, trace, tracer, audit, worker } = world;
+  const { clock, random, trace, tracer, worker } = world;
   // Loaded lazily, so that a starting host serves its actors first.
   const { startGateway } = await import('../../gateway/index.ts');
   const address = listen?.address ?? LOOPBACK;
@@ -156,7 +157,7 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
     random,
     trace,
     tracer,
-    audit,
+    audit: auditLogOf(world),
     worker,
   });
   if (!listen) writePrivate(paths.apiPort, `${gateway.port}\n`);
