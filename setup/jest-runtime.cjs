@@ -1,16 +1,18 @@
-// Jest's module runtime, with a cache of compiled code. Jest compiles every module again for each spec file, and most
-// spec files load more than 1,000 modules. Here a worker compiles a module once. Each spec file still evaluates it in
-// its own context, so spec files share no state.
-const { setFlagsFromString } = require('node:v8');
+// Jest's module runtime, changed so that a worker loads the product once. Jest evaluates every module again for each
+// spec file, and most spec files import more than 1,000 modules. Here only the files in specs/ are evaluated again,
+// because they register hooks. Spec files therefore share the state of all other modules, and must undo what they
+// change in it. Jest does that for `jest.spyOn`.
+const { createRequire } = require('node:module');
+const { join, sep } = require('node:path');
 const { Script } = require('node:vm');
 const { default: Runtime } = require('jest-runtime');
 
-// V8 optimizes hot functions again in each spec file's context, and most files end before that pays off. Waiting about 15
-// times longer saves CPU time, even in simulations. Later versions of V8 replace this flag.
-if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=1000000');
-
-/** One entry for each file that the worker has loaded. */
+/** The source maps of all files that the worker has loaded, for stack traces. */
+const sourceMaps = new Map();
+/** Compiled code by file name, so that the files of specs/support are compiled once. */
 const scripts = new Map();
+/** The runtime of the shared modules. Jest creates a new resolver when it has seen a file change. */
+const sharedRuntimes = new WeakMap();
 
 function compiled(filename, source, parameters) {
   const cached = scripts.get(filename);
@@ -22,21 +24,57 @@ function compiled(filename, source, parameters) {
   return script;
 }
 
-module.exports = class CachingRuntime extends Runtime {
-  constructor(config, environment, ...rest) {
-    super(config, environment, ...rest);
-    // `executor` is not a public interface of Jest, so check it after an upgrade.
-    const { executor } = this;
-    const compile = executor.compile.bind(executor);
-    executor.compile = (source, filename) => {
-      const context = environment.getVmContext();
-      if (!context) return null;
-      try {
-        return compiled(filename, source, executor.injectedModuleParameters).runInContext(context);
-      } catch {
-        // Jest explains syntax errors better.
-        return compile(source, filename);
-      }
-    };
+/** Evaluates modules in the worker's own global scope. */
+class WorkerRuntime extends Runtime {
+  constructor(...args) {
+    super(...args);
+    // `executor`, `transformCache` and `_resolution` are not public interfaces of Jest, so check them after an upgrade.
+    const { executor, transformCache } = this;
+    executor.compile = (source, filename) =>
+      compiled(filename, source, executor.injectedModuleParameters).runInThisContext();
+    transformCache.sourceMaps = sourceMaps;
+  }
+}
+
+/**
+ * Jest uses an AsyncLocalStorage to find the spec that caused an uncaught error. That installs a hook which runs for
+ * every promise, and a simulation creates millions. Without the storage, an uncaught error fails the whole file.
+ */
+class NoStorage {
+  getStore() {}
+
+  run(_store, callback) {
+    return callback();
+  }
+}
+
+module.exports = class SpecFileRuntime extends WorkerRuntime {
+  #shared;
+  #specsDirectory;
+
+  constructor(config, environment, resolver, ...rest) {
+    super(config, environment, resolver, ...rest);
+    if (!sharedRuntimes.has(resolver))
+      sharedRuntimes.set(resolver, new WorkerRuntime(config, environment, resolver, ...rest));
+    this.#shared = sharedRuntimes.get(resolver);
+    this.#specsDirectory = join(config.rootDir, 'specs', sep);
+  }
+
+  requireModule(from, name, ...rest) {
+    const isShared =
+      name !== undefined &&
+      (this._resolution.isCoreModule(name) ||
+        !this._resolution.resolveCjs(from, name).startsWith(this.#specsDirectory));
+    return isShared ? this.#shared.requireModule(from, name) : super.requireModule(from, name, ...rest);
+  }
+
+  /** Jest's test framework is evaluated for each spec file. What it imports is already loaded in the worker. */
+  requireInternalModule(from, name) {
+    if (name === undefined) return super.requireInternalModule(from);
+    return name === 'node:async_hooks' ? { AsyncLocalStorage: NoStorage } : createRequire(from)(name);
+  }
+
+  setMock(_from, name) {
+    throw new Error(`cannot mock ${name}, because spec files share the product's modules; use jest.spyOn`);
   }
 };

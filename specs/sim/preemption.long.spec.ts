@@ -1,16 +1,9 @@
 // Concurrent preemptors on several hosts evict exactly as many pods as they need, while the victims terminate slowly
 // and their Deployments replace them.
 import { type Cluster, startCluster } from '../../index.ts';
-import type { MemoryNetwork } from '../../messaging/memory/index.ts';
+import { MemoryNetwork } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-
-// The library has no fault that delays watches, so the spec captures the cluster's network with a mock.
-let mockNetwork: MemoryNetwork;
-jest.mock('../../messaging/memory/network.ts', () => {
-  const actual = jest.requireActual('../../messaging/memory/network.ts');
-  return { ...actual, memoryNetwork: (options: unknown) => (mockNetwork = actual.memoryNetwork(options)) };
-});
 
 const SEEDS = Number(process.env.SEEDS ?? 1);
 const PRIORITIES = { low: 1, mid: 50, high: 100 };
@@ -20,8 +13,11 @@ type App = keyof typeof PRIORITIES;
 async function start(seed: number, nodes: number, termMs?: number): Promise<Cluster> {
   let started = 0;
   const images = { slow: { run: () => ({ termMs: termMs ?? 1_000 + ((started++ * 7) % 19) * 1_000 }) } };
+  // The library has no fault that delays watches, so a spy captures the cluster's network.
+  const connect = jest.spyOn(MemoryNetwork.prototype, 'bus');
   const cluster = await startCluster({ time: 'virtual', seed, hosts: 3, nodes, images });
-  addLatency(mockNetwork);
+  addLatency(connect.mock.contexts[0] as MemoryNetwork);
+  connect.mockRestore();
   for (const [name, value] of Object.entries(PRIORITIES))
     await cluster.apply(
       `{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: ${name}}, value: ${value}}`,
