@@ -193,7 +193,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Yields the existing objects, a BOOKMARK, and then every change once, until the loop exits or `signal` is
+   * Yields the existing objects, a BOOKMARK, and then each revision once, until the loop exits or `signal` is
    * aborted. Resumes after lost connections and hosts. Errors: `UNAVAILABLE` if no host responds for
    * `requestTimeoutMs`.
    */

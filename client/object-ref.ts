@@ -42,7 +42,7 @@ export class ObjectRef<T extends UntypedObject> {
     })) as T;
   }
 
-  /** The object if it exists, then each change to it, without bookmarks. */
+  /** The object if it exists, then each revision of it, without bookmarks. */
   watch(options: Pick<WatchOptions, 'resourceVersion' | 'signal'> = {}): AsyncIterable<WatchEvent<T>> {
     checkedOptions('watch', options, ['resourceVersion', 'signal']);
     return withoutBookmarks<T>(this.#watch(options));

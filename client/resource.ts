@@ -117,7 +117,7 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
     return (await this.#client.list(qualifiedKindName(this.#kind), this.#scoped(options))) as ObjectList<T>;
   }
 
-  /** The existing objects, then each change, without bookmarks. */
+  /** The existing objects, then each revision, without bookmarks. */
   watch(options?: WatchOptions): AsyncIterable<WatchEvent<T>> {
     return withoutBookmarks<T>(this.#client.watch(qualifiedKindName(this.#kind), this.#scoped(options)));
   }
