@@ -1,7 +1,7 @@
 // Chooses the path of a request to an actor. Requests normally use the bus, even for an actor on this host, so that
 // nothing works only locally. Two cases are delivered directly to a local mailbox:
 //
-// - A request from the NATS API, which has already crossed the bus (docs/decisions/0001-local-request-delivery.md).
+// - A request from the NATS API, which has already crossed the bus (docs/decisions/0073-local-calls.md).
 // - A request between two actors whose shards are both being handed over. No host is subscribed to their mailboxes
 //   then, and the in-flight work of one actor may need the other in order to finish.
 import type { AnyEventObject } from 'xstate';
