@@ -17,21 +17,9 @@ import {
 } from '../schemas/protocols/node.ts';
 import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts';
 import { NodeUse } from '../schemas/usage.ts';
-import { NamespaceEmpty } from './cluster/namespace.ts';
-import { CidrClaimed, NodeDescribed, NodeEvict, NodeHeard, NodeSilent, NodeSpare } from './node/events.ts';
-import { BudgetCounted, DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
-import {
-  NodeState,
-  PodBindingConflict,
-  PodEvict,
-  PodGone,
-  PodGranted,
-  PodHeld,
-  PodPlace,
-  PodRefused,
-  PodUnschedulable,
-} from './pod/events.ts';
-import { ServiceBalanced } from './service/events.ts';
+import { NodeDescribed } from './node/events.ts';
+import { DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
+import { PodEvict } from './pod/events.ts';
 import { POLICY_MAIL_MESSAGES, POLICY_NODE_MESSAGES } from './service/network-policy/messages.ts';
 import { SNAPSHOT_MAIL_MESSAGES, STORAGE_MAIL_MESSAGES, STORAGE_NODE_MESSAGES } from './volume/messages.ts';
 import { WORKLOAD_MAIL_MESSAGES } from './workload/messages.ts';
@@ -222,13 +210,9 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
 ];
 
 const toPod = 'troupe.<cluster>.mail.<shard>.pods.<namespace>.<name>';
-const toNamespace = 'troupe.<cluster>.mail.<shard>.namespaces._.<name>';
 const toBudget = 'troupe.<cluster>.mail.<shard>.poddisruptionbudgets.<namespace>.<name>';
-const toService = 'troupe.<cluster>.mail.<shard>.services.<namespace>.<name>';
-const toNodeActor = 'troupe.<cluster>.mail.<shard>.nodes._.<name>';
-const itself = 'itself';
 
-/** The events that actors accept, besides the API verbs as `object.<verb>`. */
+/** The events that actors receive over NATS, besides the API verbs as `object.<verb>`. */
 export const MAIL_MESSAGES: readonly MessageRow[] = [
   {
     subject: 'troupe.<cluster>.from.<node>.mail.<shard>.pods.<namespace>.<name>',
@@ -237,24 +221,6 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     body: NodeReported,
     answer: ReportAnswer,
   },
-  { subject: toPod, from: itself, about: 'A node has reserved resources for the pod.', body: PodGranted },
-  { subject: toPod, from: itself, about: 'No node can run the pod now.', body: PodUnschedulable },
-  {
-    subject: toPod,
-    from: 'its reconcile step',
-    about: 'The cluster changed: retry scheduling.',
-    body: PodPlace,
-  },
-  { subject: toPod, from: itself, about: 'The pod is gated, or has another scheduler.', body: PodHeld },
-  { subject: toPod, from: itself, about: 'The node rejected the pod.', body: PodRefused },
-  {
-    subject: toPod,
-    from: itself,
-    about: 'A conflicting pod was bound first.',
-    body: PodBindingConflict,
-  },
-  { subject: toPod, from: itself, about: 'The node has removed the pod.', body: PodGone },
-  { subject: toNamespace, from: itself, about: 'The namespace is empty.', body: NamespaceEmpty },
   {
     subject: 'troupe.<cluster>.from.<node>.mail.<shard>.nodes._.<node>',
     from: 'agent',
@@ -268,38 +234,6 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     body: NodeClaim,
     answer: NodeClaimAnswer,
   },
-  { subject: toNodeActor, from: itself, about: 'A pod CIDR was allocated to the node.', body: CidrClaimed },
-  {
-    subject: toNodeActor,
-    from: 'its reconcile step',
-    about: "The node's heartbeat stopped.",
-    body: NodeSilent,
-  },
-  {
-    subject: toNodeActor,
-    from: 'its reconcile step',
-    about: "The node's heartbeat resumed.",
-    body: NodeHeard,
-  },
-  {
-    subject: toNodeActor,
-    from: 'its reconcile step',
-    about: "The rate limiter allows evicting the node's pods.",
-    body: NodeEvict,
-  },
-  {
-    subject: toNodeActor,
-    from: 'its reconcile step',
-    about: 'Eviction is suspended: all nodes are unhealthy.',
-    body: NodeSpare,
-  },
-  {
-    subject: toPod,
-    from: 'its reconcile step',
-    about: "The state of the pod's node, when it is or was abnormal.",
-    body: NodeState,
-  },
-  { subject: toBudget, from: 'its reconcile step', about: 'The selected pods.', body: BudgetCounted },
   {
     subject: toBudget,
     from: 'NATS API',
@@ -308,12 +242,6 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     answer: DisruptionReply,
   },
   { subject: toPod, from: 'NATS API', about: "The pod's eviction was granted.", body: PodEvict },
-  {
-    subject: toService,
-    from: 'its reconcile step',
-    about: "The Service's load balancer assignment.",
-    body: ServiceBalanced,
-  },
   ...WORKLOAD_MAIL_MESSAGES,
   ...POLICY_MAIL_MESSAGES,
   ...STORAGE_MAIL_MESSAGES,

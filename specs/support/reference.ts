@@ -65,20 +65,6 @@ const FACTS = `Facts are CloudEvents of type \`dev.troupe.<kind>.<fact>\`, and c
 \`revision\`, \`state\` and the fields below.
 `;
 
-const EVENTS_PAGE = 'actors/in-process-events.md';
-
-/** The senders in the message tables whose events never leave the host, and their names in the reference. */
-const IN_PROCESS_SOURCES = new Map([
-  ['itself', 'effect'],
-  ['its reconcile step', 'reconcile'],
-]);
-
-const IN_PROCESS_EVENTS = `# In-process events
-
-An actor produces these events for its own [state machine](../statecharts.md), as the result of an effect or when it reconciles.
-They are not [NATS messages](../subjects.md), so a subscriber does not see them.
-`;
-
 /** One Markdown section per struct in a codec, by type name. */
 function typeSections(codec: t.Any): [name: string, text: string][] {
   if (codec instanceof t.UnionType) {
@@ -142,12 +128,11 @@ function subjectPages(types: TypeIndex): Pages {
   };
   add('facts', 'Facts', FACT_MESSAGES, `${FACTS}\n${factTable(FACT_MESSAGES)}`);
   add('agent', 'Messages to agents and provisioners', NODE_MESSAGES);
-  const sent = MAIL_MESSAGES.filter((row) => !IN_PROCESS_SOURCES.has(row.from));
-  for (const resource of new Set(sent.map(recipientOf))) {
+  for (const resource of new Set(MAIL_MESSAGES.map(recipientOf))) {
     add(
       resource,
       `Messages to ${resource}`,
-      sent.filter((row) => recipientOf(row) === resource),
+      MAIL_MESSAGES.filter((row) => recipientOf(row) === resource),
     );
   }
   const families = Object.entries(SUBJECTS).map(([name, { form, about }]) => [name, `\`${form}\``, about]);
@@ -157,24 +142,12 @@ function subjectPages(types: TypeIndex): Pages {
     `## API\n\n${messageTable(API_MESSAGES)}`,
     `## Facts and internal messages\n\n${links.join('')}`,
     'Every actor also receives `actor.reconcile`, and API writes as `object.<verb>`.',
-    `[In-process events](${EVENTS_PAGE}) are not sent over NATS.\n`,
+    'The other events of the [statecharts](statecharts.md) are results of effects and reconciles, and are not sent over NATS.\n',
     `## Subject families\n\n${table(['Family', 'Subject', 'Description'], families)}`,
     `## Headers\n\n${table(['Header', 'Name in code'], headers)}`,
     STREAMS,
   ].join('\n');
   return pages;
-}
-
-/** Lists the events that an actor produces for itself, which have no subject. */
-function eventsPage(types: TypeIndex): string {
-  const rows = MAIL_MESSAGES.filter((row) => IN_PROCESS_SOURCES.has(row.from));
-  const sections = [...new Set(rows.map(recipientOf))].map((resource) => {
-    const cells = rows
-      .filter((row) => recipientOf(row) === resource)
-      .map((row) => [bodyText(row.body), IN_PROCESS_SOURCES.get(row.from)!, row.about]);
-    return `## ${resource}\n\n${table(['Event', 'Source', 'Description'], cells)}`;
-  });
-  return types.render(EVENTS_PAGE, [IN_PROCESS_EVENTS, ...sections].join('\n'), codecsOf(rows));
 }
 
 function codecsOf(rows: readonly MessageRow[]): t.Any[] {
@@ -207,7 +180,6 @@ export function apiReference(): Pages {
   return {
     ...objectPages(types),
     ...subjectPages(types),
-    [EVENTS_PAGE]: eventsPage(types),
     'errors.md': errorsPage(),
   };
 }
