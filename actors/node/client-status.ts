@@ -3,7 +3,7 @@
 // holds the status that the agent last reported.
 
 import type { NodeStatus } from '../../schemas/node.ts';
-import type { NodeContext } from './machine.ts';
+import type { NodeContext } from './context.ts';
 
 const RESOURCES = ['capacity', 'allocatable'] as const;
 

@@ -9,7 +9,7 @@ import type { Node } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
-import type { NodeContext } from './machine.ts';
+import type { NodeContext } from './context.ts';
 import {
   type EvictionRateLimits,
   evictionIntervalMs,

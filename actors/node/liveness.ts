@@ -9,9 +9,9 @@ import type { Clock, Subscription, Timer } from '../../messaging/ports.ts';
 import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import type { State } from '../kernel/activation/step.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
+import type { NodeContext } from './context.ts';
 import { EvictionRateLimiter } from './eviction-rate-limiter.ts';
 import { isContested } from './holder.ts';
-import type { NodeContext } from './machine.ts';
 import { EVICTION_RATE_LIMITS, type EvictionRateLimits } from './zones.ts';
 
 export interface LivenessLimits extends EvictionRateLimits {

@@ -7,14 +7,14 @@
 // effects `note` and `noteReadiness` record Events.
 
 import { assign, setup } from 'xstate';
-import type { Node, NodeStatus } from '../../schemas/node.ts';
+import type { Node } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import type { EventDetails } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import { clientStatusOf } from './client-status.ts';
-import type { NodeEvent, NodeReportNumber } from './events.ts';
+import type { NodeContext } from './context.ts';
+import type { NodeEvent } from './events.ts';
 import {
   contestedBy,
   grantNodeName,
@@ -28,23 +28,6 @@ import { withProvisioners } from './provisioners.ts';
 import { conditionsIn } from './status.ts';
 import { withTaints } from './taints.ts';
 import { withTopology } from './topology.ts';
-
-export interface NodeContext extends NodeNameGrant {
-  readonly object: Node;
-  /** The status that the agent last reported. */
-  readonly described?: Readonly<Record<string, unknown>>;
-  /** The number of the last status report. */
-  readonly report?: NodeReportNumber;
-  readonly clientStatus?: NodeStatus;
-  /** CIDRs that the machine already routes, which the pod CIDR must avoid. */
-  readonly avoidCidrs: readonly string[];
-  /** When the node's readiness last changed, in epoch milliseconds. */
-  readonly changedAt: number;
-  /** The eviction rate limiter has allowed evicting the pods while the node is not ready. */
-  readonly isEvicting?: boolean;
-  /** When eviction last began, in epoch milliseconds. The rate limiter counts it even after the node has recovered. */
-  readonly evictedAt?: number;
-}
 
 /** Updates the taints from the conditions that the node has in the state `value`. */
 const retaint = (value: string) => ({ type: 'retaint' as const, params: { value } });

@@ -6,7 +6,7 @@ import { findCondition } from '../../schemas/conditions.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
 import { mergedNodeStatus } from './client-status.ts';
-import type { NodeContext } from './machine.ts';
+import type { NodeContext } from './context.ts';
 
 export interface Condition {
   readonly type: string;

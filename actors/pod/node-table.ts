@@ -18,14 +18,14 @@ import { podRequestsOf } from './requests.ts';
 import { compileAffinityRules } from './scheduling/affinity-rules.ts';
 import { toCandidate } from './scheduling/candidate.ts';
 import { replicaOwnerOf } from './scheduling/default-spread.ts';
+import { podInfoOf } from './scheduling/parse-pod.ts';
 import { PlacedPods } from './scheduling/placed-pods.ts';
-import { type PodInfo, podInfoOf } from './scheduling/pod-info.ts';
-import type { PodSet } from './scheduling/pod-set.ts';
+import type { PodInfo } from './scheduling/pod-info.ts';
+import type { Labels, PodSet } from './scheduling/pod-set.ts';
 import type { RequeueTrigger } from './scheduling/queue/requeue-triggers.ts';
 import type {
   AffinityPodGroup,
   Candidate,
-  Labels,
   NominatedPod,
   PlacedPod,
   SchedulerSnapshot,

@@ -17,7 +17,7 @@ import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/s
 import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import { type Change, isChangeOf } from '../kernel/store/view-entry.ts';
-import { dataSourceKey } from './claim/data-source.ts';
+import { dataSourceKey } from './claim/data-source-key.ts';
 import type { PendingReason } from './claim/events.ts';
 import type { ClaimContext } from './claim/machine.ts';
 import { CsiTable } from './csi-table.ts';

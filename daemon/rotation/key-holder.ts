@@ -1,9 +1,10 @@
 // The part of a key rotation that runs on each host with the cluster's keys. `troupe keys` drives it with requests, and
 // never sees a key: holders send the keyring to each other, encrypted for a one-time key.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import type { Sealed, SigningOptions } from '../../actors/cluster/joining/join-handler.ts';
+import type { Sealed } from '../../actors/cluster/joining/join-handler.ts';
 import { keyHolderKey, keyHolderRecord } from '../../actors/cluster/joining/key-holder.ts';
 import { type RevocationEntry, revocationsOf, revokedKey } from '../../actors/cluster/joining/revocation.ts';
+import type { SigningOptions } from '../../actors/cluster/joining/signing-options.ts';
 import { readPlainRecord, updatePlainRecord } from '../../actors/kernel/store/plain-records.ts';
 import { asTroupeError, decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import { newSealKey, sealText } from '../../messaging/nats/trust.ts';

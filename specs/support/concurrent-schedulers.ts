@@ -5,7 +5,7 @@
 import { Reservations } from '../../actors/node/agent/resources/reservations.ts';
 import { verifyBinding } from '../../actors/pod/binding-conflicts.ts';
 import { antiAffinityOnNode } from '../../actors/pod/scheduling/colocation.ts';
-import { podInfoOf } from '../../actors/pod/scheduling/pod-info.ts';
+import { podInfoOf } from '../../actors/pod/scheduling/parse-pod.ts';
 import { rankNodes } from '../../actors/pod/scheduling/ranking.ts';
 import type { AllocatableResources } from '../../actors/pod/scheduling/scheduler-snapshot.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';

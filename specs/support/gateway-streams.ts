@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
-import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-streams.ts';
+import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-program.ts';
 import { SpdyConnection } from '../../actors/node/drivers/spdy/connection.ts';
 import { type ClusterGateway, type SpecGateway, startSpecGateway } from './gateway.ts';
 import { EXEC_PROGRAMS } from './simulated-programs.ts';

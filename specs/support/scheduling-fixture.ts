@@ -5,7 +5,7 @@ import type { View } from '../../actors/kernel/store/view.ts';
 import type { Change } from '../../actors/kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
 import { podOutline } from '../../actors/pod/outline.ts';
-import { podInfoOf } from '../../actors/pod/scheduling/pod-info.ts';
+import { podInfoOf } from '../../actors/pod/scheduling/parse-pod.ts';
 import { type NodeRanking, rankNodes } from '../../actors/pod/scheduling/ranking.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -196,10 +196,10 @@ test('a folder imports only from itself and earlier layers', () => {
   expect(checks.layerViolations(sources, LAYERS)).toEqual([]);
 });
 
-test('the kernel has no import cycle, not even through types', () => {
-  const kernel = product.filter(({ path }) => path.startsWith('actors/kernel/'));
-  expect(kernel).not.toHaveLength(0);
-  expect(checks.importCycles(kernel)).toEqual([]);
+test('the files of actors/ have no import cycle, not even through types', () => {
+  const actors = product.filter(({ path }) => path.startsWith('actors/'));
+  expect(actors).not.toHaveLength(0);
+  expect(checks.importCycles(actors)).toEqual([]);
 });
 
 test('every source file is reachable from an entry point', () => {

@@ -2,9 +2,8 @@
 // a join request identifies the token, since NATS lets only that token publish to it. A renewal returns a credential
 // for the public key that joined under that name, so it is useless to any other client.
 import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
-import type { Member } from '../../../messaging/permissions.ts';
-import type { Bucket, Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
-import { parseJoin, parseRenewal, type Subjects } from '../../../messaging/subjects.ts';
+import type { Message, Subscription } from '../../../messaging/ports.ts';
+import { parseJoin, parseRenewal } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { isHostResponding } from '../../kernel/sharding/unique-name.ts';
 import { readPlainRecord, updatePlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
@@ -21,31 +20,9 @@ import {
   readJoinRequest,
 } from './member.ts';
 import { revocationsOf, revokedKey } from './revocation.ts';
-import { applyRevocation, type PublishRevocations } from './revoker.ts';
+import { applyRevocation } from './revoker.ts';
+import { type SignCredential, type SigningOptions, serversOf } from './signing-options.ts';
 import { checkToken, tokenKey, tokenOf, withMemberUse, withUseIncremented } from './token.ts';
-
-/** Signs a member's credential for its public key. */
-export type SignCredential = (member: Member, publicKey: string, expiresAt: number) => Promise<string>;
-
-/** Dependencies of the request handlers on a signing host. */
-export interface SigningOptions {
-  /** Name of this host. */
-  readonly host: string;
-  readonly subjects: Subjects;
-  readonly bus: Bus;
-  readonly bucket: Bucket;
-  readonly clock: Clock;
-  readonly trace: Trace;
-  readonly sign: SignCredential;
-  readonly publishRevocations: PublishRevocations;
-  /** Addresses of the NATS servers. */
-  readonly servers: readonly string[];
-  /** Overrides `servers` on a member, whose peers change. */
-  readonly memberServers?: () => readonly string[] | undefined;
-}
-
-export const serversOf = ({ servers, memberServers }: SigningOptions): readonly string[] =>
-  memberServers?.() ?? servers;
 
 export interface JoinHandlerOptions extends SigningOptions {
   /** Signs an additional credential for a host, in the NATS system account. */

@@ -12,8 +12,8 @@ import {
   updatePlainRecord,
 } from '../../kernel/store/plain-records.ts';
 import type { RecordOf } from '../../kernel/store/record.ts';
-import type { SigningOptions } from './join-handler.ts';
 import { revokedKey, withRevoked } from './revocation.ts';
+import type { SigningOptions } from './signing-options.ts';
 
 /** The expiry of a credential that has none. */
 export const NEVER = Date.UTC(9999, 0);

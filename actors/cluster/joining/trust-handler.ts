@@ -13,11 +13,11 @@ import {
 } from '../../access/credentials.ts';
 import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
 import { serveAddressedRequests } from './first-responder.ts';
-import { type SigningOptions, serversOf } from './join-handler.ts';
 import { NEVER, revokeSelfIssued, type SelfIssuedSelector } from './key-holder.ts';
 import { memberKey, memberOf, readTokenRequest } from './member.ts';
 import { revocationsOf, revokedKey } from './revocation.ts';
 import { applyRevocation } from './revoker.ts';
+import { type SigningOptions, serversOf } from './signing-options.ts';
 import { tokenKey, tokenRecord } from './token.ts';
 
 /** Reply to a token request. */

@@ -12,7 +12,6 @@ import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-opti
 import { AgentClient } from './api/agent-client.ts';
 import { createFactPublisher } from './api/fact-publisher.ts';
 import { handleAgentRequest, type InboxOptions } from './api/inbox.ts';
-import { upgradeOptions } from './deprecated-options.ts';
 import { DEFAULT_EVICTION_HARD, type Pressure } from './eviction/thresholds.ts';
 import { NodeImages } from './images/node-images.ts';
 import { AGENT_LIMITS, type AgentLimits } from './limits.ts';
@@ -36,6 +35,7 @@ import type { NodeScope } from './scope.ts';
 import { Attachments } from './storage/attachments.ts';
 import { startSubsystems } from './subsystems.ts';
 import { AgentTelemetry } from './telemetry.ts';
+import { upgradeOptions } from './upgrade-options.ts';
 
 export type { Agent } from './agent-handle.ts';
 export type { AgentOptions, AgentPod } from './agent-options.ts';

@@ -18,10 +18,10 @@ import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';
 import type { ImagePullRequest, ImagePullResult } from './images/puller.ts';
 import type { AgentLimits } from './limits.ts';
+import type { PodCheckpoint } from './pod/checkpoint.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { PodContext, SandboxInfo } from './pod/events.ts';
 import { podMachine } from './pod/machine.ts';
-import type { PodWorker } from './pod/worker.ts';
 import { type ProbeContext, probeMachine } from './probes/machine.ts';
 import type { NodeCapacity } from './resources/reservations.ts';
 import type { RuntimeLink } from './runtime/runtime-link.ts';
@@ -35,6 +35,13 @@ export interface ImageManager {
   pull(request: ImagePullRequest): Promise<ImagePullResult>;
   /** Protects an image from garbage collection, because a container is about to be created from it. */
   markRequested(imageRef: string): void;
+}
+
+/** A pod, as the enforcement of NetworkPolicies reads it. The fields follow updates of the pod. */
+export interface PodToIsolate {
+  readonly pod: Pod;
+  readonly uid: string;
+  readonly checkpoint: PodCheckpoint;
 }
 
 export interface NodeScope {
@@ -62,7 +69,7 @@ export interface NodeScope {
    */
   readonly drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) => Promise<void>;
   /** Resolves when the pod's NetworkPolicies are enforced; undefined if there is nothing to wait for. */
-  readonly enforcePolicies?: (worker: PodWorker) => Promise<void> | undefined;
+  readonly enforcePolicies?: (pod: PodToIsolate) => Promise<void> | undefined;
   readonly prober: Prober;
   readonly images: ImageManager;
   readonly announce: Announce;

@@ -2,8 +2,7 @@
 // the same template can share it. Pure.
 import type { PodAffinityTerm } from '../../../schemas/pod/affinity.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
-import { type PodSet, setOfTerm } from './pod-set.ts';
-import type { Labels } from './scheduler-snapshot.ts';
+import { type Labels, type PodSet, setOfTerm } from './pod-set.ts';
 
 export interface Term {
   readonly topologyKey: string;

@@ -5,7 +5,7 @@ import { type Pod, podSpecOf } from '../../../schemas/pod/kind.ts';
 import type { RepelledPods } from '../../../schemas/protocols/node.ts';
 import { matches, type Requirement } from '../../../schemas/selector.ts';
 import { type AffinityRules, compileAffinityRules } from './affinity-rules.ts';
-import type { Labels } from './scheduler-snapshot.ts';
+import type { Labels } from './pod-set.ts';
 
 export const ANTI_AFFINITY_MISMATCH = "node(s) didn't match pod anti-affinity rules";
 

@@ -1,12 +1,9 @@
 // Filters and scores nodes by `nodeName`, `nodeSelector`, and required and preferred node affinity. Pure.
 import { matchesNodeSelector, matchesTerm } from '../../../schemas/pod/node-selector.ts';
-import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { Filter, Score } from './plugin.ts';
 import type { PodInfo } from './pod-info.ts';
 import { unresolvable } from './refusals.ts';
 import type { Candidate } from './scheduler-snapshot.ts';
-
-export type NodeAffinity = NonNullable<NonNullable<PodSpec['affinity']>['nodeAffinity']>;
 
 export const nodeName: Filter = (pod) => {
   if (!pod.nodeName) return undefined;

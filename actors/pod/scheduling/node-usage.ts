@@ -1,6 +1,18 @@
 // Tracks the total requests of the pods on a node, and computes totals with some pods added or removed. Pure.
-import type { PodRequests } from '../../../schemas/protocols/node.ts';
-import type { UsedResources } from './scheduler-snapshot.ts';
+import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
+
+/** The total requests of the pods on a node. */
+export interface UsedResources {
+  readonly cpuMillis: number;
+  readonly memoryBytes: number;
+  readonly pods: number;
+  readonly storageBytes: number;
+  readonly extended: ReadonlyMap<string, number>;
+  /** Totals for scoring, in which a pod without requests counts with small defaults so that such pods spread too. */
+  readonly scoredCpuMillis: number;
+  readonly scoredMemoryBytes: number;
+  readonly ports: readonly HostPort[];
+}
 
 /** Default requests for scoring a pod that has none. */
 const ASSUMED_CPU_MILLIS = 100;

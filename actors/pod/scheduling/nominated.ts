@@ -2,10 +2,10 @@
 // already bound. Pure.
 
 import type { AffinityRules } from './affinity-rules.ts';
-import { addTo, usedWith } from './node-usage.ts';
+import { addTo, type UsedResources, usedWith } from './node-usage.ts';
 import type { PodInfo } from './pod-info.ts';
 import { selects } from './pod-set.ts';
-import type { Candidate, UsedResources } from './scheduler-snapshot.ts';
+import type { Candidate } from './scheduler-snapshot.ts';
 import { deriveSnapshot, type NominatedPod, type SchedulerSnapshot } from './scheduler-snapshot.ts';
 
 /**

@@ -2,9 +2,9 @@
 // affinity rules, and an incrementally updated cache of pod counts per selector. Pure.
 
 import type { AffinityRules } from './affinity-rules.ts';
-import { addTo, countPod, emptyUsage, type UsageCounter } from './node-usage.ts';
-import { type PodSet, selects } from './pod-set.ts';
-import type { AffinityPodGroup, Labels, PlacedPod, UsedResources } from './scheduler-snapshot.ts';
+import { addTo, countPod, emptyUsage, type UsageCounter, type UsedResources } from './node-usage.ts';
+import { type Labels, type PodSet, selects } from './pod-set.ts';
+import type { AffinityPodGroup, PlacedPod } from './scheduler-snapshot.ts';
 
 /** Number of cached counts. The least recently used one is evicted. */
 const MAX_CACHED_COUNTS = 64;

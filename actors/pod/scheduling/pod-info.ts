@@ -1,16 +1,28 @@
-// The fields of a pod that scheduling uses, parsed once from its object. Pure.
+// The fields of a pod that scheduling uses.
 
-import { type Pod, podSpecOf } from '../../../schemas/pod/kind.ts';
+import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { PodRequests } from '../../../schemas/protocols/node.ts';
-import { claimKey, podClaimsOf } from '../../volume/pod-claims.ts';
-import { podRequestsOf } from '../requests.ts';
-import { type AffinityRules, compileAffinityRules } from './affinity-rules.ts';
-import { replicaOwnerOf } from './default-spread.ts';
-import { fullImageName } from './images.ts';
-import type { NodeAffinity } from './node-affinity.ts';
-import type { SelectablePod } from './pod-set.ts';
-import { compileSpreadConstraints, type SpreadConstraint } from './spread.ts';
-import type { Toleration } from './taints.ts';
+import type { AffinityRules } from './affinity-rules.ts';
+import type { PodSet, SelectablePod } from './pod-set.ts';
+
+export interface SpreadConstraint {
+  readonly topologyKey: string;
+  readonly maxSkew: number;
+  readonly isRequired: boolean;
+  readonly minDomains: number;
+  readonly honorsAffinity: boolean;
+  readonly honorsTaints: boolean;
+  readonly set: PodSet;
+}
+
+export type NodeAffinity = NonNullable<NonNullable<PodSpec['affinity']>['nodeAffinity']>;
+
+export interface Toleration {
+  readonly key?: string;
+  readonly operator?: string;
+  readonly value?: string;
+  readonly effect?: string;
+}
 
 /** A claim that the pod uses, in the pod's namespace. */
 export interface PodInfoClaim {
@@ -35,37 +47,4 @@ export interface PodInfo extends SelectablePod {
   readonly images: readonly string[];
   /** The node nominated by preemption. */
   readonly nominated?: string;
-}
-
-export function podInfoOf(pod: Pod): PodInfo {
-  const spec = podSpecOf(pod);
-  const { uid = '', namespace = '', labels = {}, deletionTimestamp } = pod.metadata;
-  const owner = { namespace, labels };
-  const { containers = [], initContainers = [], affinity, topologySpreadConstraints } = spec;
-  const images = [...containers, ...initContainers].map(({ image }) => fullImageName(image ?? ''));
-  const { nominatedNodeName } = pod.status ?? {};
-  return {
-    namespace,
-    labels,
-    uid,
-    replicaOwner: replicaOwnerOf(pod.metadata),
-    isTerminating: deletionTimestamp !== undefined,
-    priority: spec.priority ?? 0,
-    nodeName: spec.nodeName,
-    nodeSelector: spec.nodeSelector ?? {},
-    nodeAffinity: affinity?.nodeAffinity,
-    tolerations: spec.tolerations ?? [],
-    requests: podRequestsOf(pod),
-    affinityRules: affinity && compileAffinityRules(spec, owner),
-    spreadConstraints: topologySpreadConstraints
-      ? compileSpreadConstraints(topologySpreadConstraints, owner)
-      : [],
-    claims: podClaimsOf(pod).map(({ claim, template }) => ({
-      key: claimKey(namespace, claim),
-      name: claim,
-      isEphemeral: template !== undefined,
-    })),
-    images,
-    nominated: nominatedNodeName,
-  };
 }

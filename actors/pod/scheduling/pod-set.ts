@@ -4,7 +4,8 @@
 import type { PodAffinityTerm } from '../../../schemas/pod/affinity.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, NOTHING, type Selector, selectorOf } from '../../../schemas/selector.ts';
-import type { Labels } from './scheduler-snapshot.ts';
+
+export type Labels = Readonly<Record<string, string>>;
 
 /** The fields of a pod that affinity and spread rules match on. */
 export interface SelectablePod {

@@ -1,11 +1,11 @@
 // Filters and scores for resources: whether a pod's requests fit on a node, how full the node would be, and whether the
 // pod's host ports are free. Pure.
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
-import { scoredRequests } from './node-usage.ts';
+import { scoredRequests, type UsedResources } from './node-usage.ts';
 import { usedWithNominated } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { unresolvable } from './refusals.ts';
-import type { AllocatableResources, UsedResources } from './scheduler-snapshot.ts';
+import type { AllocatableResources } from './scheduler-snapshot.ts';
 
 export const NO_PORTS = "node(s) didn't have free ports for the requested pod ports";
 

@@ -1,16 +1,19 @@
 // The read-only snapshot that scheduling uses: nodes, their free resources and their pods. `withoutPods` derives a
 // snapshot that omits some pods, to evaluate a pod as if it or its victims were absent.
 
-import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
+import type { PodRequests } from '../../../schemas/protocols/node.ts';
 import type { ClaimConsumer, StorageTable } from '../../volume/table.ts';
 import type { AffinityRules } from './affinity-rules.ts';
-import { addTo, usedWithout } from './node-usage.ts';
+import { addTo, type UsedResources, usedWithout } from './node-usage.ts';
 import type { PodInfo } from './pod-info.ts';
-import { type PodSet, type SelectablePod, selects } from './pod-set.ts';
+import { type Labels, type PodSet, type SelectablePod, selects } from './pod-set.ts';
 import type { ServiceSelectors } from './service-selectors.ts';
-import type { Taint } from './taints.ts';
 
-export type Labels = Readonly<Record<string, string>>;
+export interface Taint {
+  readonly key: string;
+  readonly value?: string;
+  readonly effect: string;
+}
 
 /** A node's allocatable resources. Storage is unlimited if the node does not report it. */
 export interface AllocatableResources {
@@ -20,19 +23,6 @@ export interface AllocatableResources {
   readonly storageBytes?: number;
   /** Huge pages and devices, by name. */
   readonly extended?: Readonly<Record<string, number>>;
-}
-
-/** The total requests of the pods on a node. */
-export interface UsedResources {
-  readonly cpuMillis: number;
-  readonly memoryBytes: number;
-  readonly pods: number;
-  readonly storageBytes: number;
-  readonly extended: ReadonlyMap<string, number>;
-  /** Totals for scoring, in which a pod without requests counts with small defaults so that such pods spread too. */
-  readonly scoredCpuMillis: number;
-  readonly scoredMemoryBytes: number;
-  readonly ports: readonly HostPort[];
 }
 
 /** The fields of a node that scheduling uses. */

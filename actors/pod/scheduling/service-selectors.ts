@@ -1,7 +1,6 @@
 // The selectors of all Services, indexed by one of their labels, to find the pods that share a pod's Services. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import { compileLabelSelector, type PodSet, podSet, type SelectablePod } from './pod-set.ts';
-import type { Labels } from './scheduler-snapshot.ts';
+import { compileLabelSelector, type Labels, type PodSet, podSet, type SelectablePod } from './pod-set.ts';
 
 const termOf = (namespace: string, [key, value]: [string, string]) => `${namespace} ${key}=${value}`;
 

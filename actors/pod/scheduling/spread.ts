@@ -6,24 +6,14 @@ import { defaultSpread } from './default-spread.ts';
 import { matchesNodeAffinity } from './node-affinity.ts';
 import { type Filter, normalizeScores, type Score } from './plugin.ts';
 import { type DomainCounts, labelValue } from './pod-affinity.ts';
-import type { PodInfo } from './pod-info.ts';
-import { compileLabelSelector, type PodSet, podSet, selects, withLabelKeys } from './pod-set.ts';
+import type { PodInfo, SpreadConstraint } from './pod-info.ts';
+import { compileLabelSelector, type Labels, podSet, selects, withLabelKeys } from './pod-set.ts';
 import { unresolvable } from './refusals.ts';
-import type { Candidate, Labels, SchedulerSnapshot } from './scheduler-snapshot.ts';
+import type { Candidate, SchedulerSnapshot } from './scheduler-snapshot.ts';
 import { untolerated } from './taints.ts';
 
 const SPREAD_MISMATCH = "node(s) didn't match pod topology spread constraints";
 const MISSING_LABEL = `${SPREAD_MISMATCH} (missing required label)`;
-
-export interface SpreadConstraint {
-  readonly topologyKey: string;
-  readonly maxSkew: number;
-  readonly isRequired: boolean;
-  readonly minDomains: number;
-  readonly honorsAffinity: boolean;
-  readonly honorsTaints: boolean;
-  readonly set: PodSet;
-}
 
 export function compileSpreadConstraints(
   constraints: readonly TopologySpreadConstraint[],

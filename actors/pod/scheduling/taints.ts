@@ -2,20 +2,9 @@
 import { findCondition } from '../../../schemas/conditions.ts';
 import type { NodeCondition } from '../../../schemas/node.ts';
 import type { Filter, Score } from './plugin.ts';
+import type { Toleration } from './pod-info.ts';
 import { unresolvable } from './refusals.ts';
-
-export interface Taint {
-  readonly key: string;
-  readonly value?: string;
-  readonly effect: string;
-}
-
-export interface Toleration {
-  readonly key?: string;
-  readonly operator?: string;
-  readonly value?: string;
-  readonly effect?: string;
-}
+import type { Taint } from './scheduler-snapshot.ts';
 
 const UNSCHEDULABLE: Taint = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' };
 

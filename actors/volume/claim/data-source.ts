@@ -5,31 +5,16 @@ import { matchesNodeSelector } from '../../../schemas/pod/node-selector.ts';
 import type { ContentSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
-import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
 import { isBeingDeleted } from '../finalizers.ts';
-import { claimKey } from '../pod-claims.ts';
 import { managingNodeOf } from '../snapshot/object.ts';
-import { snapshotKey } from '../snapshot/table.ts';
 import type { StorageNode, StorageTable } from '../table.ts';
+import { claimDataSource, dataSourceKey } from './data-source-key.ts';
 
 export interface DataSource {
   /** Absent for an empty volume. */
   readonly from?: ContentSource;
   /** Whether the source is accessible from a node. */
   readonly isAccessibleFrom: (node: StorageNode) => boolean;
-}
-
-/** Returns the claim's data source. `dataSourceRef` takes precedence; if both fields are set, they are equal. */
-export function claimDataSource({ dataSource, dataSourceRef }: ClaimSpec): ClaimSpec['dataSourceRef'] {
-  return dataSourceRef ?? dataSource;
-}
-
-/** Returns the key of the claim's data source, if that is a snapshot or another claim. */
-export function dataSourceKey({ metadata: { namespace }, spec = {} }: VolumeClaim): string | undefined {
-  const { kind, name, apiGroup = '' } = claimDataSource(spec) ?? {};
-  if (kind === 'VolumeSnapshot' && apiGroup === SNAPSHOT_GROUP) return snapshotKey(namespace, name);
-  return kind === 'PersistentVolumeClaim' && apiGroup === '' ? claimKey(namespace, name) : undefined;
 }
 
 /** Returns the resolved source, or a message that explains why the volume cannot be provisioned from it now. */

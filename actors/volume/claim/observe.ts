@@ -18,7 +18,7 @@ import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { claimKey, podClaimsOf } from '../pod-claims.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
-import { dataSourceKey } from './data-source.ts';
+import { dataSourceKey } from './data-source-key.ts';
 import { nextClaimEvent } from './next-event.ts';
 import { VolumeOffers } from './volume-matching.ts';
 

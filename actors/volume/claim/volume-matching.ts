@@ -7,7 +7,7 @@ import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import { matchesClaimSelector, requestedNanos, volumeMismatch } from '../fit.ts';
 import type { CachedClaim, StorageNode, StorageTable } from '../table.ts';
-import { claimDataSource } from './data-source.ts';
+import { claimDataSource } from './data-source-key.ts';
 
 /** Volumes that were just offered to a claim, before any record shows the match. */
 export class VolumeOffers {

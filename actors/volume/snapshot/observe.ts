@@ -4,7 +4,7 @@ import { claimKind, type VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
 import { snapshotClassKind } from '../../../schemas/volume/snapshot-class.ts';
 import { type SnapshotContent, snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
-import { dataSourceKey } from '../claim/data-source.ts';
+import { dataSourceKey } from '../claim/data-source-key.ts';
 import { reconcileBy, tableWatch } from '../reconcile.ts';
 import { nextContentEvent, nextSnapshotEvent } from './next-event.ts';
 import { snapshotKeyOf } from './table.ts';

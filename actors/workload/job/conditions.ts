@@ -8,7 +8,7 @@ import {
 } from '../../../schemas/workload/index-ranges.ts';
 import type { JobSpec, SuccessRule } from '../../../schemas/workload/job-spec.ts';
 import type { EventDetails } from '../../kernel/registry/definition.ts';
-import type { JobCounts } from './count.ts';
+import type { JobCounts, JobOutcome } from './count.ts';
 
 export interface Condition {
   readonly type: 'Complete' | 'Failed' | 'Suspended' | JobOutcome['type'];
@@ -17,12 +17,6 @@ export interface Condition {
   readonly message: string;
   /** Time of the last transition, in epoch milliseconds. */
   readonly changedAt: number;
-}
-
-export interface JobOutcome {
-  readonly type: 'SuccessCriteriaMet' | 'FailureTarget';
-  readonly reason: string;
-  readonly message: string;
 }
 
 export const DEADLINE_EXCEEDED: JobOutcome = {

@@ -5,9 +5,14 @@
 
 import { countBelow, type IndexRanges, withIndex } from '../../../schemas/workload/index-ranges.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
-import type { JobOutcome } from './conditions.ts';
 import type { ObservedJobPod } from './events.ts';
 import { type IndexRetries, updateIndexRetries } from './index-retries.ts';
+
+export interface JobOutcome {
+  readonly type: 'SuccessCriteriaMet' | 'FailureTarget';
+  readonly reason: string;
+  readonly message: string;
+}
 
 /** A pod that was requested and has not been counted yet. */
 export interface TrackedPod {

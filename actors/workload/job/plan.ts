@@ -17,8 +17,8 @@ import { countBelow, freeIndexes } from '../../../schemas/workload/index-ranges.
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
-import { type Condition, type JobOutcome, jobConditions, jobOutcomeOf } from './conditions.ts';
-import { countFinishedPods, type JobCounts, type TrackedPod } from './count.ts';
+import { type Condition, jobConditions, jobOutcomeOf } from './conditions.ts';
+import { countFinishedPods, type JobCounts, type JobOutcome, type TrackedPod } from './count.ts';
 import type { JobObserved, ObservedJobPod } from './events.ts';
 import { failureDelayMs } from './index-retries.ts';
 import { jobPodName } from './pod.ts';

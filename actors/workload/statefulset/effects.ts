@@ -10,8 +10,7 @@ import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
-import type { RequestedPod } from './plan.ts';
-import { buildStatefulPod, statefulPodClaims } from './pod.ts';
+import { buildStatefulPod, type RequestedPod, statefulPodClaims } from './pod.ts';
 
 /** Creates the pods, which are keyed by name, each after its claims. */
 const createStatefulPods: PerformEffect<StatefulSet> = async (

@@ -24,15 +24,7 @@ import {
   INITIAL_CONTROLLER_CONTEXT,
   PodPlanner,
 } from '../revisioned-set/plan.ts';
-import { ordinalOf } from './pod.ts';
-
-/** A requested pod. `number` distinguishes it from earlier pods with the same name. */
-export interface RequestedPod {
-  /** Sequence number of the creation request. */
-  readonly number: number;
-  /** Set when the pod must not use the latest template. */
-  readonly template?: PodTemplate;
-}
+import { ordinalOf, type RequestedPod } from './pod.ts';
 
 export interface StatefulCounts {
   readonly replicas: number;

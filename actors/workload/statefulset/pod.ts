@@ -1,11 +1,19 @@
 // Builds the pods of a StatefulSet and their claims, with their stable names and identity labels. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import { withClaims } from '../../../schemas/workload/stateful-rules.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import { podFromTemplate } from '../pods.ts';
 import { revisionLabel } from '../revisioned-set/hash.ts';
-import type { RequestedPod } from './plan.ts';
+
+/** A requested pod. `number` distinguishes it from earlier pods with the same name. */
+export interface RequestedPod {
+  /** Sequence number of the creation request. */
+  readonly number: number;
+  /** Set when the pod must not use the latest template. */
+  readonly template?: PodTemplate;
+}
 
 const NAME_LABEL = 'statefulset.kubernetes.io/pod-name';
 const INDEX_LABEL = 'apps.kubernetes.io/pod-index';

@@ -2,8 +2,9 @@
 // the epoch only increases.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { nodeActor } from '../../../actors/node/actor.ts';
+import type { NodeContext } from '../../../actors/node/context.ts';
 import { isContested, NAME_CONFLICT_MS } from '../../../actors/node/holder.ts';
-import { type NodeContext, nodeMachine } from '../../../actors/node/machine.ts';
+import { nodeMachine } from '../../../actors/node/machine.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,5 +1,6 @@
 // A host's record of node usage as pods are assumed, bound and deleted, including during scheduling.
-import { podInfoOf } from '../../../actors/pod/scheduling/pod-info.ts';
+
+import { podInfoOf } from '../../../actors/pod/scheduling/parse-pod.ts';
 import { nodeObject, podObject, SchedulingFixture } from '../../support/scheduling-fixture.ts';
 
 const web = podObject('web', { requests: { cpu: '500m' } });

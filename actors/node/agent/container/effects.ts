@@ -1,65 +1,26 @@
 // Performs the container machine's effects against the runtime. All are idempotent: the container name and attempt
-// identify a run, and an existing run counts as created. In the scope, `watch` and `unwatch` start and stop the probes.
+// identify a run, and an existing run counts as created.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
-import type { Container as ContainerSpec } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
 import type { ActionOf } from '../../../kernel/registry/machine-types.ts';
-import {
-  type ContainerStatus,
-  type Mount,
-  runtimeErrorKind,
-  type SandboxConfig,
-} from '../../ports/runtime.ts';
+import { type ContainerStatus, runtimeErrorKind } from '../../ports/runtime.ts';
 import { ensureImage, inspectImage } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
-import type { DownwardContext } from '../pod/downward.ts';
-import type { ProbedRun } from '../probes/probes.ts';
-import type { CachedReferences } from '../references/cache.ts';
 import type { NodeScope } from '../scope.ts';
 import { readTerminationMessage } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';
 import { buildEnvironment, type Environment, environmentReferences } from './environment.ts';
-import type { HookName } from './hooks.ts';
 import type { containerMachine } from './machine.ts';
 import { CONFIG_RETRY_MS, type ContainerEvent, type Observation } from './run.ts';
+import type { ContainerScope } from './scope.ts';
 import { checkSeccompProfile } from './seccomp.ts';
 import { ConfigProblem, checkNotRoot, needsImageUser } from './security.ts';
 import { serviceVariables } from './service-variables.ts';
 import { unsupportedField } from './unsupported.ts';
-
-export interface ContainerScope {
-  readonly node: NodeScope;
-  readonly pod: Pod;
-  readonly container: ContainerSpec;
-  readonly fence: number;
-  readonly sandboxId: string;
-  readonly sandbox: SandboxConfig;
-  readonly downwardContext: DownwardContext;
-  readonly references: CachedReferences;
-  recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
-  /** Records the ID that the runtime assigned to this container. */
-  recordId(id: string): void;
-  /** IDs of earlier runs that can be removed. */
-  outdated(): readonly string[];
-  /** The ID of another container of the pod, while it runs. */
-  runningId(name: string): string | undefined;
-  onTerminated(ok: boolean): void;
-  /** Resolves when the pod's NetworkPolicies are enforced. */
-  awaitNetworkPolicies(): Promise<void> | undefined;
-  ensureFolder(): Promise<void>;
-  /** The pod's IP, or the node's IP if the pod uses the host network. */
-  readonly address: string;
-  watch(run: ProbedRun): void;
-  unwatch(): void;
-  /** Runs a lifecycle hook of the run `id`. Repeated calls share one execution. */
-  hook(name: HookName, id: string, withinSeconds: number): Promise<string | undefined>;
-  /** The volume mounts of this run. Throws a `ConfigProblem` if a mount is invalid. */
-  mounts(attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]>;
-}
 
 export async function performContainer(
   effect: Effect,

@@ -3,9 +3,7 @@
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { LifecycleAction } from '../../../../schemas/pod/probe.ts';
 import { buildHttpRequest, runCommand } from '../probes/run-probe.ts';
-import type { ContainerScope } from './effects.ts';
-
-export type HookName = 'postStart' | 'preStop';
+import type { ContainerScope, HookName } from './scope.ts';
 
 /** Returns the failure message, or undefined on success. An HTTP hook succeeds with any response status. */
 export async function runHook(

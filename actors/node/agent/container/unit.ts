@@ -10,8 +10,8 @@ import type { Effect, State } from '../../../kernel/activation/step.ts';
 import { ephemeralOf, isInit } from '../pod/containers.ts';
 import { Probes } from '../probes/probes.ts';
 import { containerStepper, type NodeScope } from '../scope.ts';
-import { type ContainerScope, performContainer } from './effects.ts';
-import { type HookName, runHook } from './hooks.ts';
+import { performContainer } from './effects.ts';
+import { runHook } from './hooks.ts';
 import {
   type ContainerContext,
   type ContainerEvent,
@@ -22,6 +22,7 @@ import {
   type ProbeResults,
   type RestartRule,
 } from './run.ts';
+import type { ContainerScope, HookName } from './scope.ts';
 import { isRunning } from './status.ts';
 
 type UnitOwnedScope = Pick<ContainerScope, 'recordId' | 'outdated' | 'watch' | 'unwatch' | 'hook'> & {

@@ -3,8 +3,8 @@
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { type ImageName, parseImageName } from '../../../../schemas/pod/image-name.ts';
 import { type Image, runtimeErrorKind } from '../../ports/runtime.ts';
-import type { ContainerScope } from '../container/effects.ts';
 import type { ContainerEvent } from '../container/run.ts';
+import type { ContainerScope } from '../container/scope.ts';
 import { PullProgressReporter } from './progress.ts';
 import { pullCredentials } from './pull-secrets.ts';
 

@@ -10,9 +10,8 @@ import type { AgentOptions } from '../agent-options.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { SandboxInfo } from '../pod/events.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
-import type { PodWorker } from '../pod/worker.ts';
 import type { NetworkConditionType } from '../registration/registration.ts';
-import type { NodeScope } from '../scope.ts';
+import type { NodeScope, PodToIsolate } from '../scope.ts';
 import { NameServer } from './dns/name-server.ts';
 import { HealthChecks } from './health/checks.ts';
 import { ServiceSubjects } from './nats-proxy/subjects.ts';
@@ -118,7 +117,7 @@ export class NodeNetworking {
     return this.nameServer?.servers ?? [];
   }
 
-  enforcePolicies(worker: PodWorker): Promise<void> | undefined {
+  enforcePolicies(worker: PodToIsolate): Promise<void> | undefined {
     return this.policies?.enforceFor(worker);
   }
 

@@ -3,13 +3,13 @@
 import type { Observation } from '../container/run.ts';
 import { LABEL } from '../scope.ts';
 import { logFolderOf } from './sandbox.ts';
-import type { PodWorker } from './worker.ts';
+import type { PodScope } from './scope.ts';
 
 /**
  * Call {@link saveRemovedRuns} afterwards, because on a full disk the checkpoint can only be written once the
  * containers are removed.
  */
-export async function removeDeadContainers(worker: PodWorker): Promise<void> {
+export async function removeDeadContainers(worker: PodScope): Promise<void> {
   const { runtime, files, cluster, node } = worker.node;
   await saveRemovedRuns(worker).catch(() => {});
   const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node, [LABEL.podUid]: worker.uid };
@@ -20,7 +20,7 @@ export async function removeDeadContainers(worker: PodWorker): Promise<void> {
   worker.hasRemovedContainers = true;
 }
 
-export async function saveRemovedRuns(worker: PodWorker): Promise<void> {
+export async function saveRemovedRuns(worker: PodScope): Promise<void> {
   if (worker.checkpoint.removedRuns) return;
   const removedRuns: Record<string, Observation[]> = {};
   for (const { name, state } of worker.containers) {

@@ -17,10 +17,10 @@ import type { PodEvent, SandboxInfo } from './events.ts';
 import { isEvicted } from './eviction.ts';
 import type { podMachine } from './machine.ts';
 import { cgroupOf, logFolderOf } from './sandbox.ts';
+import type { PodScope } from './scope.ts';
 import { forbiddenSysctl } from './sysctls.ts';
-import type { PodWorker } from './worker.ts';
 
-export async function performPod(effect: Effect, worker: PodWorker): Promise<AnyEventObject | undefined> {
+export async function performPod(effect: Effect, worker: PodScope): Promise<AnyEventObject | undefined> {
   const { type, params } = effect as ActionOf<typeof podMachine>;
   switch (type) {
     case 'mountVolumes':
@@ -47,14 +47,14 @@ export async function performPod(effect: Effect, worker: PodWorker): Promise<Any
 }
 
 /** Each volume that fails records its own Event. */
-async function mountVolumes(worker: PodWorker): Promise<PodEvent> {
+async function mountVolumes(worker: PodScope): Promise<PodEvent> {
   return worker.volumes.prepare().then(
     () => ({ type: 'volumes.ready' }),
     () => ({ type: 'volumes.failed' }),
   );
 }
 
-async function createSandbox(worker: PodWorker, attempt: number): Promise<PodEvent> {
+async function createSandbox(worker: PodScope, attempt: number): Promise<PodEvent> {
   const { node, pod } = worker;
   const failure = forbiddenSysctl(pod.spec!);
   if (failure) {
@@ -87,7 +87,7 @@ async function createSandbox(worker: PodWorker, attempt: number): Promise<PodEve
  * Cleans up before a dead sandbox is replaced. The newest sandbox is stopped but kept until the next replacement, so
  * that a restarted agent can recover the restart counts from its containers.
  */
-async function stopOldSandboxes(worker: PodWorker): Promise<void> {
+async function stopOldSandboxes(worker: PodScope): Promise<void> {
   await worker.forgetContainers();
   worker.recordEvent('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
   const newest = [...worker.sandboxes].at(-1);
@@ -122,14 +122,14 @@ export async function inspectSandbox(node: NodeScope, id: string): Promise<Sandb
 
 /** Draining gets at most half of the grace period. The rest is left to the containers. */
 async function drainEndpoints(
-  { node, pod }: PodWorker,
+  { node, pod }: PodScope,
   { sandbox, deadline }: { readonly sandbox: SandboxInfo | undefined; readonly deadline: number },
 ): Promise<PodEvent> {
   await node.drainEndpoints(pod, sandbox, (deadline - node.clock.now()) / 2);
   return { type: 'services.left', at: node.clock.now() };
 }
 
-async function watchDeadline(worker: PodWorker): Promise<PodEvent | undefined> {
+async function watchDeadline(worker: PodScope): Promise<PodEvent | undefined> {
   const seconds = worker.pod.spec?.activeDeadlineSeconds;
   if (seconds === undefined) return undefined;
   const remainingMs = timeLeftMs(seconds * 1_000, worker.checkpoint.startedAt, worker.node.clock.now());
@@ -142,7 +142,7 @@ async function watchDeadline(worker: PodWorker): Promise<PodEvent | undefined> {
 }
 
 /** Frees a terminated pod's resources, address and volumes. Its containers are kept unless the pod was evicted. */
-async function release(worker: PodWorker, sandboxId: string | undefined): Promise<undefined> {
+async function release(worker: PodScope, sandboxId: string | undefined): Promise<undefined> {
   const { clock, limits, runtime, trace } = worker.node;
   const mustRemoveContainers = isEvicted(worker) || worker.checkpoint.removedRuns !== undefined;
   worker.released();
@@ -165,7 +165,7 @@ async function release(worker: PodWorker, sandboxId: string | undefined): Promis
   return undefined;
 }
 
-async function remove(worker: PodWorker): Promise<PodEvent> {
+async function remove(worker: PodScope): Promise<PodEvent> {
   const { node, pod } = worker;
   const uid = pod.metadata.uid!;
   for (const id of worker.sandboxes) {

@@ -3,9 +3,9 @@ import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Mount } from '../../ports/runtime.ts';
 import { PodVolumes } from '../volumes/pod-volumes.ts';
 import { evict } from './eviction.ts';
-import type { PodWorker } from './worker.ts';
+import type { PodScope } from './scope.ts';
 
-export function createPodVolumes(worker: PodWorker): PodVolumes {
+export function createPodVolumes(worker: PodScope): PodVolumes {
   return new PodVolumes({
     node: worker.node,
     pod: () => worker.pod,
@@ -17,7 +17,7 @@ export function createPodVolumes(worker: PodWorker): PodVolumes {
 }
 
 /** Returns a function that resolves the volume mounts for a run of the container. */
-export function mountsFor(worker: PodWorker, container: Container) {
+export function mountsFor(worker: PodScope, container: Container) {
   return (attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]> =>
     worker.volumes.mountsOf({
       container,

@@ -12,7 +12,6 @@ import type { ProbeResults } from '../container/run.ts';
 import type { ContainerUnit, UnitScope } from '../container/unit.ts';
 import { CachedReferences } from '../references/cache.ts';
 import { type NodeScope, podStepper } from '../scope.ts';
-import { runningContainerId } from '../streams/targets.ts';
 import type { PodVolumes } from '../volumes/pod-volumes.ts';
 import { mountedVolumes } from '../volumes/sources.ts';
 import { type PodCheckpoint, PodCheckpointFile } from './checkpoint.ts';
@@ -22,6 +21,7 @@ import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
 import type { RuntimePodState } from './runtime-state.ts';
 import { logFolderOf, sandboxConfig } from './sandbox.ts';
+import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
 import { type ContainerOwner, PodUnits } from './units.ts';
 import { createPodVolumes, mountsFor } from './volumes.ts';
@@ -37,7 +37,7 @@ export interface WorkerEvents {
   sandboxId(id: string): void;
 }
 
-export class PodWorker implements ContainerOwner {
+export class PodWorker implements ContainerOwner, PodScope {
   readonly node: NodeScope;
   private readonly references: CachedReferences;
   readonly sandboxes = new Set<string>();
@@ -109,6 +109,10 @@ export class PodWorker implements ContainerOwner {
     return this.state.value === 'gone';
   }
 
+  get isActive(): boolean {
+    return !this.isGone && !this.isDetached;
+  }
+
   run(): void {
     this.cell.send({ type: 'pod.run' });
   }
@@ -170,6 +174,11 @@ export class PodWorker implements ContainerOwner {
 
   unit(name: string): ContainerUnit | undefined {
     return this.units.get(name);
+  }
+
+  runningContainerId(name: string): string | undefined {
+    const current = this.unit(name)?.state.context.current;
+    return current?.state === 'running' && this.isActive ? current.id : undefined;
   }
 
   get containers(): Iterable<ContainerUnit> {
@@ -294,7 +303,7 @@ export class PodWorker implements ContainerOwner {
       sandbox: this.sandboxConfig(attempt),
       downwardContext: downwardContextOf(this.node, this.pod, sandbox?.ips ?? []),
       references: this.references,
-      runningId: (other: string) => runningContainerId(this, other),
+      runningId: (other: string) => this.runningContainerId(other),
       address: (pod.spec?.hostNetwork ? undefined : sandbox?.ips[0]) ?? node.hostIP,
       recordEvent: (type: 'Normal' | 'Warning', reason: string, message: string) =>
         this.recordEvent(type, reason, message, name),

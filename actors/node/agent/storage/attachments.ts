@@ -6,6 +6,8 @@
 // Stored and sent names: `isOver` marks a use that is unpublished but not yet released, and `isOfPod` an inline volume.
 // `lostMachines` lists the lost nodes that still have the volume attached; `takeFrom` force-detaches it from them, and
 // `takenFrom` confirms that. `nameFor` returns this node's ID in the CSI driver.
+
+import type { Clock, Trace } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type {
@@ -14,10 +16,11 @@ import type {
   ExpandAnswer,
   MeasureAnswer,
 } from '../../../../schemas/protocols/volume.ts';
+import type { Files } from '../../ports/machine.ts';
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { AgentClient } from '../api/agent-client.ts';
-import type { NodeScope } from '../scope.ts';
+import type { AgentLimits } from '../limits.ts';
 import {
   readVolumeCheckpoints,
   type VolumeCheckpoint,
@@ -36,13 +39,16 @@ export interface Attachment {
   readonly use: VolumeUse;
 }
 
-export type AttachmentsOptions = Pick<
-  NodeScope,
-  'node' | 'files' | 'clock' | 'trace' | 'limits' | 'signal'
-> & {
+export interface AttachmentsOptions {
+  readonly node: string;
+  readonly files: Files;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly limits: AgentLimits;
+  readonly signal: AbortSignal;
   readonly machine: Storage;
   readonly client: Pick<AgentClient, 'sendEvent'>;
-};
+}
 
 /** How often, and how many times in one attempt, the agent asks whether an external attacher has finished. */
 const ATTACHER_POLL_MS = 500;

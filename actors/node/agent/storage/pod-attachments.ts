@@ -7,7 +7,7 @@ import type { CsiDriverSpec } from '../../../../schemas/volume/csi-driver.ts';
 import { serviceAccountNameOf } from '../../../access/service-account/automount.ts';
 import { type MachineVolume, TOKENS_ATTRIBUTE } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import type { PodVolumesOptions } from '../volumes/pod-volumes.ts';
+import type { PodVolumesOptions } from '../volumes/options.ts';
 import { volumeReferences } from '../volumes/sources.ts';
 import {
   boundVolume,

@@ -23,33 +23,24 @@ export function findPod(podWorkers: PodWorkers, { uid, namespace, name }: PodTar
 
 /** The ID of the running container. Errors: `NOT_FOUND`. */
 export function requireContainerId(worker: PodWorker, container: string): string {
-  const id = runningContainerId(worker, container);
+  const id = worker.runningContainerId(container);
   if (id === undefined) throw new TroupeError('NOT_FOUND', `container not found ("${container}")`);
   return id;
-}
-
-export function runningContainerId(worker: PodWorker, container: string): string | undefined {
-  const current = worker.unit(container)?.state.context.current;
-  return current?.state === 'running' && isActive(worker) ? current.id : undefined;
 }
 
 /** The ID of the pod's sandbox. Errors: `BAD_REQUEST` if it has none. */
 export function sandboxId(worker: PodWorker): string {
   const id = worker.state.context.sandbox?.id;
-  if (id !== undefined && isActive(worker)) return id;
+  if (id !== undefined && worker.isActive) return id;
   throw new TroupeError(
     'BAD_REQUEST',
     `unable to forward port because pod is not running. Current status=${worker.status().phase ?? 'Pending'}`,
   );
 }
 
-function isActive(worker: PodWorker): boolean {
-  return !worker.isGone && !worker.isDetached;
-}
-
 /** Why the container is no longer running, or undefined if it still is. */
 export function containerEndReason(worker: PodWorker, container: string, id: string): string | undefined {
-  if (runningContainerId(worker, container) === id) return undefined;
+  if (worker.runningContainerId(container) === id) return undefined;
   return (
     podEndReason(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`
   );
@@ -57,7 +48,7 @@ export function containerEndReason(worker: PodWorker, container: string, id: str
 
 /** Why the sandbox is gone, or undefined if it still exists. */
 export function sandboxEndReason(worker: PodWorker, id: string): string | undefined {
-  if (isActive(worker) && worker.state.context.sandbox?.id === id) return undefined;
+  if (worker.isActive && worker.state.context.sandbox?.id === id) return undefined;
   return podEndReason(worker) ?? `the network of pod "${worker.pod.metadata.name}" was torn down`;
 }
 

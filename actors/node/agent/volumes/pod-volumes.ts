@@ -11,13 +11,13 @@ import { isAutomounted } from '../../../access/service-account/automount.ts';
 import type { Mount } from '../../ports/runtime.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { downwardContextOf } from '../pod/downward.ts';
-import type { NodeScope } from '../scope.ts';
 import { AttachRefused } from '../storage/attachments.ts';
 import { claimPath } from '../storage/claims.ts';
 import { PodAttachments } from '../storage/pod-attachments.ts';
 import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
 import { nestedMountPoints, volumeMounts } from './mounts.ts';
+import type { PodVolumesOptions } from './options.ts';
 import { payloadOf } from './payload.ts';
 import { type VolumeUsage, watchSizes } from './size-watch.ts';
 import { VolumeSourceWatcher } from './source-watcher.ts';
@@ -42,17 +42,6 @@ const HOSTS_MODE = 0o644;
 const MAX_ATTEMPTS = 3;
 const RETRY_FIRST_MS = 500;
 const RETRY_MAX_MS = 60_000;
-
-export interface PodVolumesOptions {
-  readonly node: NodeScope;
-  readonly pod: () => Pod;
-  readonly signal: () => AbortSignal;
-  recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
-  /** Called when a missing object may have appeared. */
-  onChange(): void;
-  /** Called when a volume exceeds its size limit, so the pod must be evicted. */
-  onExceeded(message: string): void;
-}
 
 /** The container run to provide mounts for. */
 export interface MountRequest {

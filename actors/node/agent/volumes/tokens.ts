@@ -7,8 +7,8 @@ import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts
 import { DEFAULT_ACCOUNT, ROOT_CA, type TokenRequest } from '../../../../schemas/service-account.ts';
 import { PROVISIONAL_VOLUME, serviceAccountNameOf } from '../../../access/service-account/automount.ts';
 import { keyIdOf } from '../../../access/service-account/signing-key.ts';
+import type { PodVolumesOptions } from './options.ts';
 import type { PayloadView } from './payload.ts';
-import type { PodVolumesOptions } from './pod-volumes.ts';
 
 /** As in kubelet, a token is replaced after 80% of its lifetime, or after a day. */
 const ROTATE_AT = 0.8;

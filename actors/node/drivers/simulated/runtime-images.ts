@@ -1,7 +1,7 @@
 // Simulated images: which names exist, how long a pull takes and how their containers behave. Names are parsed as in a
 // real runtime. An undescribed image exists and runs forever, unless its name contains `nosuch`.
 import type { ContainerConfig, Image, RuntimeErrorKind } from '../../ports/runtime.ts';
-import type { SimulatedProgram } from './runtime-streams.ts';
+import type { SimulatedProgram } from './runtime-program.ts';
 
 /** The behaviour of a started container. By default it runs forever and exits with 143 on the stop signal. */
 export interface SimulatedRun {

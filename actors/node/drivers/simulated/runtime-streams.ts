@@ -1,27 +1,12 @@
-// Exec, attach and port forwarding in the simulated runtime. A program is a function that reads and writes through
-// pipes with the capacity of real ones. It ends when it returns an exit code or its container exits.
+// Exec, attach and port forwarding in the simulated runtime. A program reads and writes through pipes with the capacity
+// of real ones. It ends when it returns an exit code or its container exits.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Connection, ExecRequest, Process, TerminalSize } from '../../ports/runtime.ts';
 import { SIGKILL_EXIT_CODE, type SimulatedContainer } from './runtime-container.ts';
 import { simulatedError } from './runtime-errors.ts';
 import type { SimulatedExec } from './runtime-images.ts';
-
-export interface ProgramStreams {
-  readonly input: AsyncIterable<Uint8Array>;
-  /** Resolves when the pipe has room. */
-  write(text: string | Uint8Array, to?: 'stdout' | 'stderr'): Promise<void>;
-  readonly tty: boolean;
-  /** Returns undefined until the first resize. */
-  size(): TerminalSize | undefined;
-  /** Resolves at the next change of size. */
-  resized(): Promise<void>;
-  /** Aborted when the client closes the streams. */
-  readonly signal: AbortSignal;
-}
-
-/** Resolves to the exit code. */
-export type SimulatedProgram = (streams: ProgramStreams) => Promise<number>;
+import type { SimulatedProgram } from './runtime-program.ts';
 
 const PIPE_BYTES = 64 * 1024;
 

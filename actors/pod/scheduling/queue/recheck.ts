@@ -6,7 +6,7 @@ import type { View } from '../../../kernel/store/view.ts';
 import type { PodContext } from '../../context.ts';
 import { nodeTableOf } from '../../node-table.ts';
 import { planPreemption } from '../../preemption.ts';
-import { podInfoOf } from '../pod-info.ts';
+import { podInfoOf } from '../parse-pod.ts';
 import { rankNodes } from '../ranking.ts';
 import { podPriorityOf, unschedulableMessage } from '../refusals.ts';
 

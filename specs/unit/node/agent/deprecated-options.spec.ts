@@ -1,6 +1,7 @@
 // The former names of the agent's options, limits and driver methods keep working.
 import type { AgentOptions } from '../../../../actors/node/agent/agent-options.ts';
-import { RENAMED_LIMITS, upgradeOptions } from '../../../../actors/node/agent/deprecated-options.ts';
+import { RENAMED_LIMITS } from '../../../../actors/node/agent/deprecated-options.ts';
+import { upgradeOptions } from '../../../../actors/node/agent/upgrade-options.ts';
 import { NO_ROUTES } from '../../../../actors/node/drivers/network/routes.ts';
 import { agentFixture } from '../../../support/fake-host.ts';
 

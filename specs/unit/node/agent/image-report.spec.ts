@@ -1,7 +1,7 @@
 // The images in a Node's status: the largest ones with their names, reported only when they change.
 import { imagesToReport } from '../../../../actors/node/agent/images/report.ts';
 import type { Image } from '../../../../actors/node/ports/runtime.ts';
-import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/parse-pod.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 

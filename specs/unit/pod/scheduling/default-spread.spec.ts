@@ -1,5 +1,6 @@
 // Pods without spread constraints are spread over nodes and zones by their controller or their Services.
-import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+
+import { podInfoOf } from '../../../../actors/pod/scheduling/parse-pod.ts';
 import {
   nodeObject,
   type PodParts,

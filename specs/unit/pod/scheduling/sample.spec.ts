@@ -1,6 +1,6 @@
 // In a large cluster, a pod without preferences scores only a sample of the nodes that fit.
 
-import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/parse-pod.ts';
 import { rankNodes } from '../../../../actors/pod/scheduling/ranking.ts';
 import { nodeObject, podObject, SchedulingFixture } from '../../../support/scheduling-fixture.ts';
 

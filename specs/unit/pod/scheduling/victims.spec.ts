@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { planPreemption } from '../../../../actors/pod/preemption.ts';
-import { podInfoOf } from '../../../../actors/pod/scheduling/pod-info.ts';
+import { podInfoOf } from '../../../../actors/pod/scheduling/parse-pod.ts';
 import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';

@@ -13,7 +13,7 @@ import type { AgentClient } from '../../api/agent-client.ts';
 import { Delivery } from '../../api/delivery.ts';
 import type { PodWorkers } from '../../pod/pod-workers.ts';
 import type { PodWorker } from '../../pod/worker.ts';
-import type { NodeScope } from '../../scope.ts';
+import type { NodeScope, PodToIsolate } from '../../scope.ts';
 import { coalesce } from './coalesce.ts';
 
 const CACHE_FILE = 'network-policies.json';
@@ -65,7 +65,7 @@ export class PolicyEnforcer {
   }
 
   /** Resolves when the pod's rules are in place. Returns undefined if no policy can apply to it. */
-  enforceFor(worker: PodWorker): Promise<void> | undefined {
+  enforceFor(worker: PodToIsolate): Promise<void> | undefined {
     if (this.starting) return this.starting.then(() => this.enforceFor(worker));
     if (worker.pod.spec?.hostNetwork) return undefined;
     const isStale = (worker.checkpoint.policyRevision ?? 0) > (this.policies?.revision ?? 0);
@@ -134,7 +134,7 @@ export class PolicyEnforcer {
     }
   }
 
-  private isolationOf({ pod, uid }: PodWorker): Isolation | undefined {
+  private isolationOf({ pod, uid }: PodToIsolate): Isolation | undefined {
     if (pod.spec?.hostNetwork || !this.policies?.namespaces.includes(pod.metadata.namespace!))
       return undefined;
     const isolation = this.policies.pods[uid] ?? DENY_ALL;

@@ -1,0 +1,41 @@
+// What the effects of one container can use: its pod, its sandbox and its unit.
+import type { Container as ContainerSpec } from '../../../../schemas/pod/container.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { Mount, SandboxConfig } from '../../ports/runtime.ts';
+import type { DownwardContext } from '../pod/downward.ts';
+import type { ProbedRun } from '../probes/probes.ts';
+import type { CachedReferences } from '../references/cache.ts';
+import type { NodeScope } from '../scope.ts';
+
+export type HookName = 'postStart' | 'preStop';
+
+export interface ContainerScope {
+  readonly node: NodeScope;
+  readonly pod: Pod;
+  readonly container: ContainerSpec;
+  readonly fence: number;
+  readonly sandboxId: string;
+  readonly sandbox: SandboxConfig;
+  readonly downwardContext: DownwardContext;
+  readonly references: CachedReferences;
+  recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
+  /** Records the ID that the runtime assigned to this container. */
+  recordId(id: string): void;
+  /** IDs of earlier runs that can be removed. */
+  outdated(): readonly string[];
+  /** The ID of another container of the pod, while it runs. */
+  runningId(name: string): string | undefined;
+  onTerminated(ok: boolean): void;
+  /** Resolves when the pod's NetworkPolicies are enforced. */
+  awaitNetworkPolicies(): Promise<void> | undefined;
+  ensureFolder(): Promise<void>;
+  /** The pod's IP, or the node's IP if the pod uses the host network. */
+  readonly address: string;
+  /** `watch` starts the probes of a run, and `unwatch` stops them. */
+  watch(run: ProbedRun): void;
+  unwatch(): void;
+  /** Runs a lifecycle hook of the run `id`. Repeated calls share one execution. */
+  hook(name: HookName, id: string, withinSeconds: number): Promise<string | undefined>;
+  /** The volume mounts of this run. Throws a `ConfigProblem` if a mount is invalid. */
+  mounts(attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]>;
+}

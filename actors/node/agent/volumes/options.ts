@@ -1,0 +1,14 @@
+// What the volumes, attachments and tokens of one pod need from its worker.
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { NodeScope } from '../scope.ts';
+
+export interface PodVolumesOptions {
+  readonly node: NodeScope;
+  readonly pod: () => Pod;
+  readonly signal: () => AbortSignal;
+  recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
+  /** Called when a missing object may have appeared. */
+  onChange(): void;
+  /** Called when a volume exceeds its size limit, so the pod must be evicted. */
+  onExceeded(message: string): void;
+}
