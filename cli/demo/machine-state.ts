@@ -1,5 +1,6 @@
 // Snapshots the machine state that the demo must not change: mounts, links, rules, routes, control groups, `ip_forward`
 // and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
+import { parseMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import type { MachineProbe } from '../../daemon/checks/check.ts';
 
 /** Resource names, by resource type. */
@@ -47,10 +48,14 @@ export function diffMachineState(before: MachineState, after: MachineState): Dif
   return found;
 }
 
+/** Includes hidden mounts, and numbers those that are stacked, so that each has a name of its own. */
 function mountsOf(mountinfo: string): string[] {
-  return linesOf(mountinfo).map((line) => {
-    const [words = '', rest = ''] = line.split(' - ');
-    return `${words.split(' ')[4]} (${rest.split(' ')[0]})`;
+  const counts = new Map<string, number>();
+  return parseMounts(mountinfo).map(({ point, type }) => {
+    const name = `${point} (${type})`;
+    const count = (counts.get(name) ?? 0) + 1;
+    counts.set(name, count);
+    return count === 1 ? name : `${name} #${count}`;
   });
 }
 

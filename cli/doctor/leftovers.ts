@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
+import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import { type Check, type MachineProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
@@ -143,8 +144,8 @@ export function stateDirectoryInCommand(argv: readonly string[]): string | undef
 }
 
 async function mountDirectories(probe: MachineProbe): Promise<string[]> {
-  const mounts = (await probe.read('/proc/self/mountinfo')) ?? '';
-  return [...mounts.matchAll(/ (\/\S+)\/node\/(?:containerd|agent)\//g)].map(([, directory]) => directory!);
+  const mounts = visibleMounts((await probe.read('/proc/self/mountinfo')) ?? '');
+  return mounts.flatMap(({ point }) => /^(\/.+)\/node\/(?:containerd|agent)\//.exec(point)?.[1] ?? []);
 }
 
 /** Finds the directories directly below `roots` that contain a saved cluster plan. */

@@ -1,5 +1,6 @@
 // Checks the machine itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
+import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
 import { type Check, type MachineProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 
@@ -114,15 +115,15 @@ async function hasAlternative(probe: MachineProbe, name: string): Promise<boolea
 }
 
 async function cgroupCheck(probe: MachineProbe): Promise<Check> {
-  const mounts = (await probe.read('/proc/self/mounts')) ?? '';
-  const v2 = / \/sys\/fs\/cgroup cgroup2 /.test(mounts);
-  const v1 = / \/sys\/fs\/cgroup\/[^ ]+ cgroup /.test(mounts);
-  const hybrid = / \/sys\/fs\/cgroup\/unified cgroup2 /.test(mounts);
+  const mounts = visibleMounts((await probe.read('/proc/self/mountinfo')) ?? '');
+  const typeAt = (path: string) => mounts.find(({ point }) => point === `/sys/fs/cgroup${path}`)?.type;
+  const v2 = typeAt('') === 'cgroup2';
+  const v1 = mounts.some(({ point, type }) => type === 'cgroup' && point.startsWith('/sys/fs/cgroup/'));
+  const hybrid = typeAt('/unified') === 'cgroup2';
   if (v2) return ok('cgroups', 'version 2');
   if (!v1)
     return missing('cgroups', 'no control groups below /sys/fs/cgroup', 'mount them, or boot with systemd');
-  const memory = / \/sys\/fs\/cgroup\/memory cgroup /.test(mounts);
-  if (!memory)
+  if (typeAt('/memory') !== 'cgroup')
     return warning(
       'cgroups',
       'version 1 without the memory controller: limits are not enforced',

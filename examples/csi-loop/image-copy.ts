@@ -2,6 +2,7 @@
 // disks that support reflinks (XFS, Btrfs). On other disks only the written blocks are copied.
 import { chmod, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { mountsOfDevice } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { enlargeImage, loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
@@ -55,10 +56,7 @@ async function freeze(image: string): Promise<() => Promise<void>> {
 
 async function mountPoints(image: string): Promise<string[]> {
   const found: string[] = [];
-  for (const device of await loopDevices(image)) {
-    const { stdout } = await runProgram('findmnt', ['--noheadings', '--output', 'TARGET', device]);
-    found.push(...stdout.split('\n').filter(Boolean));
-  }
+  for (const device of await loopDevices(image)) found.push(...(await mountsOfDevice(device)));
   return found;
 }
 

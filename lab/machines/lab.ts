@@ -13,6 +13,7 @@ import { createNatsDisk } from './disk.ts';
 import { faultsAfterHealing, readFaults, restoreFaults, setFaults } from './faults.ts';
 import { type LabImage, serveImages } from './images.ts';
 import { removeRelay } from './link-impairment.ts';
+import { keepLogs } from './logs.ts';
 import { writeMachineFiles, writeSwitchFiles } from './machine-files.ts';
 import { writeNatsSettings } from './nats-unit.ts';
 import { type Cut, mergeCuts } from './partitions.ts';
@@ -61,7 +62,10 @@ export function readLab(directory: string): LabPlan | undefined {
   throw new TroupeError('SETUP', `${path} cannot be read; it was not written by troupe lab up`);
 }
 
-/** Starts the switch and all machines, and resolves when all nodes are Ready. Errors: `SETUP`, `TIMEOUT`. */
+/**
+ * Starts the switch and all machines, and resolves when all nodes are Ready. Errors: `SETUP`, `TIMEOUT`. Callers remove
+ * a lab that failed to start, so the error names a directory with copies of its logs.
+ */
 export async function startLab(plan: LabPlan, images: readonly LabImage[], tools: LabTools): Promise<void> {
   const { clock, progress } = tools;
   const step = progress.step('starting the switch');
@@ -90,6 +94,10 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
     for (const machine of plan.machines) await configureAndStart(plan, machine, tools);
     await waitForLabNodes(plan, tools, step);
     markLabComplete(plan);
+  } catch (error) {
+    const kept = tools.signal.aborted ? undefined : keepLogs(plan);
+    if (kept && error instanceof Error) error.message += `\nThe logs of all machines are in ${kept}`;
+    throw error;
   } finally {
     step.done();
   }

@@ -14,6 +14,7 @@ import {
 import type { Clock } from '../../messaging/ports.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { INIT_LOG, logTail } from './logs.ts';
 import { namespacePath } from './tools.ts';
 
 /** The argument that marks an init's command line. The machine's directory follows it. */
@@ -26,27 +27,30 @@ const STOP_ROUNDS = 20;
 /**
  * The init of a machine. $1 is its directory and $2 its name. /run is a private tmpfs that is lost at power-off. /sys
  * shows the machine's own network interfaces and the system's cgroups. Each file in `units` is a NUL-separated command
- * line, which is restarted with exponential backoff whenever it exits. New units are found within a second. The shell
- * also reaps orphaned processes while it sleeps.
+ * line, which is restarted with exponential backoff whenever it exits. Each exit is logged in machine.log, with the
+ * number of short runs in a row. New units are found within a second. The shell also reaps orphaned processes while
+ * it sleeps.
  */
 const INIT = `set -e
 directory=$1
-if mountpoint -q /run/netns; then umount -R -l /run/netns; fi
+if mountpoint -q /run/netns; then umount -l /run/netns; fi
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir /run/cgroup
 mount --rbind /sys/fs/cgroup /run/cgroup
 mount -t sysfs sysfs /sys
 mount --rbind /run/cgroup /sys/fs/cgroup
-umount -R -l /run/cgroup
+umount -l /run/cgroup
 mount --make-rshared /
 hostname "$2"
 cd /
 keep() {
-  delay=1
+  delay=1 exits=0
   while :; do
     began=$(date +%s)
     xargs -0 -x -a "$1" env -- >> "$directory/logs/\${1##*/}.log" 2>&1 || true
-    if [ $(($(date +%s) - began)) -gt 10 ]; then delay=1; fi
+    if [ $(($(date +%s) - began)) -gt 10 ]; then delay=1 exits=0; fi
+    exits=$((exits + 1))
+    echo "unit \${1##*/} exited ($exits in a row)"
     sleep "$delay"
     if [ "$delay" -lt 8 ]; then delay=$((delay * 2)); fi
   done
@@ -74,7 +78,7 @@ export async function powerOn(
   clock: Clock,
 ): Promise<void> {
   mkdirSync(join(directory, 'logs'), { recursive: true, mode: 0o700 });
-  const log = openSync(join(directory, 'logs', 'machine.log'), 'a', 0o600);
+  const log = openSync(join(directory, 'logs', `${INIT_LOG}.log`), 'a', 0o600);
   const isolated = ['--mount', '--pid', '--uts', '--ipc', '--fork', '--kill-child', '--mount-proc'];
   const args = [`--net=${namespacePath(namespace)}`, '--', 'unshare', ...isolated];
   const child = spawn('nsenter', [...args, 'sh', '-c', INIT, INIT_MARKER, directory, name], {
@@ -95,11 +99,7 @@ export async function powerOn(
     return isUp || hasExited;
   };
   if ((await pollUntilTrue(clock, BOOT_TIMEOUT_MS, isSettled)) && isUp) return;
-  const lastLines = readFileSync(join(directory, 'logs', 'machine.log'), 'utf8')
-    .trimEnd()
-    .split('\n')
-    .slice(-3);
-  throw new TroupeError('SETUP', `machine ${name} failed to start: ${lastLines.join(' ')}`);
+  throw new TroupeError('SETUP', `machine ${name} failed to start${logTail(directory, INIT_LOG)}`);
 }
 
 /** Kills all processes of the machine at once. Does nothing if it is off. */
@@ -174,11 +174,11 @@ function markedProcesses(directory: string): number[] {
   return allProcesses().filter((pid) => machineOf(commandLine(pid)) === directory);
 }
 
-/** Extracts the machine's directory from an init's command line. */
+/** Extracts the machine's directory from an init's command line. The script itself differs between releases. */
 function machineOf(args: readonly string[]): string | undefined {
   const at = args.indexOf(INIT_MARKER);
   const program = basename(args[0] ?? '');
-  if (at < 1 || args[at - 1] !== INIT || !['sh', 'unshare', 'nsenter'].includes(program)) return undefined;
+  if (at < 1 || args[at - 2] !== '-c' || !['sh', 'unshare', 'nsenter'].includes(program)) return undefined;
   return args[at + 1];
 }
 

@@ -8,7 +8,7 @@ import { packageFile, systemClock } from '../../../messaging/system/index.ts';
 function machine(capabilities: string, absent?: string): MachineProbe {
   const files: Record<string, string> = {
     '/proc/self/status': `CapEff:\t${capabilities}\n`,
-    '/proc/self/mounts': 'cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n',
+    '/proc/self/mountinfo': '2 1 0:2 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n',
   };
   return {
     ...realProbe(),

@@ -92,7 +92,7 @@ function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number)
 test('suggests a fix for each missing requirement on a bare machine', async () => {
   const files = {
     '/proc/self/status': 'CapEff:\t0000000000000000\n',
-    '/proc/self/mounts': 'cgroup /sys/fs/cgroup/cpu cgroup rw 0 0\n',
+    '/proc/self/mountinfo': '2 1 0:2 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw\n',
     '/proc/filesystems': 'nodev\ttmpfs\n\text4\n',
     '/proc/sys/net/ipv4/ip_forward': '0\n',
   };

@@ -8,6 +8,7 @@ import { cgroupFolders, removeCgroup } from './cgroups.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
+import { parseMounts } from './mount-table.ts';
 import { unmountAll } from './mounts.ts';
 import { killAndWait, pollUntilTrue, shimsOf, withDescendants } from './processes.ts';
 
@@ -91,7 +92,7 @@ async function isMountedSomewhere(folder: string): Promise<boolean> {
   for (const name of await readdir('/proc')) {
     if (!/^\d+$/.test(name)) continue;
     const table = await readFile(`/proc/${name}/mountinfo`, 'utf8').catch(() => '');
-    if (table.includes(` ${folder} `)) return true;
+    if (parseMounts(table).some(({ point }) => point === folder)) return true;
   }
   return false;
 }

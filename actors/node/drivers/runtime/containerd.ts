@@ -50,7 +50,8 @@ const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
  * The first program in the new mount namespace. $1 is containerd, $2 is its configuration, and the remaining arguments
  * are the mounts that must not propagate back to the machine.
  * - Each mount is made a slave separately: `--make-rslave /` would include the volume directory, and a slave cannot
- *   become a peer again. A mount may have disappeared since it was listed.
+ *   become a peer again. A mount may have disappeared since it was listed. Hidden mounts stay peers, which is harmless
+ *   because no path leads to them.
  * - `rshared` enables bidirectional propagation inside the namespace.
  * - crun rejects a cgroup v1 machine that also has the v2 hierarchy mounted.
  * - Shims always put their sockets below /run/containerd, so it gets its own tmpfs. The directory can be removed

@@ -1,39 +1,44 @@
 // Lists, creates and removes mounts on this machine. Runs mount(8) and umount(8) without a shell, and takes the state
-// only from the kernel's mount table.
+// only from the kernel's mount table. Functions that take a path ignore hidden mounts, which no path leads to.
 import { readFile, realpath, rm } from 'node:fs/promises';
+import { isWithin, type MountEntry, parseMounts, visibleMounts } from './mount-table.ts';
 import { runProgram } from './programs.ts';
+
+const readTable = (pid: number | 'self' = 'self') => readFile(`/proc/${pid}/mountinfo`, 'utf8');
 
 /** Mount points at or below the directory in a process's mount namespace, outermost first. */
 export async function mountsBelow(directory: string, pid: number | 'self' = 'self'): Promise<string[]> {
-  const table = await readFile(`/proc/${pid}/mountinfo`, 'utf8');
-  return table
-    .split('\n')
-    .map((line) => unescaped(line.split(' ')[4] ?? ''))
-    .filter((point) => isWithin(directory, point));
+  return (await entriesBelow(directory, pid)).map(({ point }) => point);
+}
+
+async function entriesBelow(directory: string, pid: number | 'self' = 'self'): Promise<MountEntry[]> {
+  return visibleMounts(await readTable(pid)).filter(({ point }) => isWithin(directory, point));
 }
 
 /** Mount points with shared propagation, other than those at or below `except`. */
 export async function sharedMounts(except?: string): Promise<string[]> {
-  const table = await readFile('/proc/self/mountinfo', 'utf8');
-  const points = table
-    .split('\n')
-    .map((line) => line.split(' - ')[0]!.split(' '))
-    .filter((fields) => fields.slice(6).some((tag) => tag.startsWith('shared:')))
-    .map((fields) => unescaped(fields[4]!));
-  return [...new Set(points)].filter((point) => except === undefined || !isWithin(except, point));
+  return visibleMounts(await readTable())
+    .filter(({ isShared, point }) => isShared && (except === undefined || !isWithin(except, point)))
+    .map(({ point }) => point);
 }
 
-const isWithin = (directory: string, point: string): boolean =>
-  point === directory || point.startsWith(`${directory}/`);
+/** The mount point of the file system that contains a real path. */
+export async function mountPointOf(path: string): Promise<string | undefined> {
+  return visibleMounts(await readTable()).findLast(({ point }) => isWithin(point, path))?.point;
+}
+
+/** The mount points of a device's file system. */
+export async function mountsOfDevice(device: string): Promise<string[]> {
+  return visibleMounts(await readTable()).flatMap(({ source, point }) => (source === device ? point : []));
+}
 
 export async function isMounted(point: string): Promise<boolean> {
   return (await mountsBelow(point)).includes(point);
 }
 
-/** Whether a device's file system is mounted anywhere. */
+/** Whether a device's file system is mounted anywhere, even if it is hidden. */
 export async function isMountedFrom(device: string): Promise<boolean> {
-  const table = await readFile('/proc/self/mountinfo', 'utf8');
-  return table.split('\n').some((line) => line.split(' - ')[1]?.split(' ')[1] === device);
+  return parseMounts(await readTable()).some(({ source }) => source === device);
 }
 
 export async function mount(...args: readonly string[]): Promise<void> {
@@ -51,14 +56,20 @@ export async function unmount(point: string): Promise<void> {
 
 /**
  * Lazily unmounts everything at or below the directory, deepest first, so a busy mount is released with its last user.
- * Throws if a mount remains.
+ * Unmounting reveals the mounts that were hidden, so it repeats until none is left. Throws if a mount remains.
  */
 export async function unmountAll(directory: string): Promise<void> {
-  const points = await mountsBelow(directory);
-  if (points.length === 0) return;
-  for (const point of points.reverse()) await runProgram('umount', ['--lazy', '--no-canonicalize', point]);
-  const [left] = await mountsBelow(directory);
-  if (left !== undefined) throw new Error(`${left} cannot be unmounted`);
+  let mounts = await entriesBelow(directory);
+  while (mounts.length > 0) {
+    for (const { point } of mounts.toReversed())
+      await runProgram('umount', ['--lazy', '--no-canonicalize', point]);
+    const tried = mounts;
+    mounts = await entriesBelow(directory);
+    const left = mounts.find((mount) =>
+      tried.some(({ id, point }) => id === mount.id && point === mount.point),
+    );
+    if (left) throw new Error(`${left.point} cannot be unmounted`);
+  }
 }
 
 /** Throws if anything is mounted at or below the path, because deleting it would delete the mounted data. */
@@ -71,11 +82,4 @@ export async function checkUnmounted(path: string): Promise<void> {
 export async function removeUnmounted(path: string): Promise<void> {
   await checkUnmounted(path);
   await rm(path, { recursive: true, force: true });
-}
-
-/** The kernel escapes whitespace and backslashes in paths as octal. */
-function unescaped(text: string): string {
-  return text.replaceAll(/\\([0-7]{3})/g, (_, digits: string) =>
-    String.fromCharCode(Number.parseInt(digits, 8)),
-  );
 }

@@ -1,7 +1,8 @@
 // Limits a directory's size with project quotas, which ext4 and XFS support when mounted with `prjquota`. The project
 // ID is the directory's inode number, which is unique on the file system. Without project quotas or setquota(8), the
 // directory can fill the disk.
-import { stat } from 'node:fs/promises';
+import { realpath, stat } from 'node:fs/promises';
+import { mountPointOf } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 
 const PROJECT_QUOTA_OPTION = /(^|,)prjquota(,|$)/;
@@ -11,7 +12,11 @@ const NOT_FOUND = 127;
 
 /** Returns the mount point of the directory's file system, or undefined if it has no project quotas. */
 export async function projectQuotaMount(directory: string): Promise<string | undefined> {
-  const args = ['--noheadings', '--output', 'OPTIONS,TARGET', '--target', directory];
+  const point = await mountPointOf(await realpath(directory).catch(() => directory));
+  if (point === undefined) return undefined;
+  // Of the mounts that are stacked at a point, the visible one is listed last.
+  const last = ['--direction', 'backward', '--first-only'];
+  const args = ['--noheadings', '--output', 'OPTIONS,TARGET', ...last, '--mountpoint', point];
   const { stdout } = await runProgram('findmnt', args);
   const [, options = '', mountPoint] = /^(\S+)\s+(.*)$/m.exec(stdout) ?? [];
   return PROJECT_QUOTA_OPTION.test(options) ? mountPoint : undefined;
