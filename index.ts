@@ -3,26 +3,32 @@
 export type { AuditEvent } from './actors/access/audit/event.ts';
 export type { AuditPolicy } from './actors/access/audit/policy.ts';
 export { type RunningHost, type StartHostOptions, startHost } from './actors/host.ts';
-export type { Admission, AdmissionRequest } from './actors/kernel/admission/plugin.ts';
 export {
+  type ActorTarget,
+  type AskInput,
+  actorOf,
+  askActor,
   type Invocation,
   invocationOf,
+  type Publication,
+  publish,
   type RetryPolicy,
+  refuse,
+  renameStates,
+  type StreamMessage,
+  type StreamSubscription,
   withRetry,
-} from './actors/kernel/machines/retry.ts';
-export { type ActorTarget, actorOf, publish, refuse } from './actors/kernel/outbox/actions.ts';
-export { type AskInput, askActor } from './actors/kernel/outbox/ask-actor.ts';
-export type { Publication } from './actors/kernel/outbox/outgoing.ts';
-export { defineKind } from './actors/kernel/registry/define-kind.ts';
+} from './actors/machines/index.ts';
+export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export {
   type ActorDefinition,
   type ActorLimits,
+  type Admission,
+  type AdmissionRequest,
   defineActor,
-  type EffectScope,
-  type PerformEffect,
-} from './actors/kernel/registry/definition.ts';
-export {
+  defineKind,
   deleteSelf,
+  type EffectScope,
   effect,
   eventOf,
   type KernelEvent,
@@ -30,17 +36,17 @@ export {
   type MachineEvent,
   type MachineTypes,
   machineTypes,
+  type ObjectOf,
   type OutboxFailed,
+  type PerformEffect,
   type RelatedChanged,
-} from './actors/kernel/registry/machine-types.ts';
-export { renameStates } from './actors/kernel/registry/rename-states.ts';
-export type { UserAdmission, UserAdmissionRequest } from './actors/kernel/registry/user-admission.ts';
-export type { ObjectOf, UserKindOptions, UserWatch } from './actors/kernel/registry/user-options.ts';
-export type { UserScope } from './actors/kernel/registry/user-scope.ts';
-export type { RecordUpgrade } from './actors/kernel/store/record.ts';
-export type { Retention } from './actors/kernel/store/retention.ts';
-export type { StreamMessage, StreamSubscription } from './actors/kernel/subscriptions/subscription.ts';
-export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
+  type UserAdmission,
+  type UserAdmissionRequest,
+  type UserKindOptions,
+  type UserScope,
+  type UserWatch,
+} from './actors/resources/index.ts';
+export type { RecordUpgrade, Retention } from './actors/runtime/index.ts';
 export * as toolkit from './actors/workload/toolkit.ts';
 export type { ActorRef, TypedKind } from './client/handle.ts';
 export {

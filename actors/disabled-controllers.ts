@@ -3,9 +3,7 @@
 import type { KubeObject } from '../schemas/object.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
 import { qosClassOf } from '../schemas/pod/qos.ts';
-import { defineKind } from './kernel/registry/define-kind.ts';
-import type { ActorDefinition } from './kernel/registry/definition.ts';
-import { passiveActor } from './kernel/registry/passive.ts';
+import { type ActorDefinition, defineKind, passiveActor } from './resources/index.ts';
 import { passiveJobMachine } from './workload/job/passive-machine.ts';
 
 /** The kinds whose controller can be disabled. The cluster itself depends on the others. */

@@ -33,21 +33,27 @@ import { HostedCollector } from './cluster/hosting/hosted-collector.ts';
 import { HostingService } from './cluster/hosting/hosting-service.ts';
 import { INITIAL_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { type OptionalController, withoutController } from './disabled-controllers.ts';
-import { reconciledKinds } from './kernel/dispatch/related-kinds.ts';
-import { checkedFactRetention, saveFactSetting } from './kernel/events/fact-outbox.ts';
-import { FactRelay } from './kernel/events/fact-relay.ts';
-import { Host } from './kernel/host.ts';
-import type { HostOptions } from './kernel/host-options.ts';
-import type { ActorDefinition } from './kernel/registry/definition.ts';
-import { passiveActor } from './kernel/registry/passive.ts';
-import { Compactor } from './kernel/store/compactor.ts';
-import { openBuckets } from './kernel/store/host-buckets.ts';
-import { checkedRetention, type Retention } from './kernel/store/retention.ts';
-import { serveHostMetrics } from './kernel/telemetry/host-metrics.ts';
 import { nodeActor } from './node/actor.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
 import { PodDisruptionBudget } from './pod/disruption/actor.ts';
+import {
+  type ActorDefinition,
+  FactRelay,
+  Host,
+  type HostOptions,
+  passiveActor,
+  reconciledKinds,
+  serveHostMetrics,
+} from './resources/index.ts';
+import {
+  Compactor,
+  checkedFactRetention,
+  checkedRetention,
+  openBuckets,
+  type Retention,
+  saveFactSetting,
+} from './runtime/index.ts';
 import { serviceActor } from './service/actor.ts';
 import {
   initialRanges,

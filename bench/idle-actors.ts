@@ -1,7 +1,7 @@
 // Measures what idle actors of a user's kind cost a host, a service and nats-server. `ACTORS` sets their number.
 import type { ChildProcess } from 'node:child_process';
 import { performance } from 'node:perf_hooks';
-import { decodeRecord, encodeRecord } from '../actors/kernel/store/record.ts';
+import { decodeRecord, encodeRecord } from '../actors/runtime/index.ts';
 import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';

@@ -2,11 +2,11 @@
 // object per line. The log field `cure` is the suggested fix for a warning.
 
 import type { AuditLog } from '../actors/access/audit/log.ts';
+import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { startHost } from '../actors/host.ts';
-import type { HostOptions } from '../actors/kernel/host-options.ts';
-import type { Retention } from '../actors/kernel/store/retention.ts';
-import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
+import type { HostOptions } from '../actors/resources/index.ts';
+import type { Retention } from '../actors/runtime/index.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';

@@ -1,8 +1,6 @@
 // `troupe node`: runs the node agent in the foreground until it is signalled to stop. It reads the runtime settings
 // from the plan that `up` wrote, and logs to standard error.
 
-import { EventRecorder } from '../actors/kernel/events/event-recorder.ts';
-import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startAgent } from '../actors/node/agent/agent.ts';
 import { AgentClient } from '../actors/node/agent/api/agent-client.ts';
 import { batchedEventSink } from '../actors/node/agent/api/event-batches.ts';
@@ -25,6 +23,8 @@ import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulate
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
+import { EventRecorder } from '../actors/resources/index.ts';
+import { KERNEL_LIMITS } from '../actors/runtime/index.ts';
 import type { NatsWorld } from '../messaging/nats/index.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { sharedAbortController } from '../messaging/shared-abort.ts';

@@ -3,7 +3,6 @@
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Retention } from '../actors/kernel/store/retention.ts';
 import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
 import type { AgentLimits } from '../actors/node/agent/limits.ts';
@@ -11,6 +10,7 @@ import type { ReservedResources } from '../actors/node/agent/resources/reserved.
 import { bridgeName } from '../actors/node/drivers/network/cni.ts';
 import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
+import type { Retention } from '../actors/runtime/index.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { AuditOptions } from './audit/options.ts';

@@ -16,7 +16,7 @@ import {
   listPlainRecords,
   updatePlainRecord,
   writePlainRecord,
-} from '../actors/kernel/store/plain-records.ts';
+} from '../actors/runtime/index.ts';
 import { type Client, clientOf } from '../client/index.ts';
 import { credsText, newUser } from '../messaging/nats/trust.ts';
 import type { Bucket, World } from '../messaging/ports.ts';

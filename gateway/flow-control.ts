@@ -4,7 +4,7 @@
 import { type FairQueue, type Release, tooMany } from '../actors/flow-control/fair-queue.ts';
 import { FlowControl, LARGE_BYTES, tenantOf } from '../actors/flow-control/flow-control.ts';
 import { Ticket } from '../actors/flow-control/ticket.ts';
-import { paced } from '../actors/kernel/admission/pacing.ts';
+import { paced } from '../actors/resources/index.ts';
 import type { Clock, TaskWorker } from '../messaging/ports.ts';
 import { isAdministrator, type UserInfo } from '../schemas/access/user.ts';
 import type { Flow } from '../schemas/flow-control/classifier.ts';

@@ -1,16 +1,19 @@
 // The options of `startCluster` and their validation, which runs before anything is started.
 
 import { OPTIONAL_CONTROLLERS, type OptionalController } from '../actors/disabled-controllers.ts';
-import { checkedFactRetention } from '../actors/kernel/events/fact-outbox.ts';
-import { KERNEL_LIMITS, type LimitOverrides } from '../actors/kernel/limits.ts';
-import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
-import { RENAMED_LIMITS } from '../actors/kernel/renamed.ts';
-import { checkedRetention, type Retention } from '../actors/kernel/store/retention.ts';
 import {
   imageReference,
   type SimulatedImage,
   type SimulatedRun,
 } from '../actors/node/drivers/simulated/runtime-images.ts';
+import { type ActorDefinition, RENAMED_LIMITS } from '../actors/resources/index.ts';
+import {
+  checkedFactRetention,
+  checkedRetention,
+  KERNEL_LIMITS,
+  type LimitOverrides,
+  type Retention,
+} from '../actors/runtime/index.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';

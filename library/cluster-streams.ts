@@ -1,6 +1,7 @@
 // Creates and feeds JetStream streams for an embedded cluster, in memory or on its NATS server.
-import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
-import { consumerOf } from '../actors/kernel/subscriptions/subscription.ts';
+
+import { consumerOf } from '../actors/machines/index.ts';
+import type { ActorDefinition } from '../actors/resources/index.ts';
 import { checkPattern } from '../messaging/checks.ts';
 import { decode, encode } from '../messaging/envelope.ts';
 import { checkStreamName, type JetStream, subjectsOverlap } from '../messaging/jetstream.ts';

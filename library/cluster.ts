@@ -2,10 +2,10 @@
 // programs that embed Troupe. Each host and node has its own connection, so that nothing works only locally.
 
 import type { AuditLog } from '../actors/access/audit/log.ts';
+import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { type RunningHost, startHost } from '../actors/host.ts';
-import { checkSameStore } from '../actors/kernel/store/same-store.ts';
-import type { View } from '../actors/kernel/store/view.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
+import type { View } from '../actors/runtime/index.ts';
 import { Client, type ClientOptions } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
 import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';

@@ -1,9 +1,8 @@
 // Connects a program to a running cluster: as a client, or as a service that hosts its own kinds.
 
 import { startKindHosts } from '../actors/cluster/definitions/kind-hosts.ts';
-import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
-import { checkSameStore, existingObjects } from '../actors/kernel/store/same-store.ts';
-import { serveHostMetrics } from '../actors/kernel/telemetry/host-metrics.ts';
+import { checkSameStore, existingObjects } from '../actors/cluster/same-store.ts';
+import { type ActorDefinition, serveHostMetrics } from '../actors/resources/index.ts';
 import { Client } from '../client/index.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { connectNats } from '../messaging/nats/index.ts';

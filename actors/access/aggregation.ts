@@ -3,9 +3,8 @@
 import type { PolicyRule, Role } from '../../schemas/access/rbac.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { matches, selectorOf } from '../../schemas/selector.ts';
-import { summarize } from '../kernel/dispatch/view-index.ts';
-import type { View } from '../kernel/store/view.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import { summarize } from '../resources/index.ts';
+import type { View, ViewEntry } from '../runtime/index.ts';
 
 export const clusterRoleSummary = summarize(({ record }: ViewEntry<Role>) => {
   const { metadata, rules, aggregationRule } = record.object;

@@ -10,7 +10,7 @@ import {
   type UserInfo,
 } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { VerbHost } from '../kernel/registry/definition.ts';
+import type { VerbHost } from '../resources/index.ts';
 import { authorize, type PolicyHost } from './authorizer.ts';
 import { userOfToken } from './credentials.ts';
 import { ISSUER, verifyServiceAccountToken } from './service-account/tokens.ts';

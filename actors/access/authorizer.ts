@@ -4,10 +4,8 @@ import { keyOf } from '../../messaging/identity.ts';
 import { type Attributes, denial } from '../../schemas/access/attributes.ts';
 import type { PolicyRule, Role, RoleBinding, RoleRef } from '../../schemas/access/rbac.ts';
 import { isAdministrator, serviceAccountUser, type UserInfo } from '../../schemas/access/user.ts';
-import { summarize, ViewIndex } from '../kernel/dispatch/view-index.ts';
-import type { VerbHost } from '../kernel/registry/definition.ts';
-import type { View } from '../kernel/store/view.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import { summarize, type VerbHost, ViewIndex } from '../resources/index.ts';
+import type { View, ViewEntry } from '../runtime/index.ts';
 import { ruleAllows } from './rules.ts';
 
 export type PolicyHost = Pick<VerbHost, 'view'>;

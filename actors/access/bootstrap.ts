@@ -5,7 +5,7 @@ import type { Role, RoleBinding } from '../../schemas/access/rbac.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import type { VerbHost } from '../kernel/registry/definition.ts';
+import type { VerbHost } from '../resources/index.ts';
 import { aggregatedRules } from './aggregation.ts';
 import { waitForCurrentView } from './authorizer.ts';
 import { AUTOUPDATE, defaultRoles } from './default-roles.ts';

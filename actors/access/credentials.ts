@@ -6,9 +6,8 @@ import { sha256 } from '../../messaging/system/digest.ts';
 import { AUTHENTICATED, type UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { VerbHost } from '../kernel/registry/definition.ts';
-import { plainRecord, readPlainRecord } from '../kernel/store/plain-records.ts';
-import type { RecordOf } from '../kernel/store/record.ts';
+import type { VerbHost } from '../resources/index.ts';
+import { plainRecord, type RecordOf, readPlainRecord } from '../runtime/index.ts';
 import type { ServiceGrant } from './service-grant.ts';
 
 export const CREDENTIALS = 'usercredentials';

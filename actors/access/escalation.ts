@@ -12,8 +12,8 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import type { AdmissionPlugin, AdmissionRequest } from '../kernel/admission/plugin.ts';
-import type { View } from '../kernel/store/view.ts';
+import type { AdmissionPlugin, AdmissionRequest } from '../resources/index.ts';
+import type { View } from '../runtime/index.ts';
 import { authorize, grantFor, grantsOf, rulesOfRole, waitForCurrentView } from './authorizer.ts';
 import { FULL_AUTHORITY, permissionCount, uncoveredPermissions } from './rules.ts';
 

@@ -10,12 +10,15 @@ import { flowSchemaKind } from '../../schemas/flow-control/flow-schema.ts';
 import { priorityLevelKind } from '../../schemas/flow-control/priority-level.ts';
 import type { FlowSchema } from '../../schemas/flow-control/spec.ts';
 import { timestamp } from '../../schemas/time.ts';
-import type { ObserveScope } from '../kernel/dispatch/observation.ts';
-import { defaultObjects } from '../kernel/registry/default-objects.ts';
-import { defineKind } from '../kernel/registry/define-kind.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveActor, passiveMachine } from '../kernel/registry/passive.ts';
-import type { View } from '../kernel/store/view.ts';
+import {
+  type ActorDefinition,
+  defaultObjects,
+  defineKind,
+  type ObserveScope,
+  passiveActor,
+  passiveMachine,
+} from '../resources/index.ts';
+import type { View } from '../runtime/index.ts';
 
 const ensureLevels = defaultObjects(priorityLevelKind.plural, DEFAULT_PRIORITY_LEVELS);
 const ensureSchemas = defaultObjects(flowSchemaKind.plural, DEFAULT_FLOW_SCHEMAS);

@@ -1,7 +1,7 @@
 // Checks whether this host can serve a consistent read, for a gateway's `/readyz`.
 import { READINESS_MS, type Readiness } from '../../messaging/access.ts';
-import type { VerbHost } from '../kernel/registry/definition.ts';
-import { succeedsWithin } from '../kernel/store/freshness.ts';
+import type { VerbHost } from '../resources/index.ts';
+import { succeedsWithin } from '../runtime/index.ts';
 
 export async function checkHostReadiness({
   bucket,

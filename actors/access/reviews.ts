@@ -6,7 +6,7 @@ import { type ReviewSpec, reviewSpec } from '../../schemas/access/reviews.ts';
 import { isAdministrator, type UserInfo } from '../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
-import type { VerbHost } from '../kernel/registry/definition.ts';
+import type { VerbHost } from '../resources/index.ts';
 import { authenticate } from './authentication.ts';
 import { type Grant, grantFor, grantsOf, waitForCurrentView } from './authorizer.ts';
 

@@ -8,10 +8,7 @@ import {
   roleKind,
 } from '../../schemas/access/rbac.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import { ViewIndex } from '../kernel/dispatch/view-index.ts';
-import { defineKind } from '../kernel/registry/define-kind.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveMachine } from '../kernel/registry/passive.ts';
+import { type ActorDefinition, defineKind, passiveMachine, ViewIndex } from '../resources/index.ts';
 import { aggregatedRules, clusterRoleSummary } from './aggregation.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
 import { createPermission, escalationPrevention } from './escalation.ts';

@@ -9,10 +9,14 @@ import { parseUserSubject } from '../../messaging/user-subjects.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import { DISCOVERY } from '../../schemas/discovery.ts';
 import { tenantOf } from '../flow-control/flow-control.ts';
-import { apiOptionsOf, READ_VERBS } from '../kernel/api/requests.ts';
-import { withPacedJsonBody } from '../kernel/api/yaml-body.ts';
-import type { Host } from '../kernel/host.ts';
-import { servedKind, unknownKind } from '../kernel/registry/discovery.ts';
+import {
+  apiOptionsOf,
+  type Host,
+  READ_VERBS,
+  servedKind,
+  unknownKind,
+  withPacedJsonBody,
+} from '../resources/index.ts';
 import { authorize, waitForCurrentView } from './authorizer.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
 import { userOfCredential } from './credentials.ts';

@@ -5,10 +5,13 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { compareQuantities, nanosOf } from '../../schemas/quantity.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
-import { forbidden } from '../kernel/admission/objects.ts';
-import type { AdmissionHost, AdmissionRequest } from '../kernel/admission/plugin.ts';
-import { defineKind } from '../kernel/registry/define-kind.ts';
-import { passiveMachine } from '../kernel/registry/passive.ts';
+import {
+  type AdmissionHost,
+  type AdmissionRequest,
+  defineKind,
+  forbidden,
+  passiveMachine,
+} from '../resources/index.ts';
 import { type Amounts, podTotal } from './amounts.ts';
 import { sortedEntriesIn } from './namespaced.ts';
 

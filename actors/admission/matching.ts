@@ -20,8 +20,7 @@ import { groupOf, type Kind, resourceOf, versionOf } from '../../schemas/kind.ts
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { LabelSelector } from '../../schemas/references.ts';
 import { matches, selectorOf } from '../../schemas/selector.ts';
-import { findObject } from '../kernel/admission/objects.ts';
-import type { AdmissionHost, AdmissionRequest } from '../kernel/admission/plugin.ts';
+import { type AdmissionHost, type AdmissionRequest, findObject } from '../resources/index.ts';
 
 const programs = new WeakMap<object, Program>();
 

@@ -1,9 +1,8 @@
 // Looks up the objects of one kind in one namespace. The index of a kind is built at its first use, and keeps the
 // kind in the view. For a user's kind, first call `view.idle.load`.
 import { idOfKey } from '../../messaging/identity.ts';
-import { ViewIndex } from '../kernel/dispatch/view-index.ts';
-import type { View } from '../kernel/store/view.ts';
-import type { EntryOf } from '../kernel/store/view-entry.ts';
+import { ViewIndex } from '../resources/index.ts';
+import type { EntryOf, View } from '../runtime/index.ts';
 
 const indexes = new Map<string, ViewIndex>();
 

@@ -2,10 +2,14 @@
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type RuntimeClass as RuntimeClassObject, runtimeClassKind } from '../../schemas/runtime-class.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import { findObject, forbidden } from '../kernel/admission/objects.ts';
-import type { AdmissionPlugin, AdmissionRequest } from '../kernel/admission/plugin.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveActor } from '../kernel/registry/passive.ts';
+import {
+  type ActorDefinition,
+  type AdmissionPlugin,
+  type AdmissionRequest,
+  findObject,
+  forbidden,
+  passiveActor,
+} from '../resources/index.ts';
 
 // COMPAT(0.2.0): `runtimeClassName` named a handler of the private containerd, and pods set their own overhead.
 const HANDLERS_WITHOUT_CLASS = ['crun', 'runc'];

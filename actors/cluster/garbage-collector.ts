@@ -11,14 +11,16 @@ import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { ObjectMeta, OwnerReference } from '../../schemas/object.ts';
 import { JOB_TRACKING, withoutTracking } from '../../schemas/workload/well-known-keys.ts';
-import { PROPAGATION } from '../kernel/api/verbs.ts';
-import type { SharedRule } from '../kernel/dispatch/observation.ts';
-import { readModel } from '../kernel/dispatch/read-model.ts';
-import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import { patchMetadata } from '../kernel/dispatch/writes.ts';
-import { recordIn } from '../kernel/history/changes.ts';
-import { decodeRecord } from '../kernel/store/record.ts';
-import { pluralOf, type ViewEntry } from '../kernel/store/view-entry.ts';
+import {
+  type Notify,
+  PROPAGATION,
+  patchMetadata,
+  readModel,
+  recordIn,
+  type SharedRule,
+  type SourceHost,
+} from '../resources/index.ts';
+import { decodeRecord, pluralOf, type ViewEntry } from '../runtime/index.ts';
 
 type Policy = keyof typeof PROPAGATION;
 

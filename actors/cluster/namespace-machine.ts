@@ -4,7 +4,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
 import { CONTENT_FINALIZER, type Namespace } from '../../schemas/namespace.ts';
-import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
+import { effect, kernelEffects, machineTypes } from '../resources/index.ts';
 import {
   type NamespaceCondition,
   type NamespaceContent,

@@ -8,12 +8,17 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { DEFAULTS_WATCHES, missingDefaults } from '../access/service-account/namespace-defaults.ts';
 import { POD_SECURITY } from '../admission/pod-security/admission.ts';
-import { forbidden } from '../kernel/admission/objects.ts';
-import type { Admission } from '../kernel/admission/plugin.ts';
-import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
-import { defineKind } from '../kernel/registry/define-kind.ts';
-import type { ActorDefinition, WriteSubresource } from '../kernel/registry/definition.ts';
-import type { View } from '../kernel/store/view.ts';
+import {
+  type ActorDefinition,
+  type Admission,
+  createObject,
+  defineKind,
+  forbidden,
+  outdated,
+  type Write,
+  type WriteSubresource,
+} from '../resources/index.ts';
+import type { View } from '../runtime/index.ts';
 import { NamespaceContent } from './namespace-conditions.ts';
 import { drain } from './namespace-drain.ts';
 import { namespaceMachine } from './namespace-machine.ts';

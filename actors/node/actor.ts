@@ -3,9 +3,7 @@
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
 import type { NodeClaim, NodeClaimAnswer, NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
-import { readModel } from '../kernel/dispatch/read-model.ts';
-import { defineKind } from '../kernel/registry/define-kind.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
+import { type ActorDefinition, defineKind, readModel } from '../resources/index.ts';
 import { nodeEffects } from './effects.ts';
 import { NodeEvent } from './events.ts';
 import { isHolder } from './holder.ts';

@@ -9,10 +9,14 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { EffectScope, EventDetails, PerformEffect } from '../kernel/registry/definition.ts';
-import { plainRecord, readPlainRecord, writePlainRecord } from '../kernel/store/plain-records.ts';
-import type { RecordOf } from '../kernel/store/record.ts';
-import type { View } from '../kernel/store/view.ts';
+import type { EffectScope, EventDetails, PerformEffect } from '../resources/index.ts';
+import {
+  plainRecord,
+  type RecordOf,
+  readPlainRecord,
+  type View,
+  writePlainRecord,
+} from '../runtime/index.ts';
 
 /** The prefix length of a node's share of the pod network. */
 export const NODE_PREFIX = 24;

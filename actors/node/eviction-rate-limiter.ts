@@ -7,8 +7,8 @@
 import { findCondition } from '../../schemas/conditions.ts';
 import type { Node } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
-import type { SourceHost } from '../kernel/dispatch/watch.ts';
-import type { Change } from '../kernel/store/view-entry.ts';
+import type { SourceHost } from '../resources/index.ts';
+import type { Change } from '../runtime/index.ts';
 import type { NodeContext } from './context.ts';
 import {
   type EvictionRateLimits,

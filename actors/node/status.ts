@@ -4,7 +4,7 @@
 // node's status.
 import { findCondition } from '../../schemas/conditions.ts';
 import { timestamp } from '../../schemas/time.ts';
-import type { State } from '../kernel/activation/step.ts';
+import type { State } from '../machines/index.ts';
 import { mergedNodeStatus } from './client-status.ts';
 import type { NodeContext } from './context.ts';
 

@@ -8,7 +8,7 @@ import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
-import { kernelEffect } from '../kernel/registry/machine-types.ts';
+import { kernelEffect } from '../resources/index.ts';
 import type { PodContext } from './context.ts';
 import {
   applyNodeReadiness,

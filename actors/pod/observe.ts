@@ -10,14 +10,16 @@ import { noExecuteTaints, readinessIn, taintsIn } from '../../schemas/node-state
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { claimKind } from '../../schemas/volume/claim.ts';
-import type { ObserveScope } from '../kernel/dispatch/observation.ts';
-import { readModel } from '../kernel/dispatch/read-model.ts';
-import { summarize } from '../kernel/dispatch/view-index.ts';
-import type { Watch } from '../kernel/dispatch/watch.ts';
-import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
-import { stateOf } from '../kernel/store/record.ts';
-import type { View } from '../kernel/store/view.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import {
+  createObject,
+  type ObserveScope,
+  outdated,
+  readModel,
+  summarize,
+  type Watch,
+  type Write,
+} from '../resources/index.ts';
+import { stateOf, type View, type ViewEntry } from '../runtime/index.ts';
 import { ephemeralClaimFor } from '../volume/claim/ephemeral-claims.ts';
 import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
 import type { PodContext } from './context.ts';

@@ -2,7 +2,7 @@
 // read of every pod in the cluster. Pure.
 import type { Container } from '../../schemas/pod/container.ts';
 import { type Pod, podSpecOf } from '../../schemas/pod/kind.ts';
-import type { ActorRecord } from '../kernel/store/record.ts';
+import type { ActorRecord } from '../runtime/index.ts';
 
 /** Undefined for a pod that waits for a node, because every host evaluates its whole spec. */
 export function podOutline({ object, actor }: ActorRecord): ActorRecord | undefined {

@@ -1,6 +1,6 @@
 // Plans a preemption from this host's view, and confirms it before any victim is evicted. Hosts plan concurrently, so
 // the order in which nominations are stored decides between them (docs/decisions/0007-scheduling-conflicts.md).
-import type { View } from '../kernel/store/view.ts';
+import type { View } from '../runtime/index.ts';
 import type { NodeTable } from './node-table.ts';
 import { nominatedAheadOf, nominationOf } from './scheduling/nominated.ts';
 import type { PodInfo } from './scheduling/pod-info.ts';

@@ -8,7 +8,7 @@ import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { checkPodUpdate } from '../../schemas/pod/update-rules.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { WriteSubresource } from '../kernel/registry/definition.ts';
+import type { WriteSubresource } from '../resources/index.ts';
 
 export const resize: WriteSubresource<Pod> = {
   update: (pod, patch) => withResources(pod, mergePatch(pod, patch) as Pod),

@@ -8,8 +8,14 @@ import { assign, cancel, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import { withDeletionTimestamp } from '../kernel/api/verbs.ts';
-import { effect, eventOf, kernelEffect, kernelEffects, ownEffect } from '../kernel/registry/machine-types.ts';
+import {
+  effect,
+  eventOf,
+  kernelEffect,
+  kernelEffects,
+  ownEffect,
+  withDeletionTimestamp,
+} from '../resources/index.ts';
 import {
   contextAfterBinding,
   contextAfterConflict,

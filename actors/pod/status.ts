@@ -6,7 +6,7 @@
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
-import type { State } from '../kernel/activation/step.ts';
+import type { State } from '../machines/index.ts';
 import type { PodContext } from './context.ts';
 import type { Condition, ReportedStatus } from './reported-status.ts';
 import { GATED_MESSAGE, schedulingHoldReason } from './scheduling-hold.ts';

@@ -6,7 +6,7 @@ import { type Pod, podKind } from '../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { checkEphemeralUpdate, checkNewPod, checkPodUpdate } from '../../schemas/pod/update-rules.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { WriteSubresource } from '../kernel/registry/definition.ts';
+import type { WriteSubresource } from '../resources/index.ts';
 import { resize } from './resize.ts';
 
 const binding: WriteSubresource<Pod> = {

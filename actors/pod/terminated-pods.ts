@@ -5,9 +5,8 @@ import type { AnyEventObject } from 'xstate';
 import type { Timer } from '../../messaging/ports.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import { readModel } from '../kernel/dispatch/read-model.ts';
-import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import { type Notify, readModel, type SourceHost } from '../resources/index.ts';
+import type { ViewEntry } from '../runtime/index.ts';
 
 /** The period of kube-controller-manager's pod garbage collector. */
 const COLLECT_MS = 20_000;

@@ -5,8 +5,7 @@ import { type ActorId, keyOf, type ObjectKey } from '../../messaging/identity.ts
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { plainRecord, readPlainRecord, writePlainRecord } from '../kernel/store/plain-records.ts';
-import type { RecordOf } from '../kernel/store/record.ts';
+import { plainRecord, type RecordOf, readPlainRecord, writePlainRecord } from '../runtime/index.ts';
 
 export const ALLOCATION_PLURALS = {
   address: 'serviceaddresses',

@@ -5,7 +5,7 @@
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { ServiceSpec } from '../../schemas/service/spec.ts';
-import type { ActorRecord } from '../kernel/store/record.ts';
+import type { ActorRecord } from '../runtime/index.ts';
 import type { AllocationKind } from './allocation-records.ts';
 import type { BalancerAssignment } from './load-balancer/assignment.ts';
 

@@ -13,7 +13,7 @@ import {
 import { type Service, serviceKind } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { AdmissionHost, AdmissionRequest } from '../kernel/admission/plugin.ts';
+import type { AdmissionHost, AdmissionRequest } from '../resources/index.ts';
 import {
   type AllocationHolder,
   type AllocationKind,

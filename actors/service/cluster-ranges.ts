@@ -5,9 +5,9 @@
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps } from '../../schemas/ipv4-range.ts';
-import type { ClusterNetworks } from '../kernel/api/node-request-handler.ts';
-import type { ClusterSettings } from '../kernel/store/cluster-record.ts';
 import { NODE_PREFIX } from '../node/effects.ts';
+import type { ClusterNetworks } from '../resources/index.ts';
+import type { ClusterSettings } from '../runtime/index.ts';
 import { addressPool, portPool } from './ranges.ts';
 
 export interface ServiceRanges {

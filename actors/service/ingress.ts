@@ -2,10 +2,8 @@
 
 import { type Ingress as IngressObject, ingressKind } from '../../schemas/service/ingress.ts';
 import { ingressClassKind } from '../../schemas/service/ingress-class.ts';
-import type { State } from '../kernel/activation/step.ts';
-import type { AdmissionPlugin } from '../kernel/admission/plugin.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveActor } from '../kernel/registry/passive.ts';
+import type { State } from '../machines/index.ts';
+import { type ActorDefinition, type AdmissionPlugin, passiveActor } from '../resources/index.ts';
 
 const IS_DEFAULT = 'ingressclass.kubernetes.io/is-default-class';
 const LEGACY_CLASS = 'kubernetes.io/ingress.class';

@@ -5,10 +5,8 @@
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Timer } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { readModel } from '../kernel/dispatch/read-model.ts';
-import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
-import { type Change, isChangeOf } from '../kernel/store/view-entry.ts';
+import { type Notify, readModel, type SourceHost } from '../resources/index.ts';
+import { type ActorRecord, type Change, decodeRecord, isChangeOf } from '../runtime/index.ts';
 import {
   ALLOCATION_PLURALS,
   type AllocationKind,

@@ -6,7 +6,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
-import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
+import { effect, kernelEffects, machineTypes } from '../resources/index.ts';
 import { type Allocation, allocationsOf, includesAllocation } from './allocations.ts';
 import type { ServiceEvent } from './events.ts';
 import type { TrackedAllocation } from './leak-detector.ts';

@@ -3,11 +3,15 @@
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import { endpointsKind } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
-import type { Observe } from '../kernel/dispatch/observation.ts';
-import type { Watch } from '../kernel/dispatch/watch.ts';
-import { createObject, deleteObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
-import type { View } from '../kernel/store/view.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import {
+  createObject,
+  deleteObject,
+  type Observe,
+  outdated,
+  type Watch,
+  type Write,
+} from '../resources/index.ts';
+import type { View, ViewEntry } from '../runtime/index.ts';
 import { endpointsFor } from './desired.ts';
 import { isManaged, slicesOf, sliceWatch } from './endpoints/observe.ts';
 import { podSelectorOf } from './endpoints/plan.ts';

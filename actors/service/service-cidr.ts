@@ -5,10 +5,8 @@ import {
   type ServiceCIDR,
   serviceCidrKind,
 } from '../../schemas/service/service-cidr.ts';
-import type { State } from '../kernel/activation/step.ts';
-import { defaultObjects } from '../kernel/registry/default-objects.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveActor } from '../kernel/registry/passive.ts';
+import type { State } from '../machines/index.ts';
+import { type ActorDefinition, defaultObjects, passiveActor } from '../resources/index.ts';
 import type { ServiceRanges } from './cluster-ranges.ts';
 
 export function serviceCidrDefinitions({ network }: ServiceRanges): ActorDefinition[] {

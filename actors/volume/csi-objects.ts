@@ -3,9 +3,8 @@ import { csiDriverKind } from '../../schemas/volume/csi-driver.ts';
 import { csiNodeKind } from '../../schemas/volume/csi-node.ts';
 import { storageCapacityKind } from '../../schemas/volume/storage-capacity.ts';
 import { type VolumeAttachment, volumeAttachmentKind } from '../../schemas/volume/volume-attachment.ts';
-import type { State } from '../kernel/activation/step.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveActor } from '../kernel/registry/passive.ts';
+import type { State } from '../machines/index.ts';
+import { type ActorDefinition, passiveActor } from '../resources/index.ts';
 
 export const CSI_DEFINITIONS: readonly ActorDefinition[] = [
   passiveActor(csiDriverKind),

@@ -5,8 +5,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { nanosOf } from '../../schemas/quantity.ts';
 import { matches, selectorOf } from '../../schemas/selector.ts';
 import type { VolumeAttachment } from '../../schemas/volume/volume-attachment.ts';
-import type { View } from '../kernel/store/view.ts';
-import { isChangeOf } from '../kernel/store/view-entry.ts';
+import { isChangeOf, type View } from '../runtime/index.ts';
 import { GroupIndex } from './group-index.ts';
 
 export class CsiTable {

@@ -10,8 +10,8 @@ import {
   type SecretReference,
   secretTexts,
 } from '../../schemas/volume/secret-references.ts';
-import type { EffectScope } from '../kernel/registry/definition.ts';
-import { readPlainRecord } from '../kernel/store/plain-records.ts';
+import type { EffectScope } from '../resources/index.ts';
+import { readPlainRecord } from '../runtime/index.ts';
 
 type StringMap = Readonly<Record<string, string>>;
 

@@ -4,11 +4,8 @@ import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { summarize } from '../kernel/dispatch/view-index.ts';
-import type { MappedWatch, ObjectName } from '../kernel/dispatch/watch.ts';
-import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import type { View } from '../kernel/store/view.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import { type ActorDefinition, type MappedWatch, type ObjectName, summarize } from '../resources/index.ts';
+import type { View, ViewEntry } from '../runtime/index.ts';
 import { podClaimsOf } from './pod-claims.ts';
 import { type StorageTable, storageTableOf, toStorageNode } from './table.ts';
 

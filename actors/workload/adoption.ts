@@ -4,13 +4,17 @@
 import type { Kind } from '../../schemas/kind.ts';
 import { controlledBy, controllerOf } from '../../schemas/owner.ts';
 import { matches } from '../../schemas/selector.ts';
-import type { ObserveScope } from '../kernel/dispatch/observation.ts';
-import { summarize } from '../kernel/dispatch/view-index.ts';
-import type { SelectorWatch } from '../kernel/dispatch/watch.ts';
-import { type DependentsOutdated, outdated, patchMetadata } from '../kernel/dispatch/writes.ts';
-import type { ActorContext } from '../kernel/registry/definition.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
 import { budgetSelector } from '../pod/disruption/observe.ts';
+import {
+  type ActorContext,
+  type DependentsOutdated,
+  type ObserveScope,
+  outdated,
+  patchMetadata,
+  type SelectorWatch,
+  summarize,
+} from '../resources/index.ts';
+import type { ViewEntry } from '../runtime/index.ts';
 
 /** The part of a summary that adoption reads. */
 export interface Adoptable {

@@ -1,6 +1,6 @@
 // The backoff that all workloads use when the API refuses to create their pods, ReplicaSets or Jobs.
 import { backOff } from '../../schemas/back-off.ts';
-import type { ObserveScope } from '../kernel/dispatch/observation.ts';
+import type { ObserveScope } from '../resources/index.ts';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 300_000;

@@ -3,7 +3,7 @@
 import type { Untyped } from '../../schemas/any.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { Admission } from '../kernel/admission/plugin.ts';
+import type { Admission } from '../resources/index.ts';
 
 /** `path` names the field that sets the number of pods. */
 export function limitReplicas(path = 'spec.replicas'): Admission {

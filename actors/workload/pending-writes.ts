@@ -1,6 +1,6 @@
 // The state in which a workload creates, scales and deletes its pods, ReplicaSets or Jobs. The pending writes are part
 // of the context. The state requests all of them on entry and again every REPEAT_MS, until the view shows them.
-import type { DerivedStates } from '../kernel/registry/derived-states.ts';
+import type { DerivedStates } from '../resources/index.ts';
 import { REPEAT_MS } from './batches.ts';
 
 /** For each effect, the parameters that cover all its pending writes. */

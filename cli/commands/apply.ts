@@ -1,6 +1,6 @@
 // `troupe apply`: creates or updates objects from manifest files.
 
-import { asApplied } from '../../actors/kernel/api/merge.ts';
+import { asApplied } from '../../actors/resources/index.ts';
 import type { Client, FieldValidation, WriteOptions } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';

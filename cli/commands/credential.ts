@@ -7,8 +7,8 @@ import { CREDENTIALS, credentialFromRecord } from '../../actors/access/credentia
 import { listKeyHolders, NEVER } from '../../actors/cluster/joining/key-holder.ts';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
 import { revocationsOf } from '../../actors/cluster/joining/revocation.ts';
-import { listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
-import { existingObjects } from '../../actors/kernel/store/same-store.ts';
+import { existingObjects } from '../../actors/cluster/same-store.ts';
+import { listPlainRecords } from '../../actors/runtime/index.ts';
 import type { ConnectedWorld } from '../../daemon/connect.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { revokeCertificates, revokeNatsCredential } from '../../daemon/rotation/revocation.ts';

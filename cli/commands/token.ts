@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander';
 import type { JoinRole, Token } from '../../actors/cluster/joining/token.ts';
-import { existingObjects } from '../../actors/kernel/store/same-store.ts';
+import { existingObjects } from '../../actors/cluster/same-store.ts';
 import type { ConnectedWorld } from '../../daemon/connect.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { createToken, deleteToken, listTokens } from '../../daemon/join/tokens.ts';

@@ -1,13 +1,13 @@
 // Checks that the object store's history is bounded and that old Secret values can be erased.
 
-import { readMark } from '../../actors/kernel/store/compaction-mark.ts';
-import { readPlainRecord } from '../../actors/kernel/store/plain-records.ts';
 import {
   clusterId,
   DEFAULT_RETENTION,
   type Retention,
+  readMark,
+  readPlainRecord,
   retentionIn,
-} from '../../actors/kernel/store/retention.ts';
+} from '../../actors/runtime/index.ts';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 

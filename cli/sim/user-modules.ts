@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, relative, resolve, sep } from 'node:path';
 import type { Jiti, TransformOptions } from 'jiti';
-import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { UsageError } from '../../daemon/usage-error.ts';
 import { type Invariant, isInvariant } from '../../lab/engine/user-invariants.ts';
 import { packageFile } from '../../messaging/system/package-files.ts';

@@ -1,6 +1,6 @@
 // The flags that limit the history of the object store and the stream of facts.
 import type { Command } from 'commander';
-import { checkedRetention, MIN_RETENTION, type Retention } from '../../actors/kernel/store/retention.ts';
+import { checkedRetention, MIN_RETENTION, type Retention } from '../../actors/runtime/index.ts';
 import { bytesOf, parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';

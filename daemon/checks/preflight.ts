@@ -1,12 +1,12 @@
 // The checks that depend on how a node is configured: runtime, routes and firewall. `doctor` prints them, and `up`
 // and `node join` run them before they start anything.
 import { join } from 'node:path';
-import type { ClusterNetworks } from '../../actors/kernel/api/node-request-handler.ts';
 import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { parseShape, SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
 import { NODE_FILE } from '../../actors/node/agent/registration/node-checkpoint.ts';
 import { cgroupDriverOf } from '../../actors/node/drivers/runtime/cri.ts';
 import { selectOciRuntimes } from '../../actors/node/drivers/runtime/oci-runtimes.ts';
+import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import { networksOf } from '../../actors/service/cluster-ranges.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';

@@ -1,9 +1,10 @@
 // Finds routes of the machine, such as those of a VPN, that overlap the pod or Service network.
-import type { ClusterNetworks } from '../../actors/kernel/api/node-request-handler.ts';
+
 import { isDefaultRoute } from '../../actors/node/agent/real/real-machine.ts';
 import { type KernelRoute, routeText } from '../../actors/node/drivers/network/foreign-routes.ts';
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { NODE_PREFIX } from '../../actors/node/effects.ts';
+import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import { overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import { type Check, type MachineProbe, missing, ok, warning } from './check.ts';
 

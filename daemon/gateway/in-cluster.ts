@@ -3,7 +3,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { connect, isIP } from 'node:net';
 import { ROOT_CA_RECORD } from '../../actors/access/service-account/root-ca.ts';
-import { plainRecord, readPlainRecord, updatePlainRecord } from '../../actors/kernel/store/plain-records.ts';
+import { plainRecord, readPlainRecord, updatePlainRecord } from '../../actors/runtime/index.ts';
 import type { Client } from '../../client/index.ts';
 import type { Message, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';

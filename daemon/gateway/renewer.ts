@@ -6,7 +6,7 @@ import {
   issueTimeAfter,
   revokedCertificatesKey,
 } from '../../actors/cluster/joining/revocation.ts';
-import { readPlainRecord } from '../../actors/kernel/store/plain-records.ts';
+import { readPlainRecord } from '../../actors/runtime/index.ts';
 import type { Gateway, Tls } from '../../gateway/index.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,6 +1,7 @@
 // Checks a joining machine against the address ranges of its cluster, which it learns with its new credential.
-import type { ClusterNetworks } from '../../actors/kernel/api/node-request-handler.ts';
+
 import { fetchClusterShape } from '../../actors/node/agent/registration/cluster-shape.ts';
+import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';

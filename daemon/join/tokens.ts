@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { type Token, type TokenSpec, tokenKey, tokenOf } from '../../actors/cluster/joining/token.ts';
 import type { SignedToken } from '../../actors/cluster/joining/trust-handler.ts';
-import { deletePlainRecord, listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
+import { deletePlainRecord, listPlainRecords } from '../../actors/runtime/index.ts';
 import { credsText, newUser } from '../../messaging/nats/trust.ts';
 import type { Bucket, Bus, Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -2,7 +2,7 @@
 // `troupe keys list` print them.
 import { CREDENTIALS, credentialFromRecord } from '../../actors/access/credentials.ts';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
-import { listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
+import { listPlainRecords } from '../../actors/runtime/index.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { type Check, warning } from '../checks/check.ts';

@@ -5,7 +5,7 @@ import type { Sealed } from '../../actors/cluster/joining/join-handler.ts';
 import { keyHolderKey, keyHolderRecord } from '../../actors/cluster/joining/key-holder.ts';
 import { type RevocationEntry, revocationsOf, revokedKey } from '../../actors/cluster/joining/revocation.ts';
 import type { SigningOptions } from '../../actors/cluster/joining/signing-options.ts';
-import { readPlainRecord, updatePlainRecord } from '../../actors/kernel/store/plain-records.ts';
+import { readPlainRecord, updatePlainRecord } from '../../actors/runtime/index.ts';
 import { asTroupeError, decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import { newSealKey, sealText } from '../../messaging/nats/trust.ts';
 import type { Message, Subscription } from '../../messaging/ports.ts';

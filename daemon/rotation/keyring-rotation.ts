@@ -1,7 +1,7 @@
 // Rotates the keys in the keyring across all key holders (decision 65). Each step starts from what the holders report,
 // so an interrupted command is finished by running it again.
 import { CREDENTIALS, credentialFromRecord, credentialState } from '../../actors/access/credentials.ts';
-import { listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
+import { listPlainRecords } from '../../actors/runtime/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KeyringKey } from '../nats-server/keyring.ts';

@@ -2,8 +2,8 @@
 // reconnect and restarts NATS servers.
 import { listKeyHolders } from '../../actors/cluster/joining/key-holder.ts';
 import { type MemberSpec, memberOf } from '../../actors/cluster/joining/member.ts';
-import { listPlainRecords } from '../../actors/kernel/store/plain-records.ts';
-import { existingObjects } from '../../actors/kernel/store/same-store.ts';
+import { existingObjects } from '../../actors/cluster/same-store.ts';
+import { listPlainRecords } from '../../actors/runtime/index.ts';
 import { decode, decodeReply, encode } from '../../messaging/envelope.ts';
 import type { Bucket, Message, World } from '../../messaging/ports.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';

@@ -3,8 +3,8 @@
 import { listKeyHolders, selectSelfIssued } from '../../actors/cluster/joining/key-holder.ts';
 import { revokedCertificatesKey, withCertificatesRevoked } from '../../actors/cluster/joining/revocation.ts';
 import type { RevocationReply } from '../../actors/cluster/joining/trust-handler.ts';
-import { updatePlainRecord } from '../../actors/kernel/store/plain-records.ts';
-import { existingObjects } from '../../actors/kernel/store/same-store.ts';
+import { existingObjects } from '../../actors/cluster/same-store.ts';
+import { updatePlainRecord } from '../../actors/runtime/index.ts';
 import type { ConnectedWorld } from '../connect.ts';
 import { requestSigner } from '../join/signer.ts';
 

@@ -7,11 +7,7 @@ import {
   signingKeyRecord,
 } from '../../actors/access/service-account/signing-key.ts';
 import { hasTokenOfKey } from '../../actors/access/service-account/token-secret.ts';
-import {
-  listPlainRecords,
-  readPlainRecord,
-  updatePlainRecord,
-} from '../../actors/kernel/store/plain-records.ts';
+import { listPlainRecords, readPlainRecord, updatePlainRecord } from '../../actors/runtime/index.ts';
 import { clientOf } from '../../client/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';

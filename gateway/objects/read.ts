@@ -1,7 +1,7 @@
 // The get and list verbs. Hosts serve the pages of a list from one snapshot, and continue tokens pass through
 // unchanged.
 
-import { encodeContinueToken, parseContinueToken } from '../../actors/kernel/api/paging.ts';
+import { encodeContinueToken, parseContinueToken } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
 import { encode, statusOf } from '../../messaging/envelope.ts';
 import type { Options } from '../../messaging/verb-options.ts';

@@ -1,7 +1,7 @@
 // The representation of objects in a response: complete, as Table rows, or metadata only. The client selects it with
 // `Accept`. For an unsupported representation the gateway returns complete objects, which every client can read.
 
-import { withImpliedManager } from '../../actors/kernel/api/ownership/update.ts';
+import { withImpliedManager } from '../../actors/resources/index.ts';
 import type { WatchEvent } from '../../client/index.ts';
 import { type Kind, listKindOf } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -2,9 +2,12 @@
 
 import { once } from 'node:events';
 import { DEFINITIONS } from '../../actors/host.ts';
-import { statechartOf } from '../../actors/kernel/inspect/statechart.ts';
-import { type ActorDefinition, DEFAULT_LIMITS } from '../../actors/kernel/registry/definition.ts';
-import { passiveMachine } from '../../actors/kernel/registry/passive.ts';
+import {
+  type ActorDefinition,
+  DEFAULT_LIMITS,
+  passiveMachine,
+  statechartOf,
+} from '../../actors/resources/index.ts';
 import { withRootCauses } from '../../dashboard/model/diagnosis.ts';
 import { familyOf, groupBy } from '../../dashboard/model/map.ts';
 import type { ActorHistory, Item, SessionInfo, Snapshot, Update } from '../../dashboard/model/protocol.ts';

@@ -1,5 +1,5 @@
 // The `request-outcomes` invariant: runs the history workload during a scenario, and checks its history afterwards.
-import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';

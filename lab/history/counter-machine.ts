@@ -1,10 +1,12 @@
 // The workload's user-defined kind: a counter. It does not deduplicate, so an event that arrives twice counts twice.
 import * as t from 'io-ts';
 import { assign, setup } from 'xstate';
-import { defineKind } from '../../actors/kernel/registry/define-kind.ts';
-import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
-import { machineTypes } from '../../actors/kernel/registry/machine-types.ts';
-import type { ObjectOf } from '../../actors/kernel/registry/user-options.ts';
+import {
+  type ActorDefinition,
+  defineKind,
+  machineTypes,
+  type ObjectOf,
+} from '../../actors/resources/index.ts';
 
 const Spec = t.type({});
 const Add = t.type({ type: t.literal('add'), writer: t.number });

@@ -1,8 +1,7 @@
 // The core of every simulation: one timeline, one network with its fault rules, the processes on it, and the trace.
 // Everything that is random derives from the seed.
-import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
-import { inNewestVersion } from '../../actors/kernel/registry/versions.ts';
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { type ActorRecord, decodeRecord, inNewestVersion } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import { idOfKey, shardOf } from '../../messaging/identity.ts';
 import {

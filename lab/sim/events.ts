@@ -1,8 +1,9 @@
 // The Kubernetes Events of a simulation. Those of agents are kept in memory instead of being sent, so that recording
 // them costs no messages and does not change the trace.
-import { EventRecorder, type EventWrite } from '../../actors/kernel/events/event-recorder.ts';
-import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
+
 import type { RecordEvent } from '../../actors/node/agent/scope.ts';
+import { EventRecorder, type EventWrite } from '../../actors/resources/index.ts';
+import { KERNEL_LIMITS } from '../../actors/runtime/index.ts';
 import { decode } from '../../messaging/envelope.ts';
 import type { World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,6 +1,6 @@
 // A production host in a simulated process.
 import { type RunningHost, type StartHostOptions, startHost } from '../../actors/host.ts';
-import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { Heal } from '../../library/fault-injection.ts';
 import type { World } from '../../messaging/ports.ts';
 import type { SimCluster } from './cluster.ts';

@@ -1,6 +1,6 @@
 // The trace of a simulation: its messages, commits and user effects as numbered steps, and a running hash of their
 // times and contents. Heartbeats count towards the hash, but are not steps.
-import type { ActorRecord } from '../../actors/kernel/store/record.ts';
+import type { ActorRecord } from '../../actors/runtime/index.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import type { Entry, Message } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';

@@ -1,7 +1,7 @@
 // The user's code in a simulation: kinds from `defineKind`, and invariants.
 import type { AnyStateNode } from 'xstate';
 import { DEFINITIONS } from '../../actors/host.ts';
-import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
 import { isPlainObject } from '../../schemas/shape.ts';
 import { invalidField } from '../engine/input-errors.ts';

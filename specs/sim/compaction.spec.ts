@@ -1,6 +1,6 @@
 // A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore a
 // deleted object.
-import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
+import { CompactedLog } from '../../actors/runtime/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { podNamed } from '../support/kernel-world.ts';
 import { replaceMethod } from './support/planting.ts';

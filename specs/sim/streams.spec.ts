@@ -2,7 +2,7 @@
 // are lost, duplicated and delayed. `SEEDS=100` runs more seeds, and `SEED=7` replays one.
 
 import { startHost } from '../../actors/host.ts';
-import { consumerOf } from '../../actors/kernel/subscriptions/subscription.ts';
+import { consumerOf } from '../../actors/machines/index.ts';
 import { clientOf } from '../../client/index.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';

@@ -1,7 +1,7 @@
 // One seeded simulation of a Job under faults. Hosts and agents crash and pause, messages and writes are lost, delayed
 // or duplicated, pods are deleted, and the Job is scaled, suspended and resumed. At every commit, active pods must not
 // exceed the parallelism, nor counted successes the real ones. In the end, each success must be counted exactly once.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Entry, Random } from '../../messaging/ports.ts';

@@ -1,6 +1,6 @@
 // One seeded simulation of node loss, host partitions, message loss and evictions. It checks its invariants at every
 // commit.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/runtime/index.ts';
 import { CLUSTER } from '../../lab/sim/trace.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Entry } from '../../messaging/ports.ts';

@@ -1,6 +1,6 @@
 // Checks a Deployment's pods at every revision: the total never exceeds the maximum, and the ready pods never drop
 // below the minimum. The spec sets the current bounds.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/runtime/index.ts';
 import type { Entry } from '../../messaging/ports.ts';
 import { conditionOf } from './heartbeat-world.ts';
 

@@ -1,12 +1,10 @@
 // A fixture for scheduling specs. Nodes and pods are API objects in a fake view, which the real scheduler code reads.
 
-import type { ActorRecord } from '../../actors/kernel/store/record.ts';
-import type { View } from '../../actors/kernel/store/view.ts';
-import type { Change } from '../../actors/kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
 import { podOutline } from '../../actors/pod/outline.ts';
 import { podInfoOf } from '../../actors/pod/scheduling/parse-pod.ts';
 import { type NodeRanking, rankNodes } from '../../actors/pod/scheduling/ranking.ts';
+import type { ActorRecord, Change, View } from '../../actors/runtime/index.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,7 +1,7 @@
 // Draws each machine as a Mermaid state diagram for the reference.
 import type { AnyStateMachine } from 'xstate';
 import { DEFINITIONS } from '../../actors/host.ts';
-import { statechartOf } from '../../actors/kernel/inspect/statechart.ts';
+import { statechartOf } from '../../actors/resources/index.ts';
 import { Database } from '../../examples/kinds/database.ts';
 import { Order } from '../../examples/kinds/order.ts';
 

@@ -1,6 +1,6 @@
 // A host and services that run users' kinds, on a manual clock.
 import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
-import { decodeRecord } from '../../actors/kernel/store/record.ts';
+import { decodeRecord } from '../../actors/runtime/index.ts';
 import type { ActorDefinition } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
 

@@ -1,6 +1,6 @@
 // One seeded simulation of a DaemonSet or StatefulSet that a client updates. Hosts crash, pause and restart, and
 // messages and writes are lost, delayed or duplicated. Subclasses define the invariants and the converged state.
-import { decodeRecord } from '../../actors/kernel/store/record.ts';
+import { decodeRecord } from '../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';

@@ -2,8 +2,8 @@
 // also paused, paused together with the NATS leader, partitioned and upgraded. Afterwards the cluster must converge:
 // each acknowledged pod exists and runs once, and no deleted pod remains.
 
-import { versionOf } from '../../actors/kernel/registry/versions.ts';
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/runtime/index.ts';
+import { versionOf } from '../../actors/runtime/store/versions.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -2,7 +2,7 @@
 // on a second `apply`.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { withLastApplied } from '../../actors/kernel/api/merge.ts';
+import { withLastApplied } from '../../actors/resources/verbs/merge.ts';
 import { decodeBody } from '../../gateway/bodies/decode.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';

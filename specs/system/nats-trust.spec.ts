@@ -6,11 +6,11 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type RunningHost, startHost } from '../../actors/host.ts';
-import { EventRecorder } from '../../actors/kernel/events/event-recorder.ts';
 import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';
 import { batchedEventSink } from '../../actors/node/agent/api/event-batches.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { EventRecorder } from '../../actors/resources/index.ts';
 import { natsChecks } from '../../cli/doctor/nats-checks.ts';
 import { clientOf } from '../../client/index.ts';
 import { realProbe } from '../../daemon/checks/probe.ts';

@@ -6,7 +6,7 @@ import { assign, createMachine, sendTo } from 'xstate';
 import { ATTEMPT_MS, ClusterLink } from '../../actors/cluster/hosting/cluster-link.ts';
 import { encodeParts, type Operation } from '../../actors/cluster/hosting/protocol.ts';
 import { relayedConsumers } from '../../actors/cluster/hosting/stream-relay.ts';
-import { consumerOf } from '../../actors/kernel/subscriptions/subscription.ts';
+import { consumerOf } from '../../actors/machines/index.ts';
 import { saveContext } from '../../daemon/context.ts';
 import {
   actorOf,

@@ -1,6 +1,6 @@
 // Two replicas of a service consume a stream of a real nats-server.
 import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
-import { consumerOf } from '../../actors/kernel/subscriptions/subscription.ts';
+import { consumerOf } from '../../actors/machines/index.ts';
 import { connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';

@@ -4,7 +4,7 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { View } from '../../kernel/store/view.ts';
+import type { View } from '../../runtime/index.ts';
 import { impersonate } from '../authentication.ts';
 import { authorize, grantFor, type PolicyHost } from '../authorizer.ts';
 import type { AccessDecision } from './request-audit.ts';

@@ -8,7 +8,7 @@ import { parseApi } from '../../../messaging/subjects.ts';
 import { userOf as userInHeader } from '../../../messaging/user-header.ts';
 import { parseUserSubject } from '../../../messaging/user-subjects.ts';
 import { ADMINISTRATOR, AUTHENTICATED } from '../../../schemas/access/user.ts';
-import type { ObservedRequest, RequestObserverHost } from '../../kernel/api/request-observer.ts';
+import type { ObservedRequest, RequestObserverHost } from '../../resources/index.ts';
 import { credentialFromRecord, credentialKey, isCredentialId, userOf } from '../credentials.ts';
 import { allowReason } from './decision.ts';
 import { auditLogOf } from './log.ts';

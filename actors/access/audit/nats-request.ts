@@ -9,10 +9,13 @@ import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import { parseOptionsHeader, READ_VERBS } from '../../kernel/api/requests.ts';
-import { withJsonBody } from '../../kernel/api/yaml-body.ts';
-import { servedKind } from '../../kernel/registry/discovery.ts';
-import type { Registry } from '../../kernel/registry/registry.ts';
+import {
+  parseOptionsHeader,
+  READ_VERBS,
+  type Registry,
+  servedKind,
+  withJsonBody,
+} from '../../resources/index.ts';
 import { permissionsFor } from '../nats-verbs.ts';
 import { ANNOTATION } from './event.ts';
 import type { AuditedRequest } from './request-audit.ts';

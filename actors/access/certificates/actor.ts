@@ -2,9 +2,7 @@
 // the certificate authority, so they sign: see daemon/gateway/signer.ts.
 import { type SigningRequest, signingRequestKind } from '../../../schemas/access/signing-request.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { statusPartOf } from '../../kernel/api/status-writes.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { passiveMachine } from '../../kernel/registry/passive.ts';
+import { defineKind, passiveMachine, statusPartOf } from '../../resources/index.ts';
 import { signingRequestAdmission } from './admission.ts';
 
 const HOUR_MS = 3_600_000;

@@ -12,13 +12,13 @@ import { groupOf } from '../../../schemas/kind.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { invalid } from '../../../schemas/validate.ts';
-import { forbidden } from '../../kernel/admission/objects.ts';
 import {
   type Admission,
   type AdmissionHost,
   type AdmissionRequest,
+  forbidden,
   WEBHOOK_ORDER,
-} from '../../kernel/admission/plugin.ts';
+} from '../../resources/index.ts';
 import { grantFor, waitForCurrentView } from '../authorizer.ts';
 
 type Request = AdmissionRequest<SigningRequest>;

@@ -4,7 +4,7 @@
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import type { View } from '../../kernel/store/view.ts';
+import type { View } from '../../runtime/index.ts';
 import { referencedKeys } from './references.ts';
 
 const CLAIMS = 'persistentvolumeclaims';

@@ -7,7 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { isTooDeep } from '../../../schemas/validate.ts';
-import { applyDocument } from '../../kernel/api/merge.ts';
+import { applyDocument } from '../../resources/index.ts';
 import { forbidden } from './errors.ts';
 
 /** Labels in the Kubernetes domains that a kubelet may set. */

@@ -2,9 +2,8 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { claimNameOf } from '../../../schemas/pod/volume-claims.ts';
-import type { NodeApiRequest } from '../../kernel/api/node-rules.ts';
-import { notFound } from '../../kernel/api/verbs.ts';
-import type { View } from '../../kernel/store/view.ts';
+import { type NodeApiRequest, notFound } from '../../resources/index.ts';
+import type { View } from '../../runtime/index.ts';
 import { PROVISIONAL_VOLUME, serviceAccountNameOf } from '../service-account/automount.ts';
 import { tokenSpecOf } from '../service-account/token-request.ts';
 import { forbidden, noRelationship, verbForbidden } from './errors.ts';

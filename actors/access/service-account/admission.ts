@@ -6,9 +6,8 @@ import type { VolumeMount } from '../../../schemas/pod/container.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import { DEFAULT_ACCOUNT, type ServiceAccount } from '../../../schemas/service-account.ts';
-import { findObject } from '../../kernel/admission/objects.ts';
-import type { AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
-import type { View } from '../../kernel/store/view.ts';
+import { type AdmissionPlugin, type AdmissionRequest, findObject } from '../../resources/index.ts';
+import type { View } from '../../runtime/index.ts';
 import {
   addAutomount,
   isAutomounted,

@@ -4,9 +4,8 @@ import { keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { DEFAULT_ACCOUNT, ROOT_CA, serviceAccountKind } from '../../../schemas/service-account.ts';
-import type { Watch } from '../../kernel/dispatch/watch.ts';
-import { createObject, type Write } from '../../kernel/dispatch/writes.ts';
-import type { View } from '../../kernel/store/view.ts';
+import { createObject, type Watch, type Write } from '../../resources/index.ts';
+import type { View } from '../../runtime/index.ts';
 import { ROOT_CA_RECORD, rootCaOf } from './root-ca.ts';
 
 export const DEFAULTS_WATCHES: readonly Watch<KubeObject>[] = [

@@ -1,7 +1,7 @@
 // The record in which gateways publish the certificate authority of the Kubernetes API. A cluster without it has
 // never served that API, so its pods get no token volume.
 import { keyOf } from '../../../messaging/identity.ts';
-import type { View } from '../../kernel/store/view.ts';
+import type { View } from '../../runtime/index.ts';
 
 export const ROOT_CA_RECORD = { plural: 'authorities', namespace: '', name: 'api' };
 const KEY = keyOf(ROOT_CA_RECORD);

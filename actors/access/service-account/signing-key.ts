@@ -5,10 +5,14 @@ import type { JWK, KeyLike } from 'jose';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { VerbHost } from '../../kernel/registry/definition.ts';
-import { plainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
-import type { RecordOf } from '../../kernel/store/record.ts';
-import type { View } from '../../kernel/store/view.ts';
+import type { VerbHost } from '../../resources/index.ts';
+import {
+  plainRecord,
+  type RecordOf,
+  readPlainRecord,
+  type View,
+  writePlainRecord,
+} from '../../runtime/index.ts';
 
 export const ALGORITHM = 'ES256';
 export const SIGNING_KEY_RECORD = { plural: 'signingkeys', namespace: '', name: 'serviceaccounts' } as const;

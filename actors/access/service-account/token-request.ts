@@ -10,8 +10,7 @@ import {
   tokenRequestSpec,
 } from '../../../schemas/service-account.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { notFound } from '../../kernel/api/verbs.ts';
-import type { KindVerb } from '../../kernel/registry/definition.ts';
+import { type KindVerb, notFound } from '../../resources/index.ts';
 import { AUTOMOUNT_SECONDS, serviceAccountNameOf } from './automount.ts';
 import type { TokenHost } from './signing-key.ts';
 import { currentObject, ISSUER, nameAndUid, signToken, type TokenBinding } from './tokens.ts';

@@ -7,7 +7,7 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { readPlainRecord } from '../../kernel/store/plain-records.ts';
+import { readPlainRecord } from '../../runtime/index.ts';
 import { ALGORITHM, ensureSigningKey, keyIdOf, readSigningKey, type TokenHost } from './signing-key.ts';
 
 /** The issuer of all tokens, and the audience of those that the API accepts. */

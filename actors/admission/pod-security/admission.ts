@@ -7,9 +7,14 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { invalid } from '../../../schemas/validate.ts';
-import { findObject, forbidden } from '../../kernel/admission/objects.ts';
-import type { AdmissionHost, AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
+import {
+  type AdmissionHost,
+  type AdmissionPlugin,
+  type AdmissionRequest,
+  findObject,
+  forbidden,
+  summarize,
+} from '../../resources/index.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
 import {
   allContainers,

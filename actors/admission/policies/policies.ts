@@ -17,18 +17,18 @@ import { detailsOf, qualifiedName } from '../../../schemas/qualified-resource.ts
 import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
-import { findObject } from '../../kernel/admission/objects.ts';
-import { paced } from '../../kernel/admission/pacing.ts';
 import {
+  type ActorDefinition,
   type AdmissionHost,
   type AdmissionPlugin,
   type AdmissionRequest,
+  findObject,
+  paced,
+  passiveActor,
+  summarize,
   WEBHOOK_ORDER,
-} from '../../kernel/admission/plugin.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { ActorDefinition } from '../../kernel/registry/definition.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+} from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import { authorizerFor } from '../authorizer-variable.ts';
 import { matchedVersion, matchesSelectors } from '../matching.ts';
 import { sortedEntriesIn } from '../namespaced.ts';

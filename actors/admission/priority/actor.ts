@@ -1,6 +1,6 @@
 // The PriorityClass actor. It is passive and only stores a priority value.
 import { PRIORITY_API_VERSION, priorityClassKind, SYSTEM_CLASSES } from '../../../schemas/priority-class.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
+import { passiveActor } from '../../resources/index.ts';
 
 export const PriorityClass = passiveActor(priorityClassKind);
 

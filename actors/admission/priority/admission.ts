@@ -4,8 +4,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { PriorityClass } from '../../../schemas/priority-class.ts';
-import { findObject } from '../../kernel/admission/objects.ts';
-import type { AdmissionHost, AdmissionRequest } from '../../kernel/admission/plugin.ts';
+import { type AdmissionHost, type AdmissionRequest, findObject } from '../../resources/index.ts';
 
 const PLURAL = 'priorityclasses';
 const POLICIES: ReadonlySet<unknown> = new Set(['PreemptLowerPriority', 'Never']);

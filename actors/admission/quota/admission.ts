@@ -5,8 +5,12 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { ResourceQuota } from '../../../schemas/resource-quota.ts';
-import { forbidden } from '../../kernel/admission/objects.ts';
-import type { AdmissionHost, AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
+import {
+  type AdmissionHost,
+  type AdmissionPlugin,
+  type AdmissionRequest,
+  forbidden,
+} from '../../resources/index.ts';
 import { type Amounts, increase } from '../amounts.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
 import type { QuotaReserve, ReserveAnswer } from './events.ts';

@@ -1,6 +1,6 @@
 // State machine of a ResourceQuota. It grants reservations that fit, and later replaces them with counted usage.
 import { assign, setup } from 'xstate';
-import { machineTypes } from '../../kernel/registry/machine-types.ts';
+import { machineTypes } from '../../resources/index.ts';
 import type { QuotaEvent } from './events.ts';
 import { decideReservation, type QuotaContext } from './ledger.ts';
 

@@ -1,9 +1,7 @@
 // Counts the objects that a ResourceQuota limits, and finds the reservations that the count makes obsolete.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import { POSTPONE_MS } from '../../kernel/dispatch/reconciler.ts';
-import type { SourceWatch } from '../../kernel/dispatch/watch.ts';
+import { type ObserveScope, POSTPONE_MS, type SourceWatch } from '../../resources/index.ts';
 import { entriesIn } from '../namespaced.ts';
 import type { QuotaEvent } from './events.ts';
 import type { QuotaContext, Reservation } from './ledger.ts';

@@ -15,9 +15,8 @@ import {
 } from '../../../schemas/resource-quota.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { View } from '../../kernel/store/view.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { summarize } from '../../resources/index.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
 import { type Amounts, podTotal, sum } from '../amounts.ts';
 import { entriesIn } from '../namespaced.ts';
 

@@ -11,10 +11,8 @@ import type { Untyped } from '../../../schemas/any.ts';
 import { type ClientConfig, HTTPS_PORT } from '../../../schemas/extension/client-config.ts';
 import type { Node } from '../../../schemas/node.ts';
 import { type Backend, backendsOf, noBackend, noEndpoints } from '../../../schemas/service/backends.ts';
-import type { AdmissionHost } from '../../kernel/admission/plugin.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { View } from '../../kernel/store/view.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { type AdmissionHost, summarize } from '../../resources/index.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
 
 export type ExtensionCaller = Pick<AdmissionHost, 'world' | 'view' | 'cluster'>;
 type ServiceReference = NonNullable<ClientConfig['service']>;

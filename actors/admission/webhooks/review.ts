@@ -5,7 +5,7 @@ import { ADMINISTRATOR, serviceAccountUser, type UserInfo } from '../../../schem
 import { ERRORS, type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import { converted, groupOf, type Kind, resourceOf, versionOf } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { AdmissionRequest } from '../../kernel/admission/plugin.ts';
+import type { AdmissionRequest } from '../../resources/index.ts';
 
 const OPTIONS = { CREATE: 'CreateOptions', UPDATE: 'UpdateOptions', DELETE: 'DeleteOptions' } as const;
 /**

@@ -14,18 +14,18 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { jsonPatch } from '../../../schemas/patch/json-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
-import { decodeMutated } from '../../kernel/admission/chain.ts';
-import { paced } from '../../kernel/admission/pacing.ts';
 import {
+  type ActorDefinition,
   type AdmissionHost,
   type AdmissionPlugin,
   type AdmissionRequest,
+  decodeMutated,
+  paced,
+  passiveActor,
+  summarize,
   WEBHOOK_ORDER,
-} from '../../kernel/admission/plugin.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { ActorDefinition } from '../../kernel/registry/definition.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+} from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import { authorizerFor } from '../authorizer-variable.ts';
 import { matchedVersion, matchesConditions, matchesSelectors } from '../matching.ts';
 import { parseJsonQuietly, sendReview, simulatedBackendReason } from './call.ts';

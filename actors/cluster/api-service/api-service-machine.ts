@@ -2,7 +2,7 @@
 import * as t from 'io-ts';
 import { assign, setup } from 'xstate';
 import type { APIService } from '../../../schemas/extension/api-service.ts';
-import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { effect, machineTypes } from '../../resources/index.ts';
 
 export const ApiServiceChecked = t.type({
   type: t.literal('apiservice.checked'),

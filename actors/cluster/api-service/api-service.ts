@@ -9,9 +9,8 @@ import { serviceKind } from '../../../schemas/service/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { METRICS_VERSION } from '../../../schemas/usage.ts';
 import { callServer, type ExtensionCaller, simulatedBackendReason } from '../../admission/webhooks/call.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { defineKind, summarize } from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import { ApiServiceChecked, type Availability, apiServiceMachine } from './api-service-machine.ts';
 
 const CHECK_MS = 30_000;

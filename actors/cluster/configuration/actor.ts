@@ -8,8 +8,7 @@ import {
   fillToken,
   TOKEN_SECRET_WATCHES,
 } from '../../access/service-account/token-secret.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
+import { defineKind, passiveActor } from '../../resources/index.ts';
 import { secretMachine } from './secret-machine.ts';
 
 export const ConfigMap = passiveActor(configMapKind);

@@ -2,7 +2,7 @@
 
 import { setup } from 'xstate';
 import type { Secret } from '../../../schemas/secret.ts';
-import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { effect, machineTypes } from '../../resources/index.ts';
 
 export const secretMachine = setup({
   types: machineTypes<{ object: Secret }, { type: 'token.missing' }>(),

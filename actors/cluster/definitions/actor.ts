@@ -13,13 +13,14 @@ import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import { deleteObject, writeObjects } from '../../kernel/dispatch/writes.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import type { EffectScope } from '../../kernel/registry/definition.ts';
-import { hasHost } from '../../kernel/registry/hosted.ts';
-import type { View } from '../../kernel/store/view.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import {
+  defineKind,
+  deleteObject,
+  type EffectScope,
+  summarize,
+  writeObjects,
+} from '../../resources/index.ts';
+import { hasHost, type View, type ViewEntry } from '../../runtime/index.ts';
 import { definitionMachine } from './machine.ts';
 
 const namesSummary = summarize(({ record }: ViewEntry<Definition>) => {

@@ -13,19 +13,23 @@ import { RoleBinding } from '../../access/roles.ts';
 import { ADMISSION_POLICIES } from '../../admission/policies/policies.ts';
 import { ResourceQuota } from '../../admission/quota/actor.ts';
 import { WEBHOOK_CONFIGURATIONS } from '../../admission/webhooks/webhooks.ts';
-import { WAKE } from '../../kernel/activation/decide.ts';
-import { Host } from '../../kernel/host.ts';
-import type { HostOptions } from '../../kernel/host-options.ts';
-import { checkRelease } from '../../kernel/lifecycle/check-release.ts';
-import { KERNEL_LIMITS, resolveLimits } from '../../kernel/limits.ts';
-import type { ActorDefinition } from '../../kernel/registry/definition.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
-import { Router } from '../../kernel/sharding/router.ts';
-import { backlogLimits } from '../../kernel/store/backlog.ts';
-import { CompactedLog } from '../../kernel/store/compacted-log.ts';
-import { openBuckets } from '../../kernel/store/host-buckets.ts';
-import { View } from '../../kernel/store/view.ts';
-import { checkSubscriptions, startSubscriptions } from '../../kernel/subscriptions/subscriber.ts';
+import { checkSubscriptions, startSubscriptions, WAKE } from '../../machines/index.ts';
+import {
+  type ActorDefinition,
+  checkRelease,
+  Host,
+  type HostOptions,
+  passiveActor,
+} from '../../resources/index.ts';
+import {
+  backlogLimits,
+  CompactedLog,
+  KERNEL_LIMITS,
+  openBuckets,
+  Router,
+  resolveLimits,
+  View,
+} from '../../runtime/index.ts';
 import { garbageCollection } from '../garbage-collector.ts';
 import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
 import { registerCustomKinds } from './registration.ts';

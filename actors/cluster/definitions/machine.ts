@@ -4,7 +4,7 @@
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { CustomResourceDefinition } from '../../../schemas/custom/definition.ts';
-import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { effect, machineTypes } from '../../resources/index.ts';
 
 export interface DefinitionContext {
   readonly object: CustomResourceDefinition;

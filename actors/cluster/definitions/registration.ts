@@ -4,9 +4,7 @@ import { customKind, storagePlural } from '../../../schemas/custom/custom-kind.t
 import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import type { Kind, KubeObject } from '../../../schemas/kind.ts';
 import type { ExtensionCaller } from '../../admission/webhooks/call.ts';
-import type { Host } from '../../kernel/host.ts';
-import type { ActorDefinition } from '../../kernel/registry/definition.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
+import { type ActorDefinition, type Host, passiveActor } from '../../resources/index.ts';
 import { withConversion } from './conversion.ts';
 
 export function registerCustomKinds(host: ExtensionCaller & Pick<Host, 'registry' | 'hostedKind'>): void {

@@ -2,8 +2,7 @@
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkKind, type ServiceGrant } from '../../access/service-grant.ts';
-import type { Host } from '../../kernel/host.ts';
-import type { ActorDefinition } from '../../kernel/registry/definition.ts';
+import type { ActorDefinition, Host } from '../../resources/index.ts';
 
 /** A service with a limited credential. Handlers get undefined in its place for an administrator. */
 export interface Caller {

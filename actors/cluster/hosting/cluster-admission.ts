@@ -5,18 +5,19 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { checkNamespace } from '../../access/service-grant.ts';
-import { type PendingRequest, runPhase } from '../../kernel/admission/chain.ts';
 import {
   type Admission,
   type AdmissionPlugin,
   type AdmissionRequest,
   type CommitListener,
+  checkCreation,
+  checkDepth,
+  type Host,
+  type PendingRequest,
+  runPhase,
   WEBHOOK_ORDER,
-} from '../../kernel/admission/plugin.ts';
-import { checkCreation } from '../../kernel/api/creation.ts';
-import { checkDepth } from '../../kernel/api/verbs.ts';
-import type { Host } from '../../kernel/host.ts';
-import { decodeRecord } from '../../kernel/store/record.ts';
+} from '../../resources/index.ts';
+import { decodeRecord } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import type { ClusterLink } from './cluster-link.ts';
 import type { Part } from './protocol.ts';

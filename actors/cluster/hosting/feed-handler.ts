@@ -7,9 +7,8 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { allowsKind, allowsNamespace, checkKind, checkNamespace } from '../../access/service-grant.ts';
-import type { Host } from '../../kernel/host.ts';
-import { readStorePage } from '../../kernel/store/store-page.ts';
-import { type Change, ViewEntry } from '../../kernel/store/view-entry.ts';
+import { type Host, readStorePage } from '../../resources/index.ts';
+import { type Change, ViewEntry } from '../../runtime/index.ts';
 import type { Caller } from './caller.ts';
 import {
   batchBytes,

@@ -1,7 +1,7 @@
 // The source of a service's view: the records of the kinds that it follows, in the order of their revisions. The
 // cluster's hosts filter them, so no other record reaches the service.
 import type { Entry, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
-import type { LogEvent } from '../../kernel/store/compacted-log.ts';
+import type { LogEvent } from '../../runtime/index.ts';
 import { ATTEMPT_MS, type ClusterLink } from './cluster-link.ts';
 import { entryOfPart, type FeedPosition, type FeedRequest, POLL_MS } from './protocol.ts';
 

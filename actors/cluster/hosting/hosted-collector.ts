@@ -1,9 +1,7 @@
 // Garbage collection for the kinds that services host. An object's owners and dependents can be of any kind, and a
 // service follows only a few. So the cluster's hosts apply the rule, and send the resulting write to the actor.
 import { idOfKey, shardOf } from '../../../messaging/identity.ts';
-import type { SharedRule } from '../../kernel/dispatch/observation.ts';
-import { type Processed, WorkQueue } from '../../kernel/dispatch/work-queue.ts';
-import type { Host } from '../../kernel/host.ts';
+import { type Host, type Processed, type SharedRule, WorkQueue } from '../../resources/index.ts';
 
 /** Every host checks again until the write is visible, so a shard can change owner in between. */
 const RECHECK_MS = 1_000;

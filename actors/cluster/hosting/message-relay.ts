@@ -18,15 +18,16 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
 import { allowsKind, checkKind, checkNamespace, checkPublish } from '../../access/service-grant.ts';
-import { CHILD_QUARANTINED } from '../../kernel/activation/decide.ts';
-import { checkCreation } from '../../kernel/api/creation.ts';
-import { apiOptionsOf, parseOptionsHeader } from '../../kernel/api/requests.ts';
-import { checkKindSize } from '../../kernel/api/sizes.ts';
-import { checkDepth } from '../../kernel/api/verbs.ts';
-import type { Host } from '../../kernel/host.ts';
-import { READ } from '../../kernel/outbox/decide-outbox.ts';
-import { RELEASE } from '../../kernel/outbox/replies.ts';
-import { unknownKind } from '../../kernel/registry/discovery.ts';
+import { CHILD_QUARANTINED, READ, RELEASE } from '../../machines/index.ts';
+import {
+  apiOptionsOf,
+  checkCreation,
+  checkDepth,
+  checkKindSize,
+  type Host,
+  parseOptionsHeader,
+  unknownKind,
+} from '../../resources/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import type { Part, RelayedMessage } from './protocol.ts';
 

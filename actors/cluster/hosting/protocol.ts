@@ -4,8 +4,7 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ServiceGrant } from '../../access/service-grant.ts';
-import type { ClusterSettings } from '../../kernel/store/cluster-record.ts';
-import type { IdleSummaryJson } from '../../kernel/store/idle.ts';
+import type { ClusterSettings, IdleSummaryJson } from '../../runtime/index.ts';
 
 export type Operation =
   | 'open'

@@ -5,14 +5,22 @@ import type { World } from '../../../messaging/ports.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
-import { ownedKinds, reconciledKinds, watchedKinds } from '../../kernel/dispatch/related-kinds.ts';
-import { resolveLimits } from '../../kernel/limits.ts';
-import type { ActorDefinition } from '../../kernel/registry/definition.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
-import { backlogLimits } from '../../kernel/store/backlog.ts';
-import { type OpenBuckets, type OpenBucketsOptions, openBuckets } from '../../kernel/store/host-buckets.ts';
-import { View } from '../../kernel/store/view.ts';
-import { pluralOf } from '../../kernel/store/view-entry.ts';
+import {
+  type ActorDefinition,
+  ownedKinds,
+  passiveActor,
+  reconciledKinds,
+  watchedKinds,
+} from '../../resources/index.ts';
+import {
+  backlogLimits,
+  type OpenBuckets,
+  type OpenBucketsOptions,
+  openBuckets,
+  pluralOf,
+  resolveLimits,
+  View,
+} from '../../runtime/index.ts';
 import { clusterAdmission } from './cluster-admission.ts';
 import { ClusterLink } from './cluster-link.ts';
 import { Feed } from './feed.ts';

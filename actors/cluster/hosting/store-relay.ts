@@ -12,9 +12,8 @@ import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
 import { activeCredential } from '../../access/credentials.ts';
 import { checkKind, checkNamespace } from '../../access/service-grant.ts';
-import { checkDepth } from '../../kernel/api/verbs.ts';
-import type { Host } from '../../kernel/host.ts';
-import { decodeRecord } from '../../kernel/store/record.ts';
+import { checkDepth, type Host } from '../../resources/index.ts';
+import { decodeRecord } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import { encodeParts, entryPart, type Part, POLL_MS, type StoreRequest } from './protocol.ts';
 

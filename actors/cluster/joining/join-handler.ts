@@ -5,9 +5,13 @@ import { asTroupeError, decode, encode, respondError } from '../../../messaging/
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseJoin, parseRenewal } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { isHostResponding } from '../../kernel/sharding/unique-name.ts';
-import { readPlainRecord, updatePlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
-import type { RecordOf } from '../../kernel/store/record.ts';
+import {
+  isHostResponding,
+  type RecordOf,
+  readPlainRecord,
+  updatePlainRecord,
+  writePlainRecord,
+} from '../../runtime/index.ts';
 import { serveAddressedRequests } from './first-responder.ts';
 import { NEVER } from './key-holder.ts';
 import {

@@ -9,9 +9,9 @@ import {
   deletePlainRecord,
   listPlainRecords,
   plainRecord,
+  type RecordOf,
   updatePlainRecord,
-} from '../../kernel/store/plain-records.ts';
-import type { RecordOf } from '../../kernel/store/record.ts';
+} from '../../runtime/index.ts';
 import { revokedKey, withRevoked } from './revocation.ts';
 import type { SigningOptions } from './signing-options.ts';
 

@@ -7,8 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { plainRecord } from '../../kernel/store/plain-records.ts';
-import type { RecordOf } from '../../kernel/store/record.ts';
+import { plainRecord, type RecordOf } from '../../runtime/index.ts';
 import type { JoinRole, TokenSpec } from './token.ts';
 
 export type MemberSpec = {

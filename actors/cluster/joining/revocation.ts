@@ -4,8 +4,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { plainRecord } from '../../kernel/store/plain-records.ts';
-import type { RecordOf } from '../../kernel/store/record.ts';
+import { plainRecord, type RecordOf } from '../../runtime/index.ts';
 import type { MemberSpec } from './member.ts';
 
 export interface RevocationEntry {

@@ -1,7 +1,7 @@
 // Revokes a credential: first in the cluster's revocation list, then on every NATS server. A revocation that fails
 // midway can be retried.
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
-import { updatePlainRecord } from '../../kernel/store/plain-records.ts';
+import { updatePlainRecord } from '../../runtime/index.ts';
 import {
   type Revocable,
   type RevocationEntry,

@@ -5,8 +5,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { plainRecord } from '../../kernel/store/plain-records.ts';
-import type { RecordOf } from '../../kernel/store/record.ts';
+import { plainRecord, type RecordOf } from '../../runtime/index.ts';
 
 export type JoinRole = 'node' | 'host';
 

@@ -11,7 +11,7 @@ import {
   credentialKey,
   isCredentialId,
 } from '../../access/credentials.ts';
-import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../kernel/store/plain-records.ts';
+import { deletePlainRecord, readPlainRecord, writePlainRecord } from '../../runtime/index.ts';
 import { serveAddressedRequests } from './first-responder.ts';
 import { NEVER, revokeSelfIssued, type SelfIssuedSelector } from './key-holder.ts';
 import { memberKey, memberOf, readTokenRequest } from './member.ts';

@@ -6,7 +6,7 @@
 import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-budget.ts';
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import type { BudgetPodCount, DisruptionReply, DisruptionRequest } from './events.ts';
 
 interface EvictionGrant {

@@ -8,7 +8,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
+import { effect, eventOf, kernelEffect } from '../../resources/index.ts';
 import {
   type BudgetContext,
   budgetTotals,

@@ -15,10 +15,14 @@ import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
 import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
-import type { SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
-import type { View } from '../../kernel/store/view.ts';
+import {
+  type ObserveScope,
+  type SelectorWatch,
+  summarize,
+  ViewIndex,
+  type Watch,
+} from '../../resources/index.ts';
+import type { View } from '../../runtime/index.ts';
 import { type BudgetContext, type ControllerScale, expectedPodCount } from './budget.ts';
 import type { BudgetPodCount } from './events.ts';
 

@@ -3,7 +3,7 @@
 //
 // The result `pod.unplaced` means that no node fits. Its `asked` holds the nodes' rejections, and `helpedBy` the
 // queueing hints.
-import type { View } from '../../kernel/store/view.ts';
+import type { View } from '../../runtime/index.ts';
 import type { SchedulingDecision } from '../events.ts';
 import type { NodeTable } from '../node-table.ts';
 import { planPreemption, retainedNomination } from '../preemption.ts';

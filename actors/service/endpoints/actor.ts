@@ -1,9 +1,8 @@
 // The Endpoints kind, whose actor manages the EndpointSlices of its Service, and the EndpointSlice kind.
 import { endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import { endpointsKind } from '../../../schemas/service/endpoints.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
-import { renameStates } from '../../kernel/registry/rename-states.ts';
+import { renameStates } from '../../machines/index.ts';
+import { defineKind, passiveActor } from '../../resources/index.ts';
 import { endpointsMachine, stateFor } from './machine.ts';
 import { observeBackends, WATCHES } from './observe.ts';
 

@@ -1,7 +1,6 @@
 // State machine of an Endpoint set. It lists the pods that its Service selects, and publishes them as EndpointSlices.
 import { enqueueActions, setup } from 'xstate';
-import { derivedStates } from '../../kernel/registry/derived-states.ts';
-import { kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { type BackendsObserved, type EndpointsContext, planEndpoints } from './plan.ts';
 
 function hasReadyAddresses({ object: { subsets = [] } }: EndpointsContext): boolean {

@@ -13,13 +13,18 @@ import {
 } from '../../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
-import type { MappedWatch, ReferenceWatch, SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
-import { deleteObject, outdated } from '../../kernel/dispatch/writes.ts';
-import { stateOf } from '../../kernel/store/record.ts';
-import type { View } from '../../kernel/store/view.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import {
+  deleteObject,
+  type MappedWatch,
+  type ObserveScope,
+  outdated,
+  type ReferenceWatch,
+  type SelectorWatch,
+  summarize,
+  ViewIndex,
+  type Watch,
+} from '../../resources/index.ts';
+import { stateOf, type View, type ViewEntry } from '../../runtime/index.ts';
 import { backendOf } from '../backend.ts';
 import { ENDPOINTS_MANAGED_BY, MIRRORING_CONTROLLER, SLICE_CONTROLLER } from '../desired.ts';
 import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';

@@ -4,9 +4,8 @@ import { sameJson } from '../../../schemas/same-json.ts';
 import { type EndpointSlice, endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
-import { generatedName } from '../../kernel/api/naming.ts';
-import { createObject, deleteObject, type Write } from '../../kernel/dispatch/writes.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { createObject, deleteObject, generatedName, type Write } from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import type { Backend } from '../backend.ts';
 import {
   endpointsFor,

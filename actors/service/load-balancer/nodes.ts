@@ -2,9 +2,9 @@
 
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { LOAD_BALANCERS_UNAVAILABLE, type Node } from '../../../schemas/node.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { isPodReady } from '../../pod/disruption/observe.ts';
+import { summarize } from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 
 /** The Kubernetes label that excludes a node from load balancers. */
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';

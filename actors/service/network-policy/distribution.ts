@@ -4,8 +4,8 @@ import { asTroupeError, encode, respondError } from '../../../messaging/envelope
 import { fromToken, idOfKey } from '../../../messaging/identity.ts';
 import type { Message, Timer } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { SourceHost } from '../../kernel/dispatch/watch.ts';
-import type { Change } from '../../kernel/store/view-entry.ts';
+import type { SourceHost } from '../../resources/index.ts';
+import type { Change } from '../../runtime/index.ts';
 import { endpointOf, POLICIES, resolvePolicies } from './resolve.ts';
 
 /** Changes within this time share one notification. It grows with the cluster, because every node responds. */

@@ -10,10 +10,9 @@ import type { Allowance, Isolation, NodePolicies, Span } from '../../../schemas/
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { entriesIn, sortedEntriesIn } from '../../admission/namespaced.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { View } from '../../kernel/store/view.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { gatewayAddress } from '../../node/drivers/network/gateway.ts';
+import { summarize } from '../../resources/index.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
 import { blockSpans, includes, merged, spansOf } from './spans.ts';
 
 export const POLICIES = 'networkpolicies';

@@ -1,7 +1,7 @@
 // Defines the PersistentVolumeClaim kind from its machine, events, effects and status.
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { defineKind } from '../../resources/index.ts';
 import { admitClaimResize, admitDefaultStorageClass } from './admission.ts';
 import { claimEffects } from './effects.ts';
 import { ClaimEvent } from './events.ts';

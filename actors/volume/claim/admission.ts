@@ -6,8 +6,8 @@ import { compareQuantities } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import { defaultStorageClassOf } from '../../../schemas/volume/storage-class.ts';
-import type { AdmissionHost, AdmissionRequest } from '../../kernel/admission/plugin.ts';
-import { readPlainRecord } from '../../kernel/store/plain-records.ts';
+import type { AdmissionHost, AdmissionRequest } from '../../resources/index.ts';
+import { readPlainRecord } from '../../runtime/index.ts';
 
 /** Equivalent of Kubernetes' DefaultStorageClass admission plugin. */
 export function admitDefaultStorageClass(

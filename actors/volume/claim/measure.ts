@@ -3,9 +3,7 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { nodeEpoch } from '../../kernel/api/node-rules.ts';
-import { notFound } from '../../kernel/api/verbs.ts';
-import type { KindVerb } from '../../kernel/registry/definition.ts';
+import { type KindVerb, nodeEpoch, notFound } from '../../resources/index.ts';
 import { storageTableOf } from '../table.ts';
 
 /** Timeout for the node's reply. It is short, since a user is waiting. */

@@ -12,7 +12,7 @@ import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
-import type { Unstamped } from '../../kernel/registry/machine-types.ts';
+import type { Unstamped } from '../../resources/index.ts';
 import { volumeMismatch } from '../fit.ts';
 import { SELECTED_NODE } from '../pod-claims.ts';
 import { isExternalProvisioner } from '../sidecars.ts';

@@ -7,8 +7,7 @@
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { EventDetails } from '../../kernel/registry/definition.ts';
-import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
+import { type EventDetails, effect, eventOf } from '../../resources/index.ts';
 import {
   CLAIM_PROTECTION,
   isBeingDeleted,

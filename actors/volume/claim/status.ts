@@ -3,7 +3,7 @@
 // Stored names: `has` holds the capacity and access modes of the bound volume, and `waitsForRoomSince` is the time
 // since which a file system resize has been pending.
 import { timestamp } from '../../../schemas/time.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import type { ClaimContext } from './machine.ts';
 
 export function claimStatus({ value, context }: State<ClaimContext>): Record<string, unknown> {

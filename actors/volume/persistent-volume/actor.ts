@@ -1,7 +1,7 @@
 // Defines the PersistentVolume kind from its machine, events, effects and status.
 
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { defineKind } from '../../resources/index.ts';
 import { preserveClaimRef } from './admission.ts';
 import { volumeEffects } from './effects.ts';
 import { VolumeEvent } from './events.ts';

@@ -1,7 +1,7 @@
 // Admission of PersistentVolume updates. Restores the `claimRef` if a client clears it while the claim still uses the
 // volume, so that no other claim can bind it. Kubernetes also rebinds such a volume to its claim.
-import type { AdmissionHost, AdmissionRequest } from '../../kernel/admission/plugin.ts';
-import { readPlainRecord } from '../../kernel/store/plain-records.ts';
+import type { AdmissionHost, AdmissionRequest } from '../../resources/index.ts';
+import { readPlainRecord } from '../../runtime/index.ts';
 import type { ClaimContext } from '../claim/machine.ts';
 import { volumeNameFor } from '../claim/object.ts';
 import { claimKey } from '../pod-claims.ts';

@@ -10,8 +10,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { EventDetails } from '../../kernel/registry/definition.ts';
-import { effect, eventOf, kernelEffect, type Unstamped } from '../../kernel/registry/machine-types.ts';
+import { type EventDetails, effect, eventOf, kernelEffect, type Unstamped } from '../../resources/index.ts';
 import {
   isBeingDeleted,
   isProtectedBy,

@@ -3,7 +3,7 @@
 // Events: `volume.look` verifies the claim in the store, `volume.nodesGone` reports nodes that are out of service, and
 // `volume.nodesBack` recreated ones.
 
-import type { Unstamped } from '../../kernel/registry/machine-types.ts';
+import type { Unstamped } from '../../resources/index.ts';
 import { claimKey } from '../pod-claims.ts';
 import type { CachedVolume, StorageTable } from '../table.ts';
 import { needsAttacherStep, observeAttachments } from './attacher.ts';

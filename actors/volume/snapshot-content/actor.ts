@@ -1,7 +1,7 @@
 // Defines the VolumeSnapshotContent kind from its machine, events, effects and status.
 
 import { snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { defineKind } from '../../resources/index.ts';
 import { contentReconciliation } from '../snapshot/observe.ts';
 import { contentEffects } from './effects.ts';
 import { ContentEvent } from './events.ts';

@@ -9,8 +9,7 @@ import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
-import type { EventDetails } from '../../kernel/registry/definition.ts';
-import { effect, eventOf, type Unstamped } from '../../kernel/registry/machine-types.ts';
+import { type EventDetails, effect, eventOf, type Unstamped } from '../../resources/index.ts';
 import {
   CONTENT_PROTECTION,
   isBeingDeleted,

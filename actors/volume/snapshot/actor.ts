@@ -1,7 +1,7 @@
 // Defines the VolumeSnapshot kind from its machine, events, effects and status.
 
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { defineKind } from '../../resources/index.ts';
 import { snapshotEffects } from './effects.ts';
 import { SnapshotEvent } from './events.ts';
 import { snapshotMachine } from './machine.ts';

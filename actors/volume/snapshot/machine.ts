@@ -10,7 +10,7 @@ import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
-import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
+import { effect, eventOf } from '../../resources/index.ts';
 import type { PendingReason } from '../claim/events.ts';
 import {
   isBeingDeleted,

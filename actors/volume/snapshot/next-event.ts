@@ -9,7 +9,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { isDefaultSnapshotClass, type SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
-import type { Unstamped } from '../../kernel/registry/machine-types.ts';
+import type { Unstamped } from '../../resources/index.ts';
 import type { PendingReason } from '../claim/events.ts';
 import { isBeingDeleted } from '../finalizers.ts';
 import { claimKey } from '../pod-claims.ts';

@@ -3,7 +3,7 @@
 // Stored names: `seen` is the content's last observed status, and `waits` is the reason why the snapshot is pending.
 import { formatBytes } from '../../../schemas/quantity.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import type { SnapshotContext } from './machine.ts';
 
 export function snapshotStatus({ context }: State<SnapshotContext>): Record<string, unknown> {

@@ -1,6 +1,6 @@
 // The HorizontalPodAutoscaler kind. It reads its metrics periodically, and immediately when its spec changes.
 import { autoscalerKind } from '../../../schemas/autoscaler/kind.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { defineKind } from '../../resources/index.ts';
 import { measure, rescale, SERVED_KINDS } from './effects.ts';
 import { AutoscalerEvent } from './events.ts';
 import { autoscalerMachine } from './machine.ts';

@@ -4,10 +4,7 @@ import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.t
 import { hasCode } from '../../../schemas/errors.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { entriesIn } from '../../admission/namespaced.ts';
-import { replicasPatch, scaleOf } from '../../kernel/api/scale.ts';
-import { notFound } from '../../kernel/api/verbs.ts';
-import { readModel } from '../../kernel/dispatch/read-model.ts';
-import type { EffectScope } from '../../kernel/registry/definition.ts';
+import { type EffectScope, notFound, readModel, replicasPatch, scaleOf } from '../../resources/index.ts';
 import type { AutoscalerEvent, Rescale } from './events.ts';
 import { readMetrics } from './metrics.ts';
 

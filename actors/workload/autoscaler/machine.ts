@@ -4,7 +4,7 @@ import { enqueueActions, setup } from 'xstate';
 import type { AutoscalerStatus } from '../../../schemas/autoscaler/spec.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { effect, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { withChange } from './behavior.ts';
 import type { AutoscalerEvent, Failure, Rescale } from './events.ts';
 import { type AutoscalerContext, planAutoscale, withConditions } from './plan.ts';

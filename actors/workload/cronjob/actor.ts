@@ -3,8 +3,8 @@
 // `madeFor` is the stored scheduled time of the most recent Job.
 
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { renameStates } from '../../kernel/registry/rename-states.ts';
+import { renameStates } from '../../machines/index.ts';
+import { defineKind } from '../../resources/index.ts';
 import { limitReplicas, timestamp } from '../toolkit.ts';
 import { cronJobEffects } from './effects.ts';
 import { CronMessage } from './events.ts';

@@ -7,7 +7,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { neverFires } from '../../../schemas/workload/schedule.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { effect, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { derivedStates, pendingWrites, recordRefusal, setDeadline } from '../toolkit.ts';
 import type { CronEvent } from './events.ts';
 import { type CronContext, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';

@@ -3,9 +3,8 @@
 // The fit `bars` means that a node must not have a pod of the DaemonSet.
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import type { SourceWatch } from '../../kernel/dispatch/watch.ts';
 import { nodeTableOf } from '../../pod/node-table.ts';
+import type { ObserveScope, SourceWatch } from '../../resources/index.ts';
 import type { NodeFit } from '../revisioned-set/events.ts';
 import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
 import { type DaemonContext, strategy } from './plan.ts';

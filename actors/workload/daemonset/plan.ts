@@ -9,7 +9,7 @@
 
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
-import { generatedName } from '../../kernel/api/naming.ts';
+import { generatedName } from '../../resources/index.ts';
 import type { NodeFit, ObservedPod, PodsObserved } from '../revisioned-set/events.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
 import type { ControllerStrategy } from '../revisioned-set/machine.ts';

@@ -2,7 +2,7 @@
 //
 // `tally` holds the stored node counts.
 import type { DaemonSetStatus } from '../../../schemas/workload/daemon-set.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import type { DaemonContext } from './plan.ts';
 
 export function daemonStatus({ context }: State<DaemonContext>): DaemonSetStatus {

@@ -2,8 +2,8 @@
 
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { renameStates } from '../../kernel/registry/rename-states.ts';
+import { renameStates } from '../../machines/index.ts';
+import { defineKind } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
 import { deploymentEffects } from './effects.ts';
 import { DeploymentMessage } from './events.ts';

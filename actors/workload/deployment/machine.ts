@@ -9,8 +9,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { derivedStates } from '../../kernel/registry/derived-states.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { derivedStates, effect, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { recordRefusal } from '../back-off.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';

@@ -11,11 +11,8 @@ import {
   REVISION,
   userAnnotationsOf,
 } from '../../../schemas/workload/well-known-keys.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
-import { stateOf } from '../../kernel/store/record.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { type DependentsOutdated, type ObserveScope, summarize } from '../../resources/index.ts';
+import { stateOf, type ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
 import type { SetContext } from '../replicaset/plan.ts';

@@ -3,7 +3,7 @@
 // `sums` holds the stored pod counts over all ReplicaSets, and its `wanted` is their desired replicas.
 import { timestamp } from '../../../schemas/time.ts';
 import type { DeploymentStatus } from '../../../schemas/workload/deployment.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import type { DeploymentContext } from './plan.ts';
 
 export function deploymentStatus({ context }: State<DeploymentContext>): DeploymentStatus {

@@ -2,8 +2,8 @@
 
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
-import { renameStates } from '../../kernel/registry/rename-states.ts';
+import { renameStates } from '../../machines/index.ts';
+import { defineKind } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
 import { jobEffects } from './effects.ts';
 import { JobMessage } from './events.ts';

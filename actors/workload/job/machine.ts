@@ -10,8 +10,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { withGeneratedSelector } from '../../../schemas/workload/job.ts';
-import { derivedStates } from '../../kernel/registry/derived-states.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { derivedStates, effect, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
 import { setDeadline } from '../deadline.ts';

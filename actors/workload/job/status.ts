@@ -4,7 +4,7 @@
 import { timestamp } from '../../../schemas/time.ts';
 import { formatIndexes } from '../../../schemas/workload/index-ranges.ts';
 import type { JobStatus } from '../../../schemas/workload/job.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import { finishedCondition } from './conditions.ts';
 import type { JobContext } from './plan.ts';
 

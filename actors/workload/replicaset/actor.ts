@@ -4,8 +4,8 @@
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
-import { defineKind, type KindOptions } from '../../kernel/registry/define-kind.ts';
-import { renameStates } from '../../kernel/registry/rename-states.ts';
+import { renameStates } from '../../machines/index.ts';
+import { defineKind, type KindOptions } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
 import { createWorkloadPods, deleteWorkloadPods, podFromTemplate } from '../pods.ts';
 import { SetMessage } from './events.ts';

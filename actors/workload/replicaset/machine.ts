@@ -6,8 +6,7 @@
 // created.
 
 import { assign, enqueueActions, setup } from 'xstate';
-import { derivedStates } from '../../kernel/registry/derived-states.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import { derivedStates, effect, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';

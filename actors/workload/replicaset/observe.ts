@@ -7,11 +7,13 @@ import { controllerOf } from '../../../schemas/owner.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import { controlledEntries } from '../../kernel/dispatch/relations.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import {
+  controlledEntries,
+  type DependentsOutdated,
+  type ObserveScope,
+  summarize,
+} from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import { Adoption } from '../adoption.ts';
 import { retryDelayMs } from '../back-off.ts';
 import type { SetCounted } from './events.ts';

@@ -10,7 +10,7 @@
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
-import { generatedName } from '../../kernel/api/naming.ts';
+import { generatedName } from '../../resources/index.ts';
 import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
 import type { ObservedReplica, SetCounted } from './events.ts';
 

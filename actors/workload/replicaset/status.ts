@@ -3,7 +3,7 @@
 // `tally` holds the stored pod counts.
 import { timestamp } from '../../../schemas/time.ts';
 import type { ReplicaSetStatus } from '../../../schemas/workload/replica-set.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import type { SetContext } from './plan.ts';
 
 export function buildReplicaSetStatus({ context }: State<SetContext>): ReplicaSetStatus {

@@ -3,7 +3,7 @@
 
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
-import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
+import type { DependentsOutdated } from '../../resources/index.ts';
 
 const ObservedPod = t.type(
   {

@@ -8,16 +8,16 @@ import {
   controllerRevisionKind,
 } from '../../../schemas/workload/controller-revision.ts';
 import { userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
-import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
-import { summarize } from '../../kernel/dispatch/view-index.ts';
 import {
   createObject,
   type DependentsOutdated,
   deleteObject,
+  type ObserveScope,
   outdated,
-} from '../../kernel/dispatch/writes.ts';
-import { passiveActor } from '../../kernel/registry/passive.ts';
-import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+  passiveActor,
+  summarize,
+} from '../../resources/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import { stableText } from '../deployment/template.ts';
 import { hashLabel, revisionName } from './hash.ts';
 import type { ControllerContext } from './plan.ts';

@@ -6,15 +6,15 @@
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
 import type { AnyType } from '../../../schemas/any.ts';
-import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { renameStates } from '../../machines/index.ts';
 import {
+  derivedStates,
   effect,
   kernelEffects,
   machineTypes,
   type WithContext,
-} from '../../kernel/registry/machine-types.ts';
-import { renameStates } from '../../kernel/registry/rename-states.ts';
-import type { RecordUpgrade } from '../../kernel/store/record.ts';
+} from '../../resources/index.ts';
+import type { RecordUpgrade } from '../../runtime/index.ts';
 import { recordRefusal } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedEntries } from '../pods.ts';

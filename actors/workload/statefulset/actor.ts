@@ -1,8 +1,8 @@
 // Defines the StatefulSet kind from its plan, effects and status.
 
 import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
-import type { State } from '../../kernel/activation/step.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import type { State } from '../../machines/index.ts';
+import { defineKind } from '../../resources/index.ts';
 import { limitReplicas } from '../limits.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
 import { controllerMachine, controllerUpgrade } from '../revisioned-set/machine.ts';

@@ -2,7 +2,7 @@
 //
 // `tally` holds the stored pod counts, and `current` is the template of the last completed rollout.
 import type { StatefulSetStatus } from '../../../schemas/workload/stateful-set.ts';
-import type { State } from '../../kernel/activation/step.ts';
+import type { State } from '../../machines/index.ts';
 import { revisionName } from '../revisioned-set/hash.ts';
 import type { StatefulContext } from './plan.ts';
 

@@ -1,9 +1,8 @@
 // Implements the scenario engine's LabWorld on the lab's machines. `parts` are the roles of a machine. Among the leased
 // faults, `cut` is a network partition, `slow` is delay and packet loss, and `freeze` pauses one process.
-import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
-import { preferredHost } from '../../../actors/kernel/sharding/shards.ts';
-import { View } from '../../../actors/kernel/store/view.ts';
+
 import { LABEL } from '../../../actors/node/agent/scope.ts';
+import { KERNEL_LIMITS, preferredHost, View } from '../../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../../client/index.ts';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { idOfKey, shardOf } from '../../../messaging/identity.ts';

@@ -3,9 +3,8 @@
 // real agent in seeds that test the kernel and the Pod actor. The containers, fences and counters that survive a crash
 // are in the Machine.
 
-import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
-import { Router } from '../../../actors/kernel/sharding/router.ts';
 import { podRequestsOf } from '../../../actors/pod/requests.ts';
+import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Message, Subscription, Timer } from '../../../messaging/ports.ts';

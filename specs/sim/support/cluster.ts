@@ -1,6 +1,6 @@
 // A simulated cluster for testing Troupe's kernel, with the size, clients and faults of a swarm, and Troupe's own
 // invariants.
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
 import { Scheduler } from '../../../lab/engine/scheduler.ts';
 import type { StepWorld } from '../../../lab/engine/world.ts';
 import { SimCluster } from '../../../lab/sim/cluster.ts';

@@ -1,8 +1,9 @@
 // The invariants that must hold in every simulation, under any fault. They are checked at every commit, when a node
 // accepts a request, when a write is acknowledged, or after all faults are healed. A failed check ends the simulation,
 // and never throws into the code under test.
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
 import type { AcknowledgedWrite } from '../../../lab/sim/process.ts';
 import { NO_ENTRY } from '../../../messaging/buckets.ts';
 import type { Entry } from '../../../messaging/ports.ts';

@@ -1,6 +1,6 @@
 // Invariants of node names: the Node's record grants its name to one machine at a time, a machine that never held the
 // name starts no pod, and no two nodes have the same pod CIDR.
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
 import type { NodeNameGrant } from '../../../schemas/protocols/node-holder.ts';
 import type { Committed } from './invariants.ts';
 import type { CheckedNode } from './nodes.ts';

@@ -3,8 +3,8 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { startHost } from '../../../actors/host.ts';
-import { outcomesAtRevision } from '../../../actors/kernel/store/outcomes.ts';
-import { decodeRecord } from '../../../actors/kernel/store/record.ts';
+import { decodeRecord } from '../../../actors/runtime/index.ts';
+import { outcomesAtRevision } from '../../../actors/runtime/ledger/outcomes.ts';
 import { clientOf } from '../../../client/index.ts';
 import { actorOf, askActor, defineKind, effect } from '../../../index.ts';
 import { add, Ledger } from '../../support/ledger.ts';

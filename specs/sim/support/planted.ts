@@ -2,18 +2,18 @@
 // agent, and must be detected within a stated number of seeds. None needs a hook in production code: it wraps a port,
 // or temporarily replaces one method of a class.
 
-import { Activation } from '../../../actors/kernel/activation/activation.ts';
-import { CachedRecord } from '../../../actors/kernel/activation/cached-record.ts';
-import type { Decision } from '../../../actors/kernel/activation/decide.ts';
-import { Fences } from '../../../actors/kernel/activation/fences.ts';
-import { Host } from '../../../actors/kernel/host.ts';
-import { HostMembership } from '../../../actors/kernel/sharding/host-membership.ts';
-import { Shards } from '../../../actors/kernel/sharding/shards.ts';
-import { Deadlines } from '../../../actors/kernel/timers/deadlines.ts';
-import { Timers } from '../../../actors/kernel/timers/timers.ts';
+import type { Decision } from '../../../actors/machines/decisions/decide.ts';
 import { PodWorkers } from '../../../actors/node/agent/pod/pod-workers.ts';
 import { PodWorker } from '../../../actors/node/agent/pod/worker.ts';
 import { ClusterReferences } from '../../../actors/node/agent/references/cluster.ts';
+import { Host } from '../../../actors/resources/index.ts';
+import { Activation } from '../../../actors/runtime/activation/activation.ts';
+import { CachedRecord } from '../../../actors/runtime/activation/cached-record.ts';
+import { Fences } from '../../../actors/runtime/activation/fences.ts';
+import { HostMembership } from '../../../actors/runtime/sharding/host-membership.ts';
+import { Shards } from '../../../actors/runtime/sharding/shards.ts';
+import { Deadlines } from '../../../actors/runtime/timers/deadlines.ts';
+import { Timers } from '../../../actors/runtime/timers/timers.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';

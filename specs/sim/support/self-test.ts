@@ -1,7 +1,7 @@
 // Runs one seed against Troupe itself, with random workloads, user steps and faults of most types. It checks client
 // watches, request outcomes, and the kernel's invariants at every commit. The cluster must converge after any
 // combination of faults.
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
 import { Order } from '../../../examples/kinds/order.ts';
 import { hasCondition } from '../../../lab/engine/objects.ts';
 import { runScenario } from '../../../lab/engine/run.ts';

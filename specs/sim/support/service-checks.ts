@@ -3,12 +3,12 @@
 // Service shares an IP or node port with another.
 
 import { decode, encode } from 'dns-packet';
-import type { ActorRecord, RecordOf } from '../../../actors/kernel/store/record.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
 import { compileServiceRoutes } from '../../../actors/node/agent/network/proxy/compile.ts';
 import { RouteTable } from '../../../actors/node/agent/network/proxy/route-table.ts';
 import { ServiceTable } from '../../../actors/node/agent/network/services/table.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../actors/node/ports/proxy.ts';
+import type { ActorRecord, RecordOf } from '../../../actors/runtime/index.ts';
 import {
   ALLOCATION_PLURALS,
   type AllocationPlural,

@@ -2,7 +2,7 @@
 // volume, and a retained volume is never deleted. They check the stored records and what the machines provision, delete
 // and run.
 
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
 import type { VolumeContext } from '../../../actors/volume/persistent-volume/machine.ts';
 import { claimKey, podClaimsOf } from '../../../actors/volume/pod-claims.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

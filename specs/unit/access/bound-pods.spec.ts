@@ -3,8 +3,8 @@
 
 import { BoundPods } from '../../../actors/access/node-authorizer/bound-pods.ts';
 import { referencedKeys } from '../../../actors/access/node-authorizer/references.ts';
-import type { View } from '../../../actors/kernel/store/view.ts';
 import { podOutline } from '../../../actors/pod/outline.ts';
+import type { View } from '../../../actors/runtime/index.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { credentialKey, credentialRecord } from '../../../actors/access/credentials.ts';
 import { memberKey, memberRecord } from '../../../actors/cluster/joining/member.ts';
 import { issueTimeAfter, withCertificatesRevoked } from '../../../actors/cluster/joining/revocation.ts';
-import { writePlainRecord } from '../../../actors/kernel/store/plain-records.ts';
+import { writePlainRecord } from '../../../actors/runtime/index.ts';
 import { issueApiCertificates } from '../../../daemon/gateway/certificates.ts';
 import { clientCheck } from '../../../daemon/gateway/renewer.ts';
 import { certificateWarnings, credentialWarnings } from '../../../daemon/rotation/expiry.ts';

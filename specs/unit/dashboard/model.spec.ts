@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { createMachine } from 'xstate';
 import { DEFINITIONS } from '../../../actors/host.ts';
-import { statechartOf } from '../../../actors/kernel/inspect/statechart.ts';
+import { statechartOf } from '../../../actors/resources/index.ts';
 import { layoutStatechart } from '../../../dashboard/app/chart-layout.ts';
 import {
   conversationLines,

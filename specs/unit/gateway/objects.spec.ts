@@ -1,7 +1,7 @@
 // Object requests over HTTPS, as kubectl sends them: the responses and the stored result.
 
 import { gunzipSync } from 'node:zlib';
-import { Pager } from '../../../actors/kernel/api/paging.ts';
+import { Pager } from '../../../actors/resources/api/paging.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 

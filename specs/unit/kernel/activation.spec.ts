@@ -1,7 +1,6 @@
 // Activations under faults: lost replies, stale owners, full mailboxes and machines that throw. The specs use a counter
 // actor and a manual clock.
-import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
-import { Router } from '../../../actors/kernel/sharding/router.ts';
+import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
 import { asTroupeError, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,7 +1,7 @@
 // The write hooks of 0.2.0 keep working, and no built-in kind uses them.
 import { DEFINITIONS } from '../../../actors/host.ts';
-import { withCurrentHooks } from '../../../actors/kernel/registry/convert-hooks.ts';
-import { passiveActor } from '../../../actors/kernel/registry/passive.ts';
+import { passiveActor } from '../../../actors/resources/index.ts';
+import { withCurrentHooks } from '../../../actors/resources/registry/convert-hooks.ts';
 import { defineActor, startCluster, TroupeError } from '../../../index.ts';
 import { objectOf } from '../../../schemas/object.ts';
 import { anything } from '../../../schemas/scalars.ts';

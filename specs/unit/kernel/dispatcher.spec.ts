@@ -1,8 +1,6 @@
 // The change dispatcher: which actors reconcile after a change, on which host, and what happens when one throws.
 import { assign, setup } from 'xstate';
-import { summarize } from '../../../actors/kernel/dispatch/view-index.ts';
-import { defineKind } from '../../../actors/kernel/registry/define-kind.ts';
-import { machineTypes } from '../../../actors/kernel/registry/machine-types.ts';
+import { defineKind, machineTypes, summarize } from '../../../actors/resources/index.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';

@@ -1,7 +1,7 @@
-import { EventRecorder } from '../../../actors/kernel/events/event-recorder.ts';
 import { AgentClient } from '../../../actors/node/agent/api/agent-client.ts';
 import { batchedEventSink } from '../../../actors/node/agent/api/event-batches.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
+import { EventRecorder } from '../../../actors/resources/index.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';

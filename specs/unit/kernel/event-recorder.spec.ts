@@ -1,4 +1,5 @@
-import { bucketEventSink, EventRecorder } from '../../../actors/kernel/events/event-recorder.ts';
+import { bucketEventSink } from '../../../actors/resources/events/event-recorder.ts';
+import { EventRecorder } from '../../../actors/resources/index.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';

@@ -1,7 +1,7 @@
 // Each request has exactly one outcome, even if its attempts are lost, delayed or duplicated, or hosts crash.
 import * as t from 'io-ts';
 import { assign, createMachine } from 'xstate';
-import { MAX_KEYS, OUTCOME_WINDOW_MS } from '../../../actors/kernel/store/outcomes.ts';
+import { MAX_KEYS, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
 import { defineKind, startCluster } from '../../../index.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';

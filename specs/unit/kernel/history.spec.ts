@@ -1,6 +1,6 @@
 // Historical reads: compared with recorded lists, at the edge of the retention window, and with invalid options.
 
-import { diffOf } from '../../../actors/kernel/history/diff.ts';
+import { diffOf } from '../../../actors/resources/history/diff.ts';
 import type { ObjectList } from '../../../client/types.ts';
 import { startCluster } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';

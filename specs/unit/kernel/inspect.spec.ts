@@ -3,7 +3,7 @@ import * as t from 'io-ts';
 import { type Client, defineKind, startCluster } from 'troupe';
 import { assign, createMachine } from 'xstate';
 import { DEFINITIONS } from '../../../actors/host.ts';
-import { statechartOf } from '../../../actors/kernel/inspect/statechart.ts';
+import { statechartOf } from '../../../actors/resources/index.ts';
 import { clientOf } from '../../../client/index.ts';
 import { Order } from '../../../examples/kinds/order.ts';
 import { idOfKey } from '../../../messaging/identity.ts';

@@ -1,5 +1,6 @@
 // Merge patches and the three-way merge of apply.
-import { applyDocument, LAST_APPLIED, withLastApplied } from '../../../actors/kernel/api/merge.ts';
+import { applyDocument } from '../../../actors/resources/index.ts';
+import { LAST_APPLIED, withLastApplied } from '../../../actors/resources/verbs/merge.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';

@@ -1,5 +1,5 @@
 // Writes during a rolling upgrade from a release without numbered writes and typed patches.
-import { OUTCOME_WINDOW_MS } from '../../../actors/kernel/store/outcomes.ts';
+import { OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';

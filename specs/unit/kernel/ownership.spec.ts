@@ -1,7 +1,7 @@
 // Server-side apply. The expected results are those of kube-apiserver 1.34 for the same input.
-import { serverSideApply } from '../../../actors/kernel/api/ownership/apply.ts';
-import { withManagedFields } from '../../../actors/kernel/api/ownership/managed-fields.ts';
-import { managedAfterUpdate } from '../../../actors/kernel/api/ownership/update.ts';
+import { serverSideApply } from '../../../actors/resources/verbs/ownership/apply.ts';
+import { withManagedFields } from '../../../actors/resources/verbs/ownership/managed-fields.ts';
+import { managedAfterUpdate } from '../../../actors/resources/verbs/ownership/update.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 

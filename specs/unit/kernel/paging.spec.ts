@@ -1,5 +1,5 @@
 // A paged list is one snapshot and takes linear time. Lists and watches honour resource versions.
-import { ViewEntry } from '../../../actors/kernel/store/view-entry.ts';
+import { ViewEntry } from '../../../actors/runtime/index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { apiWorld, configMap, secret } from '../../support/api-world.ts';

@@ -1,8 +1,8 @@
 // The deprecated names of public options keep working.
-import { KERNEL_LIMITS, resolveLimits } from '../../../actors/kernel/limits.ts';
-import { Registry } from '../../../actors/kernel/registry/registry.ts';
-import { userScope } from '../../../actors/kernel/registry/user-scope.ts';
-import { RENAMED_LIMITS } from '../../../actors/kernel/renamed.ts';
+
+import { RENAMED_LIMITS, Registry } from '../../../actors/resources/index.ts';
+import { userScope } from '../../../actors/resources/kinds/user-scope.ts';
+import { KERNEL_LIMITS, resolveLimits } from '../../../actors/runtime/index.ts';
 import { checkClusterOptions } from '../../../library/cluster-options.ts';
 import { counterKind } from '../../support/counter.ts';
 import { ScriptedApi } from '../client/scripted-api.ts';

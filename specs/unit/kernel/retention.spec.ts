@@ -1,9 +1,13 @@
 // Which entries the compactor removes and keeps, and how the retention policy is set.
 import type { StartHostOptions } from '../../../actors/host.ts';
-import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
-import { advanceMark, readMark } from '../../../actors/kernel/store/compaction-mark.ts';
-import { plainRecord, writePlainRecord } from '../../../actors/kernel/store/plain-records.ts';
-import { clusterId } from '../../../actors/kernel/store/retention.ts';
+import {
+  CompactedLog,
+  clusterId,
+  plainRecord,
+  readMark,
+  writePlainRecord,
+} from '../../../actors/runtime/index.ts';
+import { advanceMark } from '../../../actors/runtime/store/compaction-mark.ts';
 import { retentionChecks } from '../../../cli/doctor/retention-checks.ts';
 import { parseHistoryRetention } from '../../../cli/up/retention-flags.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';

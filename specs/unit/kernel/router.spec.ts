@@ -1,6 +1,5 @@
 // The router's retries and timeouts. They use elapsed time, so changes to the wall clock do not affect them.
-import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
-import { Router } from '../../../actors/kernel/sharding/router.ts';
+import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,5 +1,5 @@
 // Shard ownership with several hosts: when a host joins, leaves, crashes or is partitioned.
-import { preferredHost } from '../../../actors/kernel/sharding/shards.ts';
+import { preferredHost } from '../../../actors/runtime/index.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 const SHARDS = 64;

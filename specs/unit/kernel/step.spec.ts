@@ -1,6 +1,6 @@
 // Pins the behaviour of the xstate version in use that step.ts relies on.
 import { assign, setup } from 'xstate';
-import { Stepper } from '../../../actors/kernel/activation/step.ts';
+import { Stepper } from '../../../actors/machines/index.ts';
 
 interface Context {
   readonly n: number;

@@ -1,6 +1,6 @@
 // How the NATS API resolves and validates a stream request before it forwards it to a node.
 
-import { resolveStreamTarget } from '../../../actors/kernel/api/streams.ts';
+import { resolveStreamTarget } from '../../../actors/pod/stream-target.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 
 function pod(containers: readonly string[], more: object = {}, annotations?: Record<string, string>): Pod {

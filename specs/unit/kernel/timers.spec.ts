@@ -1,5 +1,5 @@
-import { BacklogDelay } from '../../../actors/kernel/timers/backlog-delay.ts';
-import { Timers } from '../../../actors/kernel/timers/timers.ts';
+import { BacklogDelay } from '../../../actors/runtime/timers/backlog-delay.ts';
+import { Timers } from '../../../actors/runtime/timers/timers.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 function fixture() {

@@ -1,5 +1,4 @@
-import type { View } from '../../../actors/kernel/store/view.ts';
-import { isChangeOf } from '../../../actors/kernel/store/view-entry.ts';
+import { isChangeOf, type View } from '../../../actors/runtime/index.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 
 /** Never called: tsc checks it. */

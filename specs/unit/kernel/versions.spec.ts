@@ -1,9 +1,9 @@
 // A rolling upgrade, with hosts of two record versions side by side. The newer host writes the old version until all
 // hosts can read the new one. The older host never touches a record of the new version.
 import { assign, setup } from 'xstate';
-import type { ActorDefinition } from '../../../actors/kernel/registry/definition.ts';
-import { downgradeRecord, upgradeRecord, versionOf } from '../../../actors/kernel/registry/versions.ts';
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
+import { downgradeRecord, upgradeRecord, versionOf } from '../../../actors/runtime/store/versions.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,9 +1,6 @@
 // A host whose view lags while the store removes entries: its watches end with 410, and its lists stay consistent.
 
-import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
-import { plainRecord } from '../../../actors/kernel/store/plain-records.ts';
-import { encodeRecord } from '../../../actors/kernel/store/record.ts';
-import { View } from '../../../actors/kernel/store/view.ts';
+import { CompactedLog, encodeRecord, plainRecord, View } from '../../../actors/runtime/index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { apiWorld, configMap, secret } from '../../support/api-world.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';

@@ -1,5 +1,5 @@
 // The view: loading a large bucket, ignoring invalid records, and notifying listeners.
-import { View } from '../../../actors/kernel/store/view.ts';
+import { View } from '../../../actors/runtime/index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';

@@ -1,4 +1,4 @@
-import { EventBatch } from '../../../actors/kernel/api/watch-events.ts';
+import { EventBatch } from '../../../actors/resources/api/watch-events.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 /** The batches that the first watcher receives for three changes, 10 ms apart. */

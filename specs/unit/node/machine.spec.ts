@@ -1,6 +1,8 @@
 // The Node state machine as a graph: every state is reachable and deletable. Also covers how events change conditions,
 // taints and evictions.
-import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../actors/machines/index.ts';
+import type { Step } from '../../../actors/machines/xstate/step.ts';
 import type { NodeContext } from '../../../actors/node/context.ts';
 import { nodeMachine } from '../../../actors/node/machine.ts';
 import { nodeStatus } from '../../../actors/node/status.ts';

@@ -1,6 +1,8 @@
 // Which machine holds a node name: the first one, until its heartbeats stop. Also covers the resulting Events and that
 // the epoch only increases.
-import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../actors/machines/index.ts';
+import type { Step } from '../../../actors/machines/xstate/step.ts';
 import { nodeActor } from '../../../actors/node/actor.ts';
 import type { NodeContext } from '../../../actors/node/context.ts';
 import { isContested, NAME_CONFLICT_MS } from '../../../actors/node/holder.ts';

@@ -1,5 +1,7 @@
 // The Pod state machine as a graph: every state is reachable, can be deleted, and cannot get stuck.
-import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../actors/machines/index.ts';
+import type { Step } from '../../../actors/machines/xstate/step.ts';
 import { podMachine } from '../../../actors/pod/machine.ts';
 
 const object = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w', uid: 'u' }, spec: {} };

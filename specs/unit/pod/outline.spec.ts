@@ -1,9 +1,9 @@
 import { startCluster } from 'troupe';
 import { referencedKeys } from '../../../actors/access/node-authorizer/references.ts';
-import { outlineIn, withOutline } from '../../../actors/kernel/store/outline.ts';
-import { decodeRecord, encodeRecord } from '../../../actors/kernel/store/record.ts';
 import { podOutline } from '../../../actors/pod/outline.ts';
 import { podRequestsOf } from '../../../actors/pod/requests.ts';
+import { decodeRecord, encodeRecord } from '../../../actors/runtime/index.ts';
+import { outlineIn, withOutline } from '../../../actors/runtime/store/outline.ts';
 import { podClaimsOf } from '../../../actors/volume/pod-claims.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';

@@ -1,4 +1,4 @@
-import { downgradeRecord, upgradeRecord } from '../../../actors/kernel/registry/versions.ts';
+import { downgradeRecord, upgradeRecord } from '../../../actors/runtime/store/versions.ts';
 import { Pod } from '../../../actors/pod/actor.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 

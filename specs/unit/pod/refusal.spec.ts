@@ -1,6 +1,8 @@
 // A node's refusal unbinds a pod only if it answers the latest run request. A late refusal could unbind a pod that is
 // already running, and make it run twice.
-import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../actors/machines/index.ts';
+import type { Step } from '../../../actors/machines/xstate/step.ts';
 import { podMachine } from '../../../actors/pod/machine.ts';
 
 const object = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w', uid: 'u' }, spec: {} };

@@ -1,7 +1,7 @@
 // The Pod actor's reply to a node's status report.
 
-import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { Pod } from '../../../actors/pod/actor.ts';
+import type { ActorRecord } from '../../../actors/runtime/index.ts';
 
 const record = {
   object: { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w', uid: 'u' }, spec: { nodeName: 'n1' } },

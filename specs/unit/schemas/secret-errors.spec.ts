@@ -1,7 +1,7 @@
 // Errors from parsing a manifest do not quote its values, in the message or in a cause.
 import { inspect } from 'node:util';
 import fc from 'fast-check';
-import { withJsonBody } from '../../../actors/kernel/api/yaml-body.ts';
+import { withJsonBody } from '../../../actors/resources/index.ts';
 import { identifyObject } from '../../../client/target.ts';
 import { decodeBody } from '../../../gateway/bodies/decode.ts';
 import { decode } from '../../../messaging/envelope.ts';

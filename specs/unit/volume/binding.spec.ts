@@ -1,5 +1,5 @@
 // Binding of claims and volumes by Kubernetes' rules. A volume is bound to one claim only.
-import { decodeRecord, encodeRecord } from '../../../actors/kernel/store/record.ts';
+import { decodeRecord, encodeRecord } from '../../../actors/runtime/index.ts';
 import { decodeReply, encode } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,6 +1,8 @@
 // The state machines of claims, volumes, snapshots and snapshot contents as graphs: every state is reachable and can be
 // deleted.
-import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../actors/machines/index.ts';
+import type { Step } from '../../../actors/machines/xstate/step.ts';
 import { claimMachine } from '../../../actors/volume/claim/machine.ts';
 import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.ts';
 import { snapshotMachine } from '../../../actors/volume/snapshot/machine.ts';

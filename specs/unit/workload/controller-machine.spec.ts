@@ -1,6 +1,8 @@
 // The state machine of DaemonSets and StatefulSets as a graph, and its effects: each pod is requested once, with a
 // back-off after a refusal and a retry after a timeout.
-import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../actors/machines/index.ts';
+import type { Step } from '../../../actors/machines/xstate/step.ts';
 import type { ObservedPod } from '../../../actors/workload/revisioned-set/events.ts';
 import { templateHash } from '../../../actors/workload/revisioned-set/hash.ts';
 import { StatefulSet } from '../../../actors/workload/statefulset/actor.ts';

@@ -1,5 +1,5 @@
 // The plan that a Job derives from its observed pods, and the states of its machine.
-import { Stepper } from '../../../actors/kernel/activation/step.ts';
+import { Stepper } from '../../../actors/machines/index.ts';
 import type { JobObserved, ObservedJobPod } from '../../../actors/workload/job/events.ts';
 import { jobMachine } from '../../../actors/workload/job/machine.ts';
 import { type JobContext, needsJobUpdate, planJob } from '../../../actors/workload/job/plan.ts';

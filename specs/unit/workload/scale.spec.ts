@@ -1,7 +1,7 @@
 // The `scale` verb on a host that may be stale.
 
-import { scale } from '../../../actors/kernel/api/scale.ts';
-import type { Host } from '../../../actors/kernel/host.ts';
+import { scale } from '../../../actors/resources/api/scale.ts';
+import type { Host } from '../../../actors/resources/index.ts';
 
 test('a host that was disconnected refuses a queued scale request, which may be outdated', async () => {
   const routed: unknown[] = [];

@@ -3,8 +3,7 @@
 import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
-import type { EventSink, EventWrite } from '../../../kernel/events/event-recorder.ts';
-import { MAX_EVENT_BATCH } from '../../../kernel/events/node-events.ts';
+import { type EventSink, type EventWrite, MAX_EVENT_BATCH } from '../../../resources/index.ts';
 import type { AgentClient } from './agent-client.ts';
 
 /** How long an Event waits for others. */

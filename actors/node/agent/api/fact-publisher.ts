@@ -3,7 +3,7 @@
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { cloudEvent } from '../../../kernel/events/facts.ts';
+import { cloudEvent } from '../../../runtime/index.ts';
 import type { AgentClient } from './agent-client.ts';
 
 interface FactData {

@@ -1,5 +1,5 @@
 // Guards of the container machine. Each is a pure function of the context and one event.
-import { eventOf } from '../../../kernel/registry/machine-types.ts';
+import { eventOf } from '../../../resources/index.ts';
 import { asObservationEvent, type ContainerContext, type ContainerEvent, wantsRestart } from './run.ts';
 
 interface GuardArgs {

@@ -3,7 +3,7 @@
 // the back-off reason replaces it.
 
 import { backOff } from '../../../../schemas/back-off.ts';
-import { eventOf } from '../../../kernel/registry/machine-types.ts';
+import { eventOf } from '../../../resources/index.ts';
 import type { ProbeName } from '../probes/machine.ts';
 import { timeLeftMs } from '../time-left.ts';
 

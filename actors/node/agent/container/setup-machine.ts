@@ -3,7 +3,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
-import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';
+import { eventOf, ownEffect } from '../../../resources/index.ts';
 import { containerGuards } from './guards.ts';
 import {
   asObservationEvent,

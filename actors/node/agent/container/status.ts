@@ -2,7 +2,7 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { ContainerState, ContainerStatus } from '../../../../schemas/pod/pod-status.ts';
 import { timestamp } from '../../../../schemas/time.ts';
-import type { State } from '../../../kernel/activation/step.ts';
+import type { State } from '../../../machines/index.ts';
 import type { ContainerContext, Observation } from './run.ts';
 
 const RUNTIME_NAME = 'containerd';

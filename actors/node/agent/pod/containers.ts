@@ -4,7 +4,7 @@ import type { Container, EphemeralContainer } from '../../../../schemas/pod/cont
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
-import type { State } from '../../../kernel/activation/step.ts';
+import type { State } from '../../../machines/index.ts';
 import type { ContainerContext, Observation } from '../container/run.ts';
 import type { PodSettings } from './events.ts';
 

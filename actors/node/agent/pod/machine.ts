@@ -6,7 +6,7 @@
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
-import { eventOf } from '../../../kernel/registry/machine-types.ts';
+import { eventOf } from '../../../resources/index.ts';
 import type { PodContext, PodEvent, PodSettings, SandboxInfo } from './events.ts';
 import { containersToStopLater, containersToStopNow, stopDeadlineOf } from './stop-order.ts';
 

@@ -1,6 +1,6 @@
 // What the effects of one pod can use. The pod's worker implements it.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { State } from '../../../kernel/activation/step.ts';
+import type { State } from '../../../machines/index.ts';
 import type { SandboxConfig } from '../../ports/runtime.ts';
 import type { ContainerUnit } from '../container/unit.ts';
 import type { NodeScope } from '../scope.ts';

@@ -8,7 +8,7 @@ import type { ContainerStatus, PodStatus } from '../../../../schemas/pod/pod-sta
 import { qosClassOf } from '../../../../schemas/pod/qos.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
 import { timestamp } from '../../../../schemas/time.ts';
-import type { State } from '../../../kernel/activation/step.ts';
+import type { State } from '../../../machines/index.ts';
 import type { ContainerContext } from '../container/run.ts';
 import { containerStatusOf, isBeingReplaced } from '../container/status.ts';
 import {

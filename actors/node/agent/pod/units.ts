@@ -3,7 +3,7 @@
 
 import type { Container } from '../../../../schemas/pod/container.ts';
 import { isSidecar } from '../../../../schemas/pod/resource-amounts.ts';
-import type { State } from '../../../kernel/activation/step.ts';
+import type { State } from '../../../machines/index.ts';
 import { inspectContainer } from '../container/effects.ts';
 import { type ContainerContext, type Observation, type ProbeResults, secondsLeft } from '../container/run.ts';
 import { ContainerUnit, containerSettingsOf, type UnitScope } from '../container/unit.ts';

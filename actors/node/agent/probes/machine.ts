@@ -3,7 +3,7 @@
 // `turn` reports a new overall result, and `recordFailure` records an Event. The final state is `over`.
 
 import { assign, enqueueActions, setup } from 'xstate';
-import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';
+import { eventOf, ownEffect } from '../../../resources/index.ts';
 
 export type ProbeName = 'startup' | 'liveness' | 'readiness';
 

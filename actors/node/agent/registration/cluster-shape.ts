@@ -7,7 +7,7 @@ import type { World } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
-import type { ClusterShape } from '../../../kernel/api/node-request-handler.ts';
+import type { ClusterShape } from '../../../resources/index.ts';
 
 const FIRST_WAIT_MS = 50;
 const MAX_WAIT_MS = 1_000;

@@ -5,7 +5,7 @@ import { AwaitedBus } from '../../../../messaging/awaited-bus.ts';
 import type { Clock, Store, World } from '../../../../messaging/ports.ts';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { ClusterShape } from '../../../kernel/api/node-request-handler.ts';
+import type { ClusterShape } from '../../../resources/index.ts';
 import type { Files } from '../../ports/machine.ts';
 import { fetchClusterShape } from './cluster-shape.ts';
 

@@ -5,7 +5,7 @@
 // `helpedBy` the queueing hints. The trigger `room` means that resources were freed. A parked pod is one for which the
 // view alone shows that no node fits.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
+import type { ViewEntry } from '../../../runtime/index.ts';
 import { isParked } from '../../binding.ts';
 import type { PodContext } from '../../context.ts';
 import { podInfoOf } from '../parse-pod.ts';

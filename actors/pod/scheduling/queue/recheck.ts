@@ -2,7 +2,7 @@
 //
 // `unplaced` is the stored failure message. The result is `pod.place` to schedule the pod again, or `pod.stillUnplaced`
 // if nothing changed.
-import type { View } from '../../../kernel/store/view.ts';
+import type { View } from '../../../runtime/index.ts';
 import type { PodContext } from '../../context.ts';
 import { nodeTableOf } from '../../node-table.ts';
 import { planPreemption } from '../../preemption.ts';

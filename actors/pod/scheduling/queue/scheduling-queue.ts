@@ -10,8 +10,8 @@
 import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Timer } from '../../../../messaging/ports.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { Notify, SourceHost } from '../../../kernel/dispatch/watch.ts';
-import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
+import type { Notify, SourceHost } from '../../../resources/index.ts';
+import type { ViewEntry } from '../../../runtime/index.ts';
 import { schedulingBackOffMs } from '../../binding.ts';
 import { type NodeTable, nodeTableOf } from '../../node-table.ts';
 import { type QueuedPod, QueuedPods } from './queued-pods.ts';

@@ -1,8 +1,8 @@
 // Checks that Secret values never leak. A canary value is sent through every write path, with valid and invalid input,
 // and searched for in facts, dead letters, Events, logs, error replies and actor state.
 import { assign, setup } from 'xstate';
-import { LAST_APPLIED } from '../../../../actors/kernel/api/merge.ts';
-import { type ActorDefinition, defineActor } from '../../../../actors/kernel/registry/definition.ts';
+import { type ActorDefinition, defineActor } from '../../../../actors/resources/index.ts';
+import { LAST_APPLIED } from '../../../../actors/resources/verbs/merge.ts';
 import { decode, encode, HEADER } from '../../../../messaging/envelope.ts';
 import { keyOf, shardOf } from '../../../../messaging/identity.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';

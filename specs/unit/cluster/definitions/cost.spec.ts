@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import * as E from 'fp-ts/lib/Either.js';
 import { violationsOf } from '../../../../actors/admission/policies/policy-evaluation.ts';
-import { paced } from '../../../../actors/kernel/admission/pacing.ts';
+import { paced } from '../../../../actors/resources/index.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { withinBudget } from '../../../../schemas/custom/budget.ts';
 import { celValue, compile } from '../../../../schemas/custom/cel.ts';

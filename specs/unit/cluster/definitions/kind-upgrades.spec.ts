@@ -1,7 +1,7 @@
 // Edits of a user's machine between two releases: each either works on the stored actors, or refuses the start.
 import fc from 'fast-check';
 import { assign, createMachine, fromPromise } from 'xstate';
-import { decodeRecord, encodeRecord } from '../../../../actors/kernel/store/record.ts';
+import { decodeRecord, encodeRecord } from '../../../../actors/runtime/index.ts';
 import { defineKind, renameStates } from '../../../../index.ts';
 import { startKinds } from '../../../support/user-kinds.ts';
 

@@ -1,5 +1,5 @@
 // A built-in kind that is registered only on the host is served everywhere.
-import { passiveActor } from '../../../../actors/kernel/registry/passive.ts';
+import { passiveActor } from '../../../../actors/resources/index.ts';
 import { objectOf } from '../../../../schemas/object.ts';
 import { controlledBy } from '../../../../schemas/owner.ts';
 import { int32 } from '../../../../schemas/scalars.ts';

@@ -6,7 +6,7 @@ import {
   listKeyHolders,
   revokeSelfIssued,
 } from '../../../../actors/cluster/joining/key-holder.ts';
-import { updatePlainRecord } from '../../../../actors/kernel/store/plain-records.ts';
+import { updatePlainRecord } from '../../../../actors/runtime/index.ts';
 import { requestSigner } from '../../../../daemon/join/signer.ts';
 import { type KeysConnection, persist } from '../../../../daemon/rotation/requests.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';

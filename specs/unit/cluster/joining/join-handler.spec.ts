@@ -4,7 +4,7 @@ import { JoinHandler } from '../../../../actors/cluster/joining/join-handler.ts'
 import { memberKey } from '../../../../actors/cluster/joining/member.ts';
 import { revokedKey, withRevoked } from '../../../../actors/cluster/joining/revocation.ts';
 import { type TokenSpec, tokenKey, tokenOf, tokenRecord } from '../../../../actors/cluster/joining/token.ts';
-import { decodeRecord, encodeRecord } from '../../../../actors/kernel/store/record.ts';
+import { decodeRecord, encodeRecord } from '../../../../actors/runtime/index.ts';
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import { keyOf } from '../../../../messaging/identity.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';

@@ -5,8 +5,7 @@ import { type MemberSpec, memberKey, memberRecord } from '../../../../actors/clu
 import { revocationsOf, revokedKey } from '../../../../actors/cluster/joining/revocation.ts';
 import { tokenKey, tokenOf } from '../../../../actors/cluster/joining/token.ts';
 import { TrustHandler } from '../../../../actors/cluster/joining/trust-handler.ts';
-import { readPlainRecord } from '../../../../actors/kernel/store/plain-records.ts';
-import { encodeRecord } from '../../../../actors/kernel/store/record.ts';
+import { encodeRecord, readPlainRecord } from '../../../../actors/runtime/index.ts';
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../../messaging/identity.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';

@@ -12,7 +12,7 @@ import {
   sendTo,
   spawnChild,
 } from 'xstate';
-import { factsIn, withFacts } from '../../../../actors/kernel/events/fact-outbox.ts';
+import { factsIn, withFacts } from '../../../../actors/runtime/facts/stored-facts.ts';
 import { defineKind, startCluster } from '../../../../index.ts';
 import { MachineHost } from '../../../support/machine-host.ts';
 

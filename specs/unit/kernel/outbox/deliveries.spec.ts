@@ -5,8 +5,8 @@ import {
   findDelivery,
   MAX_SENDERS,
   withoutResults,
-} from '../../../../actors/kernel/store/deliveries.ts';
-import { MAX_KEYS } from '../../../../actors/kernel/store/outcomes.ts';
+} from '../../../../actors/runtime/ledger/deliveries.ts';
+import { MAX_KEYS } from '../../../../actors/runtime/ledger/outcomes.ts';
 import { MAX_MARKER_BYTES } from '../../../../messaging/buckets.ts';
 
 const nameOf = (sender: number) => String(sender).padStart(14, '0');

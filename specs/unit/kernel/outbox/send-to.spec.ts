@@ -1,6 +1,6 @@
 // Messages that a machine sends with `sendTo` and `publish`.
 import { assign, enqueueActions, sendTo, setup } from 'xstate';
-import { RELEASE } from '../../../../actors/kernel/outbox/replies.ts';
+import { RELEASE } from '../../../../actors/machines/index.ts';
 import { actorOf, defineKind, type OutboxFailed, type Publication, publish } from '../../../../index.ts';
 import { decode, encode, HEADER } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';

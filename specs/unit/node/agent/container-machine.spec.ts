@@ -1,5 +1,7 @@
 // The container state machine as a graph: every state is reachable, can be stopped, and cannot get stuck.
-import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../../actors/machines/index.ts';
+import type { Step } from '../../../../actors/machines/xstate/step.ts';
 import { containerMachine } from '../../../../actors/node/agent/container/machine.ts';
 import type { ContainerContext, ContainerSettings } from '../../../../actors/node/agent/container/run.ts';
 

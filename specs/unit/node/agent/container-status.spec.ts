@@ -1,6 +1,6 @@
 // The status of a container that is starting or terminating.
 
-import type { State } from '../../../../actors/kernel/activation/step.ts';
+import type { State } from '../../../../actors/machines/index.ts';
 import type { ContainerContext } from '../../../../actors/node/agent/container/run.ts';
 import { containerStatusOf } from '../../../../actors/node/agent/container/status.ts';
 

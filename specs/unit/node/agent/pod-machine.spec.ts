@@ -1,5 +1,7 @@
 // The agent's pod state machine as a graph: every state is reachable and can be stopped. Also covers the stop order.
-import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../../actors/machines/index.ts';
+import type { Step } from '../../../../actors/machines/xstate/step.ts';
 import type { PodContext } from '../../../../actors/node/agent/pod/events.ts';
 import { podMachine } from '../../../../actors/node/agent/pod/machine.ts';
 import { containersToStopNow } from '../../../../actors/node/agent/pod/stop-order.ts';

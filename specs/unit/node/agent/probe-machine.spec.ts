@@ -1,5 +1,7 @@
 // The probe state machine: thresholds, periods and verdicts.
-import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
+
+import { Stepper } from '../../../../actors/machines/index.ts';
+import type { Step } from '../../../../actors/machines/xstate/step.ts';
 import {
   type ProbeContext,
   type ProbeName,

@@ -1,6 +1,6 @@
 // The rules of PodDisruptionBudgets: the status counts, which evictions are granted, and the messages for refused ones.
 
-import { Stepper } from '../../../../actors/kernel/activation/step.ts';
+import { Stepper } from '../../../../actors/machines/index.ts';
 import {
   type BudgetContext,
   budgetTotals,

@@ -1,0 +1,43 @@
+// What the rest of the kernel uses of an activation's outbox.
+import type { AnyEventObject } from 'xstate';
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { Call, EventMessage } from '../record/stored-outbox.ts';
+
+/** An actor of a user's kind. An address without a namespace is in that of the sender. */
+export interface Target {
+  readonly kind: Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;
+  readonly address: ActorAddress;
+}
+
+/**
+ * Resolves to the receiver's object or to its declared reply. `invocation` is the run of an invocation; without it, the
+ * call belongs to the effect. Errors: the receiver's refusal.
+ */
+export type CallActor = (
+  to: Target,
+  event: AnyEventObject,
+  wants: 'object' | 'reply',
+  invocation?: string,
+) => Promise<unknown>;
+
+export interface Run {
+  readonly id: string;
+  /** The effect runs again after a crash or a reload, so an earlier start may have made its calls. */
+  isResumed: boolean;
+}
+
+export interface NewCall {
+  readonly message: EventMessage & { readonly call: Call };
+  readonly isResumed: boolean;
+}
+
+export interface ActorOutbox {
+  /** Called with each record that the activation loads or commits. */
+  observe(record: ActorRecord | undefined, revision: number): void;
+  /** After a reload, an effect can start again while it still runs. Both starts then count as resumed. */
+  startRun(run: Run): Run;
+  /** Resolves to the receiver's response. */
+  call(uid: string, call: NewCall): Promise<unknown>;
+}

@@ -1,0 +1,197 @@
+// The running work of one object of a user's kind: its promises, callbacks, observables and entry effects.
+//
+// The record says which invocations must be running. After each commit and each load, those that it no longer lists are
+// stopped and the missing ones are started, so a crash or a move to another host needs no special handling.
+
+import type { AnyEventObject } from 'xstate';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
+import type { LoadedRecord } from '../decisions/decide.ts';
+import type { EffectScope } from '../../resources/definition/definition.ts';
+import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
+import { LiveActor } from './live-actor.ts';
+import type { ActorReader, Report, Runtime } from '../xstate/protocol.ts';
+import { Reports } from './reports.ts';
+import { invocationsOf, messageOf, type Ref } from '../record/stored-machine.ts';
+
+interface Run {
+  readonly id: string;
+  readonly actor: LiveActor;
+  readonly abort: AbortController;
+  /** Ends the time in which a handover of the shard waits for this invocation. */
+  readonly release: () => void;
+  hasResult: boolean;
+}
+
+/** The invocations that a record needs. */
+export function wantedInvocations(record: ActorRecord | undefined): readonly Ref[] {
+  const { quarantine, outgoing, machine } = record?.actor ?? {};
+  return invocationsOf(quarantine || outgoing?.isDeleted ? undefined : machine);
+}
+
+export class Invocations implements Runtime {
+  readonly uid: string | undefined;
+  private readonly activation: ActiveActor;
+  private readonly host: ActivationHost;
+  private readonly runs = new Map<Ref, Run>();
+  /** Aborts the entry effects of each active state that has any. */
+  private readonly states = new Map<string, AbortController>();
+  private readonly reports: Reports;
+  private current: LoadedRecord;
+  private reader: ActorReader | undefined;
+  private isClosed = false;
+
+  constructor(activation: ActiveActor, host: ActivationHost, current: LoadedRecord) {
+    const { uid } = current.record.object.metadata;
+    this.uid = uid;
+    this.activation = activation;
+    this.host = host;
+    this.current = current;
+    this.reports = new Reports({
+      clock: host.world.clock,
+      nextId: () => host.nextId(),
+      send: (event, answer) => host.deliverResult(activation.id, event, { uid, answer }),
+      isWanted: ({ from }) => !host.stopped.aborted && (from === undefined || this.runs.has(from)),
+      onRefused: (type, { message }) => this.warn('EventFailed', `${type}: ${message}`),
+    });
+  }
+
+  get isRunning(): boolean {
+    return this.runs.size > 0;
+  }
+
+  /** True if exactly these invocations are running. */
+  matches(wanted: readonly Ref[]): boolean {
+    return wanted.length === this.runs.size && wanted.every((ref) => this.runs.has(ref));
+  }
+
+  update(current: LoadedRecord): void {
+    this.current = current;
+    this.reader = undefined;
+  }
+
+  /** Stops and starts invocations until they match the record. */
+  reconcile(): void {
+    const wanted = new Set(wantedInvocations(this.current.record));
+    for (const ref of this.runs.keys()) if (!wanted.has(ref)) this.stop(ref);
+    for (const ref of wanted) this.start(ref);
+  }
+
+  /** Stops all work, and starts none from now on. */
+  close(): void {
+    this.isClosed = true;
+    for (const ref of this.runs.keys()) this.stop(ref);
+    this.exitAll();
+  }
+
+  /** The signal for the entry effects of a state. */
+  signalOf(state: string): AbortSignal {
+    const controller = this.states.get(state) ?? new AbortController();
+    if (this.isClosed) controller.abort();
+    else this.states.set(state, controller);
+    return controller.signal;
+  }
+
+  exit(state: string): void {
+    this.states.get(state)?.abort();
+    this.states.delete(state);
+  }
+
+  /** Aborts all entry effects. Returns true if there were any. */
+  exitAll(): boolean {
+    const states = [...this.states.keys()];
+    for (const state of states) this.exit(state);
+    return states.length > 0;
+  }
+
+  start(ref: Ref): void {
+    const { machine, quarantine } = this.current.record.actor;
+    const stored = machine?.actors?.[ref];
+    if (this.isClosed || quarantine || !stored?.isInvocation || this.runs.has(ref)) return;
+    const abort = new AbortController();
+    const actor = new LiveActor(ref, {
+      scope: { ...this.scope(), signal: abort.signal },
+      stored: () => this.current.record.actor.machine,
+      read: () => this.read(),
+      report: (report) => this.report(report),
+    });
+    this.runs.set(ref, { id: stored.id, actor, abort, release: this.delayHandover(), hasResult: false });
+    try {
+      actor.start();
+    } catch (error) {
+      this.warn('InvocationFailed', `${stored.id} cannot start: ${messageOf(error)}`);
+    }
+  }
+
+  stop(ref: Ref): void {
+    const run = this.runs.get(ref);
+    if (!run) return;
+    this.runs.delete(ref);
+    run.actor.stop();
+    run.abort.abort();
+    run.release();
+  }
+
+  forward(ref: Ref, event: AnyEventObject): void {
+    this.runs.get(ref)?.actor.send(event);
+  }
+
+  run(name: string, action: () => unknown): void {
+    const onError = (error: unknown) => this.warn('ActionFailed', `${name}: ${messageOf(error)}`);
+    try {
+      Promise.resolve(action()).catch(onError);
+    } catch (error) {
+      onError(error);
+    }
+  }
+
+  log(values: readonly unknown[]): void {
+    const value = values.at(-1);
+    const text = typeof values[0] === 'string' ? values[0] : 'log';
+    this.host.world.trace.log('info', text, { key: this.activation.key, ...(value !== text && { value }) });
+  }
+
+  report(report: Report): void {
+    const { from } = report;
+    const run = from === undefined ? undefined : this.runs.get(from);
+    if (from !== undefined && (!run || run.hasResult)) return;
+    if (run && (report.type === 'done' || report.type === 'error')) run.hasResult = true;
+    if (this.reports.push(eventTypeOf(report, run?.id), report)) return;
+    const value = new TroupeError('TOO_MANY_REQUESTS', 'events are sent faster than they can be stored');
+    if (from === undefined) this.warn('EventFailed', value.message);
+    else this.report({ type: 'error', from, value });
+  }
+
+  /** A handover lets recent work finish. It does not wait for an older invocation, which may never end. */
+  private delayHandover(): () => void {
+    let end: (() => void) | undefined = this.activation.begin();
+    const release = () => {
+      timer.cancel();
+      end?.();
+      end = undefined;
+    };
+    const timer = this.host.world.clock.after(this.host.limits.releaseMs, release);
+    return release;
+  }
+
+  private read(): ActorReader {
+    const { definition } = this.activation;
+    this.reader ??= definition.stepper!.read(stateOf(this.current.record, definition));
+    return this.reader;
+  }
+
+  private scope(): EffectScope {
+    return this.host.effectRunner.scope(this.activation, this.current.record, this.current.revision);
+  }
+
+  private warn(reason: string, message: string): void {
+    this.host.world.trace.log('warn', 'machine error', { key: this.activation.key, reason, message });
+    this.scope().recordEvent({ type: 'Warning', reason, message });
+  }
+}
+
+/** The name of a report in logs and history. It is never the name of a verb or of a kernel event. */
+function eventTypeOf(report: Report, id: string | undefined): string {
+  if (report.type === 'event' || report.type === 'address') return `xstate.event.${report.event.type}`;
+  return report.type === 'snapshot' ? `xstate.snapshot.${id}` : `xstate.${report.type}.actor.${id}`;
+}

@@ -1,0 +1,113 @@
+// Runs one promise, callback or observable as an xstate actor of its own. Its parent, and every other actor that it can
+// reach, is a handle that sends events through the object's mailbox and reads the last committed state.
+
+import { type AnyEventObject, createActor } from 'xstate';
+import type { Untyped } from '../../../schemas/any.ts';
+import type { EffectScope } from '../../resources/definition/definition.ts';
+import type { XActor } from '../xstate/internals.ts';
+import { fromJson, REF, refOf } from '../xstate/json.ts';
+import type { ActorReader, Report } from '../xstate/protocol.ts';
+import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
+
+/** The ID of the machine that `withRetry` creates. */
+export const RETRY_MACHINE = 'troupe.retry';
+
+export interface LiveActorHost {
+  readonly scope: EffectScope;
+  /** The last committed state. */
+  stored(): StoredMachine | undefined;
+  read(): ActorReader;
+  report(report: Report): void;
+}
+
+const scopes = new WeakMap<object, EffectScope>();
+
+/** The kernel's services for the `self` of an invocation. Undefined outside Troupe. */
+export function scopeOfInvocation(self: object): EffectScope | undefined {
+  return scopes.get(self);
+}
+
+export class LiveActor {
+  private readonly ref: Ref;
+  private readonly host: LiveActorHost;
+  private actor: XActor | undefined;
+
+  constructor(ref: Ref, host: LiveActorHost) {
+    this.ref = ref;
+    this.host = host;
+  }
+
+  /** Throws if the machine no longer has the logic. An exception of the logic itself is reported as its error. */
+  start(): void {
+    const { ref: from, host } = this;
+    const { id, parent, input } = host.stored()!.actors![from]!;
+    const reader = host.read();
+    const options = { id, input: fromJson(input, (ref) => this.handle(ref)) };
+    const actor = createActor(reader.logicOf(from), options) as unknown as XActor;
+    this.actor = actor;
+    // All attempts of `withRetry` share one idempotency key.
+    const isAttempt = reader.snapshotOf(parent).machine?.id === RETRY_MACHINE;
+    actor.sessionId = this.sessionIdOf(isAttempt ? parent : from);
+    actor[REF] = from;
+    actor._parent = this.handle(parent) as XActor;
+    scopes.set(actor, host.scope);
+    this.connect(actor);
+    let { context } = actor.getSnapshot();
+    actor.subscribe({
+      next: (snapshot: Untyped) => {
+        if (snapshot.context !== context) host.report({ type: 'snapshot', from, value: snapshot.context });
+        context = snapshot.context;
+        if (snapshot.status === 'done') host.report({ type: 'done', from, value: snapshot.output });
+      },
+      error: (value: unknown) => host.report({ type: 'error', from, value }),
+    });
+    actor.start();
+  }
+
+  send(event: AnyEventObject): void {
+    if (this.actor?.getSnapshot().status === 'active') this.actor._send(event);
+  }
+
+  /** Aborts the signal of a promise, runs the cleanup of a callback, or unsubscribes from an observable. */
+  stop(): void {
+    this.actor?._stop();
+  }
+
+  private connect(actor: XActor): void {
+    const { system } = actor;
+    system._relay = (_source: unknown, target: unknown, event: AnyEventObject) => {
+      if (target === actor) this.send(event);
+      // xstate's own event for the result is dropped: the stand-in sends it, in the step.
+      else if (actor.getSnapshot().status === 'active') this.sendTo(refOf(target)!, event);
+    };
+    system.getAll = () => {
+      const named = Object.entries(this.host.stored()?.actors ?? {}).filter(([, { systemId }]) => systemId);
+      return Object.fromEntries(named.map(([ref, { systemId }]) => [systemId, this.handle(Number(ref))]));
+    };
+    system.get = (systemId: string) => new Map(Object.entries(system.getAll())).get(systemId);
+  }
+
+  private sendTo(to: Ref, event: AnyEventObject): void {
+    this.host.report({ type: 'event', from: this.ref, to, event });
+  }
+
+  private sessionIdOf(ref: Ref): string {
+    return `${this.host.scope.uid}.${ref}`;
+  }
+
+  private handle(ref: Ref): object {
+    const id = this.host.stored()?.actors?.[ref]?.id ?? `x:${ROOT}`;
+    const unsupported = () => {
+      throw new Error(`an invocation cannot subscribe to the stored actor "${id}"; send it events instead`);
+    };
+    return {
+      [REF]: ref,
+      id,
+      sessionId: this.sessionIdOf(ref),
+      send: (event: AnyEventObject) => this.sendTo(ref, event),
+      getSnapshot: () => this.host.read().snapshotOf(ref),
+      subscribe: unsupported,
+      on: unsupported,
+    };
+  }
+}

@@ -1,0 +1,106 @@
+// Sends the results and events of one actor's invocations to its mailbox: one at a time, in order, and again while the
+// store or the mailbox cannot take them.
+
+import type { Clock } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
+import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
+import type { ActorReply } from '../../runtime/activation/mailbox.ts';
+import { REPORT, type Report, type ReportEvent } from '../xstate/protocol.ts';
+
+/** The limits of the queue. They do not apply to results, since each invocation has only one. */
+const MAX_REPORTS = 10_000;
+const MAX_BYTES = 16 * 1024 * 1024;
+
+const FIRST_RETRY_MS = 100;
+const MAX_RETRY_MS = 30_000;
+/** The maximum number of times that an event is sent, if no invocation limits its lifetime. */
+const MAX_ATTEMPTS = 10;
+
+/** Errors that say nothing about the report itself. */
+const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'STALE_REVISION'];
+
+export interface ReportsOptions {
+  readonly clock: Clock;
+  nextId(): string;
+  send(event: ReportEvent, answer: (reply: ActorReply) => void): void;
+  /** False if the invocation that produced the report has been stopped. */
+  isWanted(report: Report): boolean;
+  onRefused(type: string, error: TroupeError): void;
+}
+
+interface Pending {
+  readonly event: ReportEvent;
+  readonly bytes: number;
+  failures: number;
+}
+
+export class Reports {
+  private readonly options: ReportsOptions;
+  private readonly queue: Pending[] = [];
+  private bytes = 0;
+  private isSending = false;
+
+  constructor(options: ReportsOptions) {
+    this.options = options;
+  }
+
+  /** `type` names the message in logs and history. Returns false if the queue is full. */
+  push(type: string, report: Report): boolean {
+    const bytes = isResult(report) ? 0 : sizeOf(report);
+    if (bytes > 0 && (this.queue.length >= MAX_REPORTS || this.bytes + bytes > MAX_BYTES)) return false;
+    this.enqueue({ event: { type, [REPORT]: { ...report, id: this.options.nextId() } }, bytes, failures: 0 });
+    return true;
+  }
+
+  private enqueue(pending: Pending): void {
+    this.queue.push(pending);
+    this.bytes += pending.bytes;
+    if (!this.isSending) void this.drain();
+  }
+
+  private async drain(): Promise<void> {
+    this.isSending = true;
+    // A callback can report while the effects of a commit are still being performed.
+    await undefined;
+    for (let next = this.queue.shift(); next; next = this.queue.shift()) {
+      this.bytes -= next.bytes;
+      await this.deliver(next);
+    }
+    this.isSending = false;
+  }
+
+  private async deliver(pending: Pending): Promise<void> {
+    const { clock, send, isWanted, onRefused } = this.options;
+    const report = pending.event[REPORT]!;
+    while (isWanted(report)) {
+      const reply = await new Promise<ActorReply>((answer) => send(pending.event, answer));
+      if (reply.ok) return;
+      const delayMs = backOff(pending.failures++, FIRST_RETRY_MS, MAX_RETRY_MS);
+      if (
+        TRANSIENT.includes(reply.error.code) &&
+        (report.from !== undefined || pending.failures < MAX_ATTEMPTS)
+      ) {
+        await clock.sleep(delayMs);
+        continue;
+      }
+      // The activation has reported an exception of the machine already.
+      if (reply.error.code !== 'STEP_FAILED') onRefused(pending.event.type, reply.error);
+      // The state would wait forever without its result. Later reports go first, since they may change the context.
+      if (isResult(report)) clock.after(delayMs, () => this.enqueue(pending));
+      return;
+    }
+  }
+}
+
+/** An estimate, because an event need not be JSON. */
+function sizeOf(report: Report): number {
+  try {
+    return JSON.stringify(report).length;
+  } catch {
+    return 1;
+  }
+}
+
+function isResult({ type }: Report): boolean {
+  return type === 'done' || type === 'error';
+}

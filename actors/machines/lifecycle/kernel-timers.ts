@@ -1,0 +1,75 @@
+// The timers that the kernel keeps for a user's actor, besides those of its machine: deletion, expiry and schedules.
+// They are stored among the record's deadlines. Pure.
+
+import type { AnyEventObject } from 'xstate';
+import { idOf } from '../../../schemas/custom/actor-name.ts';
+import { nextTime } from '../../../schemas/workload/schedule.ts';
+import { isFinalState } from '../xstate/declarations.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
+import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
+
+const DELETE = 'troupe.expire.self';
+const IDLE = 'troupe.expire.idle';
+const FINAL = 'troupe.expire.final';
+/** Followed by the name, the schedule and the zone, so that a changed schedule is a new timer. */
+const SCHEDULE = 'troupe.schedule.';
+
+export function isExpiry(id: string): boolean {
+  return id === DELETE || id === IDLE || id === FINAL;
+}
+
+export function isKernelTimer(id: string): boolean {
+  return isExpiry(id) || id.startsWith(SCHEDULE);
+}
+
+/** The ID of a timer that deletes the actor and is due. */
+export function dueExpiry({ actor: { deadlines } }: ActorRecord, nowMs: number): string | undefined {
+  return [DELETE, IDLE, FINAL].find((id) => (deadlines[id] ?? Infinity) <= nowMs);
+}
+
+/** The event of a schedule's timer; undefined if the kind no longer has the schedule. */
+export function scheduledEvent(id: string, { lifecycle }: ActorDefinition): AnyEventObject | undefined {
+  const schedules = Object.entries(lifecycle?.schedules ?? {});
+  return schedules.find(([name]) => id.startsWith(`${SCHEDULE}${name} (`))?.[1].event;
+}
+
+interface Cause {
+  readonly nowMs: number;
+  /** A client or another actor caused the commit. */
+  readonly isActivity?: boolean;
+  readonly deletesSelf?: boolean;
+}
+
+/** The deadlines that a record should have. Those of the machine are kept. Throws for a bad duration or schedule. */
+export function withKernelTimers(
+  record: ActorRecord,
+  definition: ActorDefinition,
+  { nowMs, isActivity, deletesSelf }: Cause,
+): Record<string, number> {
+  const { object, actor } = record;
+  const before = actor.deadlines;
+  const deadlines = Object.fromEntries(Object.entries(before).filter(([id]) => !isKernelTimer(id)));
+  if (object.metadata.deletionTimestamp !== undefined) return deadlines;
+  if (deletesSelf || DELETE in before) deadlines[DELETE] = before[DELETE] ?? nowMs;
+  const { expireAfter, schedules } = definition.lifecycle ?? {};
+  if (!expireAfter && !schedules) return deadlines;
+  const state = { ...stateOf(record, definition), object, id: idOf(object) };
+  const isFinal = actor.machine?.status !== undefined || isFinalState(definition.machine.root, actor.value);
+  const idle = valueFor(expireAfter?.idle, state);
+  if (idle !== undefined)
+    deadlines[IDLE] = (isActivity ? undefined : before[IDLE]) ?? nowMs + durationMs(idle, 'expireAfter.idle');
+  const final = isFinal ? valueFor(expireAfter?.final, state) : undefined;
+  if (final !== undefined) deadlines[FINAL] = before[FINAL] ?? nowMs + durationMs(final, 'expireAfter.final');
+  for (const [name, options] of Object.entries(isFinal ? {} : (schedules ?? {}))) {
+    const schedule = valueFor(options.cron, state);
+    if (schedule === undefined) continue;
+    const timeZone = valueFor(options.timeZone, state) ?? 'UTC';
+    const id = `${SCHEDULE}${name} (${schedule}, ${timeZone})`;
+    if (!(id in before)) checkCron(schedule, timeZone, `schedules.${name}`);
+    const createdAt = Date.parse(object.metadata.creationTimestamp!);
+    const at = before[id] ?? nextTime({ schedule, timeZone }, nowMs, createdAt);
+    if (at !== undefined) deadlines[id] = at;
+  }
+  return deadlines;
+}

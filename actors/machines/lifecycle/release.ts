@@ -1,0 +1,140 @@
+// Upgrades the record of a user's actor that another release of its kind has stored. Pure.
+//
+// Each commit stores a digest of the kind's definition. An actor whose digest differs is upgraded in a commit of its
+// own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
+
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { sha256 } from '../../../messaging/system/digest.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import type { Step } from '../xstate/step.ts';
+import { type Charts, nodesOf } from '../xstate/charts.ts';
+import { activeMachines, declarationsOf, timerKey } from '../xstate/declarations.ts';
+import { contextFields } from '../upgrades/initial-context.ts';
+import { isInvocation } from '../xstate/internals.ts';
+import type { MachineStepper } from '../xstate/stepper.ts';
+import { ROOT } from '../record/stored-machine.ts';
+import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { inNewestVersion } from '../../runtime/store/versions.ts';
+import { type ActorRecord, type ActorState, stateOf } from '../../runtime/store/record.ts';
+import { localDeadlines } from '../../runtime/timers/clock-skew.ts';
+import { withKernelTimers } from './kernel-timers.ts';
+
+/** Kernel event: the record was stored by another release of its kind. */
+export const UPGRADE = 'kernel.upgrade';
+
+/** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
+export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
+  const outline = () =>
+    charts.all.map(({ machine, sources }) => [
+      machine === charts.root.machine ? given.config.context : machine.config.context,
+      contextFields(machine),
+      [...sources].map(([name, logic]) => [name, isInvocation(logic)]),
+      nodesOf(machine.root).map(({ id, path, type, after, invoke }) => [
+        [id, path, type],
+        after.map(({ eventType }) => eventType),
+        invoke.map((one) => [one.id, one.src]),
+      ]),
+    ]);
+  // Initial values do not matter, and may differ between processes.
+  const text = (_: string, value: unknown) => (typeof value === 'function' ? String(value) : value);
+  const withoutValues = ([context, ...rest]: unknown[]) => [typeof context === 'function' && context, rest];
+  let digest: string | undefined;
+  return () => {
+    digest ??= sha256(JSON.stringify([outline().map(withoutValues), options], text)).slice(0, 12);
+    return digest;
+  };
+}
+
+/** True if the record must be upgraded before its machine runs. */
+export function isOutdated({ actor }: ActorRecord, { release }: ActorDefinition): boolean {
+  if (!release || actor.release?.digest === release()) return false;
+  // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
+  return actor.quarantine?.event !== 'object.delete' && !actor.outgoing?.isDeleted;
+}
+
+/** The `release` field for a record that this definition stores. */
+export function releaseOf(record: ActorRecord, definition: ActorDefinition): ActorState['release'] {
+  const declared = declarationsOf(activeMachines(definition.stepper!.charts, record.actor));
+  return {
+    digest: definition.release!(),
+    ...(declared.length > 0 && { declared }),
+    ...(definition.upgrades && { state: record.actor.value }),
+  };
+}
+
+/** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
+export function upgradeStep(
+  stored: ActorRecord,
+  definition: ActorDefinition,
+  nowMs: number,
+  past: readonly ActorRecord[] = [],
+): Step {
+  const record = stored.actor.release ? stored : withRelease(stored, definition, past);
+  const { object, actor } = record;
+  return upgradeMachine(definition.stepper as MachineStepper, stateOf(record, definition), {
+    declared: actor.release?.declared ?? [],
+    deadlines: localDeadlines(actor, nowMs),
+    input: definition.isPlain ? (object.spec ?? {}) : { object },
+    nowMs,
+  });
+}
+
+/** True if the upgrade of a stored record cannot wait for the actor's next message. */
+export function needsUpgradeNow(stored: ActorRecord, definition: ActorDefinition, nowMs: number): boolean {
+  if (!isOutdated(stored, definition)) return false;
+  try {
+    const record = inNewestVersion(stored, definition, '');
+    const { object, actor } = record;
+    const status = definition.status!({ ...stateOf(record, definition), object });
+    return (
+      !sameJson(actor.value, stored.actor.value) ||
+      !sameJson(releaseOf(record, definition)!.declared, actor.release?.declared) ||
+      !sameJson(withKernelTimers(record, definition, { nowMs }), actor.deadlines) ||
+      !sameJson(JSON.parse(JSON.stringify(status ?? {})), stored.object.status ?? {})
+    );
+  } catch {
+    return true;
+  }
+}
+
+// COMPAT(0.2.0): records that do not say which timers have fired and which context fields were cleared.
+/** Infers both from the earlier versions. Without those, a timer that may have fired does not fire again. */
+function withRelease(
+  record: ActorRecord,
+  definition: ActorDefinition,
+  all: readonly ActorRecord[],
+): ActorRecord {
+  const { object, actor } = record;
+  const past = all.filter((one) => one.object.metadata.uid === object.metadata.uid).map((one) => one.actor);
+  const fields = new Set(past.flatMap(({ context }) => Object.keys(context)));
+  const unset = [...fields].filter((field) => !Object.hasOwn(actor.context, field));
+  const isComplete = past.some(({ createdBy, applied }) => createdBy === applied);
+  const [root] = activeMachines(definition.stepper!.charts, actor);
+  const timers = (root?.nodes ?? []).flatMap((node) => {
+    const hasChanged = Object.keys(actor.deadlines).some(
+      (id) => id.endsWith(`.${node.id}`) && !node.after.some(({ eventType }) => eventType === id),
+    );
+    const mayHaveFired = (type: string) =>
+      past.some(({ deadlines }) => type in deadlines) || (!isComplete && !hasChanged);
+    return node.after
+      .map(({ eventType }) => eventType)
+      .filter((type) => !leaves(node, type) && mayHaveFired(type));
+  });
+  // A quarantine has dropped all timers.
+  const declared = actor.quarantine ? [] : timers.map((type) => timerKey(ROOT, type));
+  return {
+    object,
+    actor: { ...actor, machine: { ...actor.machine, unset }, release: { digest: '', declared } },
+  };
+}
+
+/** True if the timer always exits its state, so that it cannot have fired for an actor that is still there. */
+function leaves(node: AnyStateNode, type: string): boolean {
+  const transitions = node.after.filter(({ eventType }) => eventType === type);
+  const isInside = (at?: AnyStateNode): boolean => at !== undefined && (at === node || isInside(at.parent));
+  return (
+    transitions.some(({ guard }) => !guard) &&
+    transitions.every(({ target, reenter }) => target?.some((one) => reenter || !isInside(one)))
+  );
+}

@@ -1,0 +1,84 @@
+// What a user's machine calls to talk to other actors and to NATS subjects.
+import {
+  type ActionArgs,
+  type ActionFunction,
+  type ActorRef,
+  type EventObject,
+  enqueueActions,
+  type MachineContext,
+  type ParameterizedObject,
+  type Snapshot,
+  sendTo,
+} from 'xstate';
+import type { TypedKind } from '../../../client/handle.ts';
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { AnyType } from '../../../schemas/any.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Publication } from '../record/stored-outbox.ts';
+import { PUBLISH, targetOf } from './targets.ts';
+
+/** A target for xstate's `sendTo`. It is only an address, and has none of the methods of a running xstate actor. */
+export type ActorTarget<Event> = ActorRef<Snapshot<unknown>, Extract<Event, EventObject>>;
+
+type Params = ParameterizedObject['params'] | undefined;
+type Action<
+  C extends MachineContext,
+  X extends EventObject,
+  E extends EventObject,
+  P extends Params,
+> = ActionFunction<C, X, E, P, never, never, never, never, never>;
+type ValueOr<Value, C extends MachineContext, X extends EventObject, E extends EventObject, P> =
+  | Value
+  | ((args: ActionArgs<C, X, E>, params: P) => Value);
+
+/**
+ * The actor with this ID, in the sender's namespace unless the address has one. A machine that sends to its own kind
+ * gives the name of its CustomResourceDefinition, since its type cannot refer to itself.
+ *
+ * @example
+ * sendTo(({ context }) => actorOf(Wallet, context.to), { type: 'deposit', cents: 100 })
+ */
+export function actorOf<Event = EventObject & Record<string, unknown>>(
+  kind: TypedKind<unknown, Event> | string,
+  id: ActorAddress,
+): ActorTarget<Event> {
+  return targetOf(kind, id) as never;
+}
+
+/**
+ * An action that publishes to a NATS subject through the outbox, with a `Nats-Msg-Id` that is the same for every copy.
+ *
+ * @example
+ * publish(({ context }) => ({ stream: 'ORDERS', subject: 'orders.paid', data: { id: context.id } }))
+ */
+export function publish<
+  C extends MachineContext,
+  X extends EventObject,
+  P extends Params,
+  E extends EventObject,
+>(message: ValueOr<Publication, C, X, E, P>): Action<C, X, E, P> {
+  const event = (args: AnyType, params: AnyType) => ({
+    type: PUBLISH,
+    publication: typeof message === 'function' ? message(args, params) : message,
+  });
+  return sendTo(() => ({}) as AnyType, event) as never;
+}
+
+/**
+ * An action that refuses the event: nothing of this step is stored or sent, and the sender gets `CONFLICT` with the
+ * reason as its message.
+ *
+ * @example
+ * withdraw: [{ guard: 'hasFunds', actions: 'debit' }, { actions: refuse('insufficient funds') }]
+ */
+export function refuse<
+  C extends MachineContext,
+  X extends EventObject,
+  P extends Params,
+  E extends EventObject,
+>(reason: ValueOr<string, C, X, E, P>): Action<C, X, E, P> {
+  return enqueueActions((args: AnyType, params: AnyType) => {
+    const text = typeof reason === 'function' ? reason(args, params) : reason;
+    throw new TroupeError('CONFLICT', text, { details: { refused: true } });
+  }) as never;
+}

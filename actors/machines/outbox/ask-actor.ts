@@ -1,0 +1,63 @@
+// The actor logic with which a machine asks another actor and waits for its reply.
+import { type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
+import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { AnyType } from '../../../schemas/any.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { scopeOfInvocation } from '../invocations/live-actor.ts';
+import { runOfInvocation } from './runs.ts';
+import { targetOf } from './targets.ts';
+
+const DEFAULT_TIMEOUT_MS = 30_000;
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
+export interface AskInput<Event> {
+  readonly id: ActorAddress;
+  readonly event: Event;
+  /** How long to wait for the reply, counted again after a crash. Default: 30 seconds. `null` waits without limit. */
+  readonly timeoutMs?: number | null;
+}
+
+type TypeOf<Event> = Extract<Event, EventObject>['type'];
+
+/**
+ * Logic for `invoke`. The event goes through the outbox once, and `onDone` gets the receiver's declared reply.
+ * `onError` gets its refusal, or `TIMEOUT`, after which the event is still delivered. With `type`, it takes only events
+ * of that type, and its output has the type of their reply.
+ *
+ * @example
+ * setup({ actors: { withdraw: askActor(Wallet, 'withdraw') } })
+ */
+export function askActor<
+  Event = EventObject & Record<string, unknown>,
+  Replies = unknown,
+  Type extends TypeOf<Event> = TypeOf<Event>,
+>(
+  kind: TypedKind<unknown, Event, Replies> | string,
+  type?: Type,
+): PromiseActorLogic<
+  ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>,
+  AskInput<Event & { readonly type: Type }>
+> {
+  targetOf(kind, '');
+  return fromPromise<AnyType, AskInput<Event & { readonly type: Type }>>(async ({ input, self, signal }) => {
+    const scope = scopeOfInvocation(self);
+    if (!scope?.callActor)
+      throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
+    const { id, event, timeoutMs = DEFAULT_TIMEOUT_MS, ...unknown } = input ?? {};
+    const refuse = (text: string) => new TroupeError('BAD_REQUEST', `askActor: ${text}`);
+    const [field] = Object.keys(unknown);
+    if (field) throw refuse(`unknown field "${field}"; the input has id, event and timeoutMs`);
+    if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
+    if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
+      throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
+    const reply = scope.callActor(targetOf(kind, id), event, 'reply', runOfInvocation(self.sessionId));
+    if (timeoutMs === null) return reply;
+    return new Promise((resolve, reject) => {
+      const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
+      const timer = scope.world.clock.after(timeoutMs, () => reject(new TroupeError('TIMEOUT', text)));
+      signal.addEventListener('abort', () => timer.cancel());
+      reply.then(resolve, reject).finally(() => timer.cancel());
+    });
+  });
+}

@@ -1,0 +1,37 @@
+// The calls that one effect or invocation makes to other actors through its actor's outbox.
+import { isReply } from '../../../messaging/reply.ts';
+import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
+import type { Effect } from '../xstate/step.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import { checkMessagesFit } from '../record/stored-outbox.ts';
+import type { CallActor } from '../definition/outbox-protocol.ts';
+import { digestOf, runOfEffect } from './runs.ts';
+import { eventMessage } from './targets.ts';
+
+/** Undefined for a built-in kind. `newId` names a run that is never repeated. */
+export function callsOf(
+  { id, outbox }: ActiveActor,
+  record: ActorRecord,
+  effect: Effect | undefined,
+  newId: () => string,
+  traceparent?: string,
+): CallActor | undefined {
+  if (!outbox) return undefined;
+  const stored = runOfEffect(record, effect?.slot);
+  let run = stored && outbox.startRun(stored);
+  const counts = new Map<string, number>();
+  return async (to, event, wants, invocation) => {
+    run ??= { id: invocation ?? newId(), isResumed: invocation !== undefined };
+    const given = eventMessage(to, event, id);
+    const name = digestOf(`${given.to} ${event.type}`);
+    const index = counts.get(name) ?? 0;
+    const message = { ...given, wants, traceparent, call: { run: run.id, name, index } };
+    checkMessagesFit([message]);
+    counts.set(name, index + 1);
+    const response = await outbox.call(record.object.metadata.uid ?? '', {
+      message,
+      isResumed: run.isResumed,
+    });
+    return isReply(response) ? response.value : response;
+  };
+}

@@ -1,0 +1,194 @@
+// Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
+// outcome, and only then sends the next. When a lane stays empty, it releases the receiver's entry for this sender
+// (store/deliveries.ts). All state that matters is in the record, so the next owner continues after a crash.
+import { asTroupeError } from '../../../messaging/envelope.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
+import { staleStampRevision } from '../../../messaging/outcome.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { isReply } from '../../../messaging/reply.ts';
+import { backOff } from '../../../schemas/back-off.ts';
+import { fromStatus } from '../../../schemas/errors.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
+import { type ActorRecord, decodeRecord } from '../../runtime/store/record.ts';
+import type { ActorCounts } from '../../runtime/telemetry/actor-counts.ts';
+import { callOf, isPending, laneOf, type Outgoing, type OutgoingMessage } from '../record/stored-outbox.ts';
+import { ProgressWriter } from './progress-writer.ts';
+import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
+import { isRunActive } from './runs.ts';
+import { type Receipt, Transport, type TransportHost } from './transport.ts';
+
+export interface OutboxHost extends TransportHost, Pick<ActivationHost, 'failures'> {
+  readonly bucket: Bucket;
+  readonly view: { readonly revision: number };
+  nextId(): string;
+}
+
+/** How long an empty lane waits before its release, so that a stream of messages needs only one. */
+const RELEASE_DELAY_MS = 500;
+const FIRST_RETRY_MS = 50;
+const MAX_RETRY_MS = 5_000;
+/** After each run of this many failures, a lane logs a warning and checks that its destination exists. */
+const CHECK_AFTER_FAILURES = 6;
+
+interface Lane {
+  readonly name: string;
+  failures: number;
+  /** A revision at which this message was confirmed to be in the outbox. */
+  confirmed?: { readonly message: OutgoingMessage; readonly revision: number };
+  /** Ends the delay before the release. */
+  idle?: AbortController;
+}
+
+export class Outbox implements ActorOutbox {
+  private readonly actor: ActiveActor;
+  private readonly host: OutboxHost;
+  private readonly counts: ActorCounts;
+  private readonly transport: Transport;
+  private readonly writer: ProgressWriter;
+  private readonly lanes = new Map<string, Lane>();
+  /** The latest start of each entry effect that is active. */
+  private readonly runs = new Map<string, Run>();
+  private outgoing: Outgoing | undefined;
+  private uid = '';
+  private revision = 0;
+
+  constructor(actor: ActiveActor, host: OutboxHost, counts: ActorCounts) {
+    this.counts = counts;
+    this.actor = actor;
+    this.host = host;
+    this.transport = new Transport(host, actor);
+    this.writer = new ProgressWriter(actor, host, this.transport, () => this.outgoing);
+  }
+
+  observe(record: ActorRecord | undefined, revision: number): void {
+    this.outgoing = record?.actor.outgoing;
+    this.uid = record?.object.metadata.uid ?? '';
+    this.revision = revision;
+    for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
+    if (!isPending(this.outgoing)) return;
+    const { messages = [], unreleased = {}, isDeleted } = this.outgoing!;
+    const busy = new Set(messages.map(laneOf));
+    for (const name of [...busy, ...Object.keys(unreleased)]) {
+      if (!this.lanes.has(name)) void this.run({ name, failures: 0 });
+      else if (isDeleted || busy.has(name)) this.lanes.get(name)!.idle?.abort();
+    }
+  }
+
+  startRun(run: Run): Run {
+    const earlier = this.runs.get(run.id);
+    if (earlier) earlier.isResumed = true;
+    else this.runs.set(run.id, run);
+    return earlier ?? run;
+  }
+
+  call(uid: string, call: NewCall): Promise<unknown> {
+    return this.writer.call(uid, call);
+  }
+
+  private head({ name }: Lane): OutgoingMessage | undefined {
+    return this.outgoing?.messages?.find((message) => laneOf(message) === name);
+  }
+
+  private async run(lane: Lane): Promise<void> {
+    const { clock, random } = this.host.world;
+    const end = this.actor.begin();
+    this.lanes.set(lane.name, lane);
+    while (!this.actor.closed && (this.head(lane) || this.outgoing?.unreleased?.[lane.name])) {
+      try {
+        const message = this.head(lane);
+        await (message ? this.deliver(lane, message) : this.release(lane));
+        lane.failures = 0;
+      } catch (error) {
+        lane.failures += 1;
+        if (lane.failures === CHECK_AFTER_FAILURES) this.warn(lane, error);
+        const pauseMs = backOff(lane.failures - 1, FIRST_RETRY_MS, MAX_RETRY_MS);
+        if (!this.actor.closed) await clock.sleep(pauseMs * (1 - random.next() / 2));
+      }
+    }
+    this.lanes.delete(lane.name);
+    if (this.actor.closed) this.writer.close();
+    end();
+  }
+
+  private warn({ name }: Lane, error: unknown): void {
+    const fields = { key: this.actor.key, to: name, message: asTroupeError(error).message };
+    this.host.world.trace.log('warn', 'cannot deliver from the outbox; retrying', fields);
+  }
+
+  private async deliver(lane: Lane, message: OutgoingMessage): Promise<void> {
+    const { uid } = this;
+    const missing = isCheckDue(lane) && (await this.transport.missingDestination(message));
+    const receipt = missing ? { isHeld: false, refusal: missing } : await this.send(lane, message, uid);
+    const { isHeld, refusal, response } = receipt;
+    const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
+    const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
+    if (refusal) this.deadLetter(message, uid, receipt);
+    await this.writer.update(uid, { delivered: message.sequence, isHeld, result }, callOf(message), receipt);
+  }
+
+  private async send(lane: Lane, message: OutgoingMessage, uid: string): Promise<Receipt> {
+    const { confirmed } = lane;
+    const isCurrent = uid === this.uid && this.head(lane)?.sequence === message.sequence;
+    const since = Math.max(
+      isCurrent ? this.revision : 0,
+      confirmed?.message === message ? confirmed.revision : 0,
+    );
+    try {
+      return await this.transport.send(message, uid, since, this.outgoing?.isDeleted);
+    } catch (error) {
+      const horizon = staleStampRevision(error);
+      if (horizon === undefined) throw error;
+      // A former owner must not renew the stamp of a message that its successor has delivered and released.
+      const revision = Math.max(horizon, this.host.view.revision);
+      if (!(await this.isStillQueued(message, uid))) {
+        await this.writer.update(uid, { released: 0, to: lane.name });
+        throw error;
+      }
+      lane.confirmed = { message, revision };
+      return this.transport.send(message, uid, revision, this.outgoing?.isDeleted);
+    }
+  }
+
+  private async isStillQueued({ sequence }: OutgoingMessage, uid: string): Promise<boolean> {
+    const entry = await this.host.bucket.get(this.actor.key, { confirmed: true });
+    const record = entry?.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
+    const messages = record?.object.metadata.uid === uid ? record.actor.outgoing?.messages : undefined;
+    return messages?.some((message) => message.sequence === sequence) === true;
+  }
+
+  private async release(lane: Lane): Promise<void> {
+    const { uid, revision } = this;
+    const to = lane.name;
+    const sequence = this.outgoing!.unreleased![to]!;
+    if (!this.outgoing!.isDeleted) {
+      lane.idle = new AbortController();
+      await this.host.world.clock.sleep(RELEASE_DELAY_MS, lane.idle.signal);
+      lane.idle = undefined;
+      if (this.head(lane) || this.actor.closed) return;
+    }
+    if (!isCheckDue(lane) || !(await this.transport.missingDestination({ to }))) {
+      await this.transport.release(to, uid, sequence, revision);
+    }
+    await this.writer.update(uid, { released: sequence, to });
+  }
+
+  /** Published before the commit, so a crash can repeat a dead letter but not skip it. */
+  private deadLetter(message: OutgoingMessage, uid: string, { refusal }: Receipt): void {
+    const error = fromStatus(refusal!);
+    // A refusal is an ordinary answer to a caller that waits.
+    if (callOf(message) && error.code === 'CONFLICT') return;
+    const { actor } = this;
+    const { sequence, ...publication } = message;
+    const [to, event] =
+      'to' in message
+        ? [idOfKey(message.to), message.event]
+        : [actor.id, { type: 'publish', ...publication }];
+    const failed = { event, id: `${uid}-${sequence}`, from: actor.key, answer: () => {} };
+    this.counts.deadLetters += 1;
+    this.host.failures.deadLetter(to, failed, error, actor.definition.kind);
+  }
+}
+
+function isCheckDue({ failures }: Lane): boolean {
+  return failures > 0 && failures % CHECK_AFTER_FAILURES === 0;
+}

@@ -1,0 +1,198 @@
+// Commits the progress of an outbox through its actor's mailbox, in batches, and answers the effects that wait for the
+// outcome of a call.
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import type { World } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
+import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
+import type { ActorReply } from '../../runtime/activation/mailbox.ts';
+import { actorMovedError } from '../../runtime/messages/retry-errors.ts';
+import { type Call, callId, callLogOf, callOf, type Outgoing } from '../record/stored-outbox.ts';
+import { MAX_CALL_BYTES, PROGRESS, type Progress, type Update, type Verdict } from './progress.ts';
+import type { NewCall } from '../definition/outbox-protocol.ts';
+import type { Receipt, Transport } from './transport.ts';
+
+const MAX_BATCH = 100;
+/** Room in a NATS message for headers and for the smallest outcome table. */
+const RESERVE_BYTES = 64 * 1024;
+const FIRST_RETRY_MS = 20;
+const MAX_RETRY_MS = 2_000;
+
+interface PendingUpdate {
+  readonly uid: string;
+  readonly update: Update;
+  readonly done: () => void;
+}
+
+interface Caller extends NewCall {
+  readonly uid: string;
+  readonly resolve: (response: unknown) => void;
+  /** Set if this activation has delivered the message. */
+  receipt?: Receipt;
+}
+
+interface WriterHost {
+  readonly world: World;
+  nextId(): string;
+}
+
+export class ProgressWriter {
+  private readonly actor: ActiveActor;
+  private readonly host: WriterHost;
+  private readonly transport: Transport;
+  private readonly outgoing: () => Outgoing | undefined;
+  private readonly updates: PendingUpdate[] = [];
+  /** Calls that are not committed yet, in order. */
+  private readonly unstored: Caller[] = [];
+  private readonly waiting = new Set<Caller>();
+  private isWriting = false;
+
+  constructor(
+    actor: ActiveActor,
+    host: WriterHost,
+    transport: Transport,
+    outgoing: () => Outgoing | undefined,
+  ) {
+    this.actor = actor;
+    this.host = host;
+    this.transport = transport;
+    this.outgoing = outgoing;
+  }
+
+  /** Resolves when the update is committed, or the activation is closed. */
+  update(uid: string, update: Update, call?: Call, receipt?: Receipt): Promise<void> {
+    for (const caller of call ? [...this.waiting, ...this.unstored] : [])
+      if (caller.uid === uid && callId(caller.message.call) === callId(call!)) caller.receipt = receipt;
+    return new Promise((done) => {
+      this.updates.push({ uid, update, done });
+      void this.write();
+    });
+  }
+
+  /**
+   * Adds a message to the outbox unless the call was made before, and resolves to the receiver's response. It waits
+   * while the outbox is full. Errors: the receiver's refusal; `UNAVAILABLE` if the actor moves to another host.
+   */
+  call(uid: string, call: NewCall): Promise<unknown> {
+    return new Promise((resolve) => {
+      this.unstored.push({ ...call, uid, resolve });
+      void this.write();
+    });
+  }
+
+  close(): void {
+    for (const { done } of this.updates.splice(0)) done();
+    for (const { resolve } of [...this.unstored.splice(0), ...this.waiting])
+      resolve(Promise.reject(actorMovedError(this.actor.key)));
+    this.waiting.clear();
+  }
+
+  private async write(): Promise<void> {
+    if (this.isWriting) return;
+    this.isWriting = true;
+    // Calls of the same turn share a commit.
+    await Promise.resolve();
+    let isFull = false;
+    while (!this.actor.closed && (this.updates.length > 0 || (this.unstored.length > 0 && !isFull))) {
+      const { uid } = this.updates[0] ?? this.unstored[0]!;
+      const updates = leading(this.updates, (one, at) => one.uid === uid && !isRefusal(this.updates[at - 1]));
+      const callers = leading(this.unstored, (one) => one.uid === uid);
+      const calls = callers.map(({ message, isResumed }) => ({ message, isResumed }));
+      const maxRecordBytes = this.host.world.bus.maxPayloadBytes - RESERVE_BYTES;
+      const verdicts = await this.commit({
+        uid,
+        updates: updates.map(({ update }) => update),
+        calls,
+        maxRecordBytes,
+      });
+      if (!verdicts || this.actor.closed) break;
+      isFull = verdicts.length < callers.length;
+      for (const [index, caller] of this.unstored.splice(0, verdicts.length).entries())
+        this.onVerdict(caller, verdicts[index]!);
+      this.answerCallers();
+      for (const { done } of this.updates.splice(0, updates.length)) done();
+    }
+    this.isWriting = false;
+    if (this.actor.closed) this.close();
+  }
+
+  /** Retries until the batch is committed. Undefined if the activation is closed first. */
+  private async commit(progress: Progress): Promise<readonly Verdict[] | undefined> {
+    const { actor, host } = this;
+    for (let failures = 0; !actor.closed; failures += 1) {
+      const reply = await new Promise<ActorReply>((answer) =>
+        actor.deliver({ event: { type: PROGRESS, progress }, id: host.nextId(), answer }),
+      );
+      if (reply.ok) return reply.value as Verdict[];
+      if (hasCode(reply.error, 'TOO_LARGE') && !progress.isMinimal) {
+        const isCommitted = await this.commit(minimal(progress));
+        return isCommitted && progress.calls.map(() => 'tooLarge');
+      }
+      if (!actor.closed) await host.world.clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS));
+    }
+    return undefined;
+  }
+
+  private onVerdict(caller: Caller, verdict: Verdict): void {
+    if (verdict === 'stored') this.waiting.add(caller);
+    else if (verdict === 'gone') caller.resolve(this.transport.sendDirectly(caller.message));
+    else caller.resolve(Promise.reject(verdictError(verdict)));
+  }
+
+  private answerCallers(): void {
+    if (this.waiting.size === 0) return;
+    const calls = (this.outgoing()?.messages ?? []).flatMap((message) => callOf(message) ?? []);
+    const queued = new Set(calls.map(callId));
+    for (const caller of this.waiting) {
+      if (queued.has(callId(caller.message.call))) continue;
+      this.waiting.delete(caller);
+      caller.resolve(this.responseTo(caller));
+    }
+  }
+
+  private async responseTo({ message, receipt }: Caller): Promise<unknown> {
+    const log = callLogOf(this.outgoing(), message.call);
+    const result = log?.results?.[message.call.index];
+    const refusal = receipt?.refusal ?? result?.refusal;
+    if (refusal) throw fromStatus(refusal);
+    if (receipt?.response !== undefined) return receipt.response;
+    if (result) return { kind: 'Reply', ...result };
+    if (!receipt && !log) throw new TroupeError('TIMEOUT', 'another host has delivered the event');
+    const lost = appliedWithoutResult('its result is no longer retained');
+    if (message.wants !== 'object') throw lost;
+    // The event was applied by an earlier run, so an outage of the receiver must not fail this one.
+    for (let failures = 0; !this.actor.closed; failures += 1) {
+      try {
+        return await this.transport.read(message.to);
+      } catch (error) {
+        if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) break;
+        await this.host.world.clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS));
+      }
+    }
+    throw lost;
+  }
+}
+
+/** Only what shrinks the record, so that a record at the size limit cannot block its outbox. */
+function minimal(progress: Progress): Progress {
+  const withoutReply = (update: Update) =>
+    'delivered' in update && !update.result?.refusal ? { ...update, result: undefined } : update;
+  return { ...progress, updates: progress.updates.map(withoutReply), calls: [], isMinimal: true };
+}
+
+function leading<T>(items: readonly T[], belongs: (item: T, index: number) => boolean): T[] {
+  const end = items.findIndex((item, index) => index >= MAX_BATCH || !belongs(item, index));
+  return items.slice(0, end < 0 ? undefined : end);
+}
+
+function isRefusal(pending: PendingUpdate | undefined): boolean {
+  return pending !== undefined && 'delivered' in pending.update && !!pending.update.result?.refusal;
+}
+
+function verdictError(verdict: Verdict): TroupeError {
+  if (verdict === 'tooLarge')
+    return new TroupeError('TOO_LARGE', "the event does not fit in the sender's record");
+  if (verdict === 'abandoned') return new TroupeError('GONE', 'the state that started this effect was left');
+  const text = `the calls and replies of this state's effects exceed ${MAX_CALL_BYTES} bytes; re-enter the state`;
+  return new TroupeError('TOO_LARGE', text);
+}

@@ -1,0 +1,132 @@
+// Applies a batch of progress to an outbox: the outcomes of deliveries, releases, and new calls from effects. Pure.
+// Applying a batch again changes nothing, so one whose commit has an unknown outcome can be repeated.
+import type { Status } from '../../../schemas/errors.ts';
+import type { DeliveryResult } from '../../runtime/ledger/deliveries.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import {
+  ACTOR_HEADROOM,
+  bytesOf,
+  type Call,
+  callId,
+  callLogOf,
+  callOf,
+  fits,
+  type Outgoing,
+  type OutgoingMessage,
+  withCallLog,
+  withMessages,
+  withoutMessage,
+  withoutReceiver,
+} from '../record/stored-outbox.ts';
+import type { NewCall } from '../definition/outbox-protocol.ts';
+import { isRunActive } from './runs.ts';
+
+/** Kernel event: a batch of progress, from the actor's own host. */
+export const PROGRESS = 'kernel.outbox.progress';
+
+/** The limit of the calls and replies that an actor remembers for its running effects. */
+export const MAX_CALL_BYTES = 128 * 1024;
+
+export type Update =
+  | {
+      readonly delivered: number;
+      /** The receiver has stored the outcome. */
+      readonly isHeld: boolean;
+      readonly result?: DeliveryResult;
+    }
+  | { readonly released: number; readonly to: string };
+
+export interface Progress {
+  readonly uid: string;
+  /** At most one of them is a refusal, since a commit is one step of the machine. */
+  readonly updates: readonly Update[];
+  readonly calls: readonly NewCall[];
+  /** The size up to which calls may grow the record. */
+  readonly maxRecordBytes: number;
+  /** The record has no room to grow, so the machine is not told of a failure. */
+  readonly isMinimal?: boolean;
+}
+
+/**
+ * `stored`: the message is in the outbox, or was delivered before. `gone`: the object was deleted. `abandoned`: the
+ * resumed effect's state was left, and its earlier calls are forgotten. `tooMany`: see {@link MAX_CALL_BYTES}.
+ * `tooLarge`: the record would exceed the NATS message limit.
+ */
+export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge';
+
+export interface Applied {
+  readonly outgoing: Outgoing | undefined;
+  /** One for each call, up to the first that does not fit in the outbox. */
+  readonly verdicts: readonly Verdict[];
+  readonly failed?: { readonly message: OutgoingMessage; readonly refusal: Status };
+}
+
+export function applyProgress(
+  record: ActorRecord | undefined,
+  { updates, calls, maxRecordBytes }: Progress,
+): Applied {
+  if (!record)
+    return {
+      outgoing: undefined,
+      verdicts: calls.map(({ isResumed }) => (isResumed ? 'abandoned' : 'gone')),
+    };
+  let { outgoing } = record.actor;
+  let failed: Applied['failed'];
+  for (const update of updates) {
+    if ('released' in update) {
+      outgoing &&= withoutReceiver(outgoing, update.to, update.released);
+      continue;
+    }
+    const message = outgoing?.messages?.find(({ sequence }) => sequence === update.delivered);
+    if (!message) continue;
+    outgoing = withResult(withoutMessage(outgoing!, message, update.isHeld), callOf(message), update.result);
+    if (update.result?.refusal) failed = { message, refusal: update.result.refusal };
+  }
+  const verdicts: Verdict[] = [];
+  const room = calls.length > 0 ? maxRecordBytes - bytesOf(record) + bytesOf(record.actor.outgoing) : 0;
+  for (const call of calls) {
+    const added = withCall(outgoing, call, isRunActive(record, call.message.call.run), room);
+    if (!added) break;
+    verdicts.push(typeof added === 'string' ? added : 'stored');
+    if (typeof added !== 'string') outgoing = added;
+  }
+  return { outgoing, verdicts, failed };
+}
+
+function withResult(
+  outgoing: Outgoing,
+  call: Call | undefined,
+  result: DeliveryResult | undefined,
+): Outgoing {
+  const log = call && result && callLogOf(outgoing, call);
+  if (!log || bytesOf(outgoing.calls) > 2 * MAX_CALL_BYTES) {
+    // Without room, keep only whether the call was refused.
+    const refusal = log && result.refusal && { ...result.refusal, message: 'the event was refused' };
+    if (!refusal) return outgoing;
+    return withCallLog(outgoing, call!, { ...log, results: { ...log.results, [call!.index]: { refusal } } });
+  }
+  return withCallLog(outgoing, call, { ...log, results: { ...log.results, [call.index]: result } });
+}
+
+/** Undefined if the outbox is full. `room` is the number of bytes that the record has for it. */
+function withCall(
+  outgoing: Outgoing | undefined,
+  { message, isResumed }: NewCall,
+  isActive: boolean,
+  room: number,
+): Outgoing | Verdict | undefined {
+  const { call } = message;
+  const log = callLogOf(outgoing, call);
+  const id = callId(call);
+  const isQueued = (other: Call | undefined) => other !== undefined && callId(other) === id;
+  const { count = 0, skipped = [] } = log ?? {};
+  if (skipped.some(([from, before]) => from <= call.index && call.index < before)) return 'tooLarge';
+  if (call.index < count || outgoing?.messages?.map(callOf).some(isQueued)) return 'stored';
+  if (isResumed && !isActive) return 'abandoned';
+  if (isActive && bytesOf(outgoing?.calls) > MAX_CALL_BYTES) return 'tooMany';
+  const added = withMessages(outgoing, [message]);
+  if (!fits(added, ACTOR_HEADROOM)) return undefined;
+  if (bytesOf(added) > room) return outgoing?.messages ? undefined : 'tooLarge';
+  const gap = call.index > count && { skipped: [...skipped, [count, call.index] as const] };
+  return isActive ? withCallLog(added, call, { ...log, ...gap, count: call.index + 1 }) : added;
+}

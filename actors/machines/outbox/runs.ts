@@ -1,0 +1,93 @@
+// Identifies the effects and invocations that run again after a crash, so that their calls to other actors are made
+// once. Pure.
+//
+// An entry effect has a slot, which names its state and its place there. The record maps each slot of an active state
+// to the commit that entered it, and the two together are the effect's run. The run of an invocation is its ref.
+import { sha256 } from '../../../messaging/system/digest.ts';
+import type { Effect } from '../xstate/step.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { Outgoing } from '../record/stored-outbox.ts';
+
+const INVOCATION = 'invocation.';
+
+export function digestOf(text: string): string {
+  return sha256(text).slice(0, 12);
+}
+
+/** Gives a slot to each entry effect whose state is still active after these effects. */
+export function withSlots(effects: readonly Effect[]): Effect[] {
+  const counts = new Map<string, number>();
+  return effects.map((effect, index) => {
+    const { state, type } = effect;
+    if (state === undefined || effects.slice(index).some(({ exits }) => exits === state)) return effect;
+    const name = `${state} ${type}`;
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+    return { ...effect, slot: `${digestOf(state)}.${type}.${counts.get(name)}` };
+  });
+}
+
+/** The slots after the commit `applied`, which requests these effects. */
+export function slotsAfter(
+  before: Outgoing['slots'],
+  effects: readonly Effect[],
+  applied: string,
+): Outgoing['slots'] {
+  const left = effects.flatMap(({ exits }) => (exits === undefined ? [] : digestOf(exits)));
+  const slots = Object.entries(before ?? {}).filter(
+    ([slot]) => !left.some((state) => slot.startsWith(state)),
+  );
+  for (const { slot } of effects) if (slot) slots.push([slot, digestOf(applied)]);
+  return slots.length > 0 ? Object.fromEntries(slots) : undefined;
+}
+
+/**
+ * Follows an upgrade, after which `active` are the entry effects. An effect whose state was renamed continues its run,
+ * so that it does not repeat its calls.
+ */
+export function withMovedSlots(
+  outgoing: Outgoing | undefined,
+  active: readonly Effect[],
+): Outgoing | undefined {
+  if (!outgoing?.slots) return outgoing;
+  const { slots, calls, messages } = outgoing;
+  const current = active.flatMap(({ slot }) => slot ?? []);
+  const free = current.filter((slot) => !Object.hasOwn(slots, slot));
+  const effectOf = (slot: string) => slot.slice(slot.indexOf('.'));
+  const moved = new Map<string, string>();
+  for (const slot of Object.keys(slots)) {
+    const at = free.findIndex((one) => effectOf(one) === effectOf(slot));
+    if (current.includes(slot)) moved.set(slot, slot);
+    else if (at >= 0) moved.set(slot, free.splice(at, 1)[0]!);
+  }
+  const runOf = (run: string) => run.replace(/^.*(?=@)/, (slot) => moved.get(slot) ?? slot);
+  return {
+    ...outgoing,
+    slots: Object.fromEntries([...moved].map(([from, to]) => [to, slots[from]!])),
+    calls: calls && Object.fromEntries(Object.entries(calls).map(([run, log]) => [runOf(run), log])),
+    messages: messages?.map((one) =>
+      'to' in one && one.call ? { ...one, call: { ...one.call, run: runOf(one.call.run) } } : one,
+    ),
+  };
+}
+
+/** Undefined for an effect that does not run again. It is resumed if another commit has requested it. */
+export function runOfEffect({ actor }: ActorRecord, slot: string | undefined) {
+  const commit = slot === undefined ? undefined : actor.outgoing?.slots?.[slot];
+  return commit === undefined
+    ? undefined
+    : { id: `${slot}@${commit}`, isResumed: commit !== digestOf(actor.applied) };
+}
+
+/** `sessionId` is that of the invocation's `self`, and ends with its ref. */
+export function runOfInvocation(sessionId: string): string {
+  return INVOCATION + sessionId.slice(sessionId.lastIndexOf('.') + 1);
+}
+
+export function isRunActive({ actor }: ActorRecord, run: string): boolean {
+  if (run.startsWith(INVOCATION)) {
+    const child = actor.machine?.actors?.[Number(run.slice(INVOCATION.length))];
+    return child !== undefined && child.status === undefined;
+  }
+  const at = run.lastIndexOf('@');
+  return at > 0 && actor.outgoing?.slots?.[run.slice(0, at)] === run.slice(at + 1);
+}

@@ -1,0 +1,69 @@
+// The destinations of a machine's `sendTo` and `publish` actions, and their translation into outbox messages. A target
+// is plain JSON, so a timer or a context can store it.
+import type { AnyEventObject } from 'xstate';
+import { type ActorAddress, resolveActor } from '../../../messaging/actor-address.ts';
+import { checkHeaders, checkKey, checkSubject } from '../../../messaging/checks.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { PREFIX } from '../../../messaging/subjects.ts';
+import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
+import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { labelErrors } from '../../../schemas/names.ts';
+import type { EventMessage, NewMessage, Publication } from '../record/stored-outbox.ts';
+import type { Target } from '../definition/outbox-protocol.ts';
+
+/** The type of the event by which `publish` passes its message to `sendTo`. */
+export const PUBLISH = 'troupe.publish';
+
+/** A subject that is built from a user's text must not reach the cluster's own API, its store or an inbox. */
+const RESERVED_SUBJECTS = new RegExp(`^(\\$|_INBOX|${PREFIX}\\.)`);
+
+/** A kind from `defineKind`, or the name of the CustomResourceDefinition of a namespaced one. */
+export type KindOrName = { readonly kind: Kind } | string;
+
+export function targetOf(given: KindOrName, address: ActorAddress): Target {
+  const named = (name: string) => ({ plural: storagePlural(name), namespaced: true, hasOpaqueIds: true });
+  const {
+    plural = '',
+    namespaced,
+    hasOpaqueIds,
+  } = typeof given === 'string' ? named(given) : (given?.kind ?? {});
+  if (!/^[a-z0-9-]+(_[a-z0-9-]+)+$/.test(plural))
+    throw badTarget('the kind must come from defineKind, or be a name such as "wallets.actors.troupe.dev"');
+  return { kind: { plural, namespaced, ...(hasOpaqueIds && { hasOpaqueIds }) }, address };
+}
+
+export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId): EventMessage {
+  if (typeof to?.kind?.plural !== 'string')
+    throw badTarget('the target must be a child or the result of actorOf()');
+  if (typeof event?.type !== 'string') throw badTarget('an event needs a "type"');
+  if (RESERVED_EVENT.test(event.type)) throw badTarget(`the event type "${event.type}" is reserved`);
+  const id = resolveActor(to.kind, to.address, sender.namespace);
+  if (labelErrors(id.namespace || 'default').length > 0) throw badTarget('the namespace is not valid');
+  checkKey(keyOf(id));
+  return { to: keyOf(id), event: JSON.parse(JSON.stringify(event)) };
+}
+
+/** The message that the parameters of a `sendTo` describe. Throws if they are invalid. */
+export function messageOf(params: unknown, sender: ActorId): NewMessage {
+  const { to, event } = params as { to: Target; event: AnyEventObject };
+  return event?.type === PUBLISH ? publication(event.publication) : eventMessage(to, event, sender);
+}
+
+function publication({ subject, data, headers, stream, ...unknown }: Publication): Publication {
+  const refuse = (text: string) => new TypeError(`publish: ${text}`);
+  const [option] = Object.keys(unknown);
+  if (option) throw refuse(`unknown option "${option}"; the options are subject, data, headers, stream`);
+  if (typeof subject !== 'string') throw refuse('subject is required');
+  checkSubject(subject);
+  if (RESERVED_SUBJECTS.test(subject)) throw refuse(`the subject "${subject}" is reserved`);
+  if (stream !== undefined && !/^[^\s.*>/\\]+$/.test(stream)) throw refuse(`"${stream}" is no stream name`);
+  if (Object.values(headers ?? {}).some((value) => typeof value !== 'string'))
+    throw refuse('the values of headers must be strings');
+  checkHeaders(headers ?? {});
+  return JSON.parse(JSON.stringify({ subject, data, headers, stream }));
+}
+
+function badTarget(text: string): TypeError {
+  return new TypeError(`cannot send to an actor: ${text}`);
+}

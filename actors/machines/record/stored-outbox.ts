@@ -1,0 +1,139 @@
+// The outbox of an actor: the part of its record that holds the messages that it has committed and not yet delivered.
+// Pure.
+import type { AnyEventObject } from 'xstate';
+import type { Headers } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { DeliveryResult } from '../../runtime/ledger/deliveries.ts';
+
+/** The size of an outbox at which events from clients and timers are refused. */
+const MAX_MESSAGES = 1_000;
+const MAX_OUTBOX_BYTES = 256 * 1024;
+export const OUTBOX_LIMITS = `${MAX_MESSAGES} messages and ${MAX_OUTBOX_BYTES} bytes`;
+/** Events from actors are refused at this multiple, so that actors that answer each other can still drain. */
+export const ACTOR_HEADROOM = 2;
+
+/** The pseudo-deadline by which the owner of a shard finds the actors that have something to deliver. */
+export const OUTBOX_DUE = 'kernel.outbox.due';
+
+/** A call of `scope.send`, `scope.ask` or `askActor`. It is the same when its effect runs again after a crash. */
+export interface Call {
+  /** Identifies the effect or invocation. */
+  readonly run: string;
+  /** A digest of the receiver and the event type. */
+  readonly name: string;
+  /** The number of earlier calls with this name in the run. */
+  readonly index: number;
+}
+
+export interface EventMessage {
+  /** The receiver's key. */
+  readonly to: string;
+  readonly event: AnyEventObject;
+  readonly call?: Call;
+  readonly traceparent?: string;
+  /** What the caller waits for. */
+  readonly wants?: 'object' | 'reply';
+}
+
+export interface Publication {
+  readonly subject: string;
+  /** A string is published as it is, and any other value as JSON. */
+  readonly data?: unknown;
+  readonly headers?: Headers;
+  /** The JetStream stream that must acknowledge the message. Without it, reaching the NATS server is enough. */
+  readonly stream?: string;
+}
+
+export type NewMessage = EventMessage | Publication;
+export type OutgoingMessage = NewMessage & { readonly sequence: number };
+
+export interface CallLog {
+  readonly count: number;
+  /** Ranges of indexes whose calls were too large to store. */
+  readonly skipped?: readonly (readonly [from: number, before: number])[];
+  /** By index: the refusals and the declared replies. */
+  readonly results?: Readonly<Record<number, DeliveryResult>>;
+}
+
+export interface Outgoing {
+  /** The number of the last message. */
+  readonly sequence: number;
+  readonly messages?: readonly OutgoingMessage[];
+  /** By receiver: the last delivered message, whose outcome the receiver keeps until it is released. */
+  readonly unreleased?: Readonly<Record<string, number>>;
+  /** The entry effects of the active states (runs.ts). */
+  readonly slots?: Readonly<Record<string, string>>;
+  /** By run and name: the calls of the effects that can run again. */
+  readonly calls?: Readonly<Record<string, Readonly<Record<string, CallLog>>>>;
+  /** The object is deleted, and its record is removed as soon as the outbox is empty. */
+  readonly isDeleted?: true;
+}
+
+export function isPending(outgoing: Outgoing | undefined): boolean {
+  return outgoing?.messages !== undefined || outgoing?.unreleased !== undefined;
+}
+
+/** Messages of one lane are delivered in order: those to one actor, to one stream, or to core NATS subjects. */
+export function laneOf(message: NewMessage): string {
+  return 'to' in message ? message.to : `>${message.stream ?? ''}`;
+}
+
+export function callOf(message: NewMessage): Call | undefined {
+  return 'to' in message ? message.call : undefined;
+}
+
+export function callId({ run, name, index }: Call): string {
+  return `${run} ${name} ${index}`;
+}
+
+export function withMessages(outgoing: Outgoing | undefined, added: readonly NewMessage[]): Outgoing {
+  const { sequence = 0, messages = [] } = outgoing ?? {};
+  const numbered = added.map((message, index) => ({ ...message, sequence: sequence + index + 1 }));
+  return { ...outgoing, sequence: sequence + added.length, messages: [...messages, ...numbered] };
+}
+
+export function bytesOf(value: unknown): number {
+  return Buffer.byteLength(JSON.stringify(value) ?? '');
+}
+
+/** True if the outbox is within this multiple of its limits. */
+export function fits({ messages = [], unreleased = {} }: Outgoing, multiple: number): boolean {
+  const count = messages.length + Object.keys(unreleased).length;
+  return count <= multiple * MAX_MESSAGES && bytesOf([messages, unreleased]) <= multiple * MAX_OUTBOX_BYTES;
+}
+
+/** Errors: `TOO_LARGE` if the messages would not fit in an empty outbox. */
+export function checkMessagesFit(messages: readonly NewMessage[]): void {
+  if (fits(withMessages(undefined, messages), 1)) return;
+  throw new TroupeError('TOO_LARGE', `an actor may send at most ${OUTBOX_LIMITS} at once`);
+}
+
+/** Removes a message whose outcome is known. `isHeld` is true if the receiver has stored that outcome. */
+export function withoutMessage(outgoing: Outgoing, message: OutgoingMessage, isHeld: boolean): Outgoing {
+  const messages = outgoing.messages?.filter(({ sequence }) => sequence !== message.sequence);
+  const unreleased = isHeld
+    ? { ...outgoing.unreleased, [laneOf(message)]: message.sequence }
+    : outgoing.unreleased;
+  return { ...outgoing, messages: messages?.length ? messages : undefined, unreleased };
+}
+
+export function withoutReceiver(outgoing: Outgoing, to: string, sequence: number): Outgoing {
+  const { [to]: held, ...rest } = outgoing.unreleased ?? {};
+  if (held !== sequence) return outgoing;
+  return { ...outgoing, unreleased: Object.keys(rest).length > 0 ? rest : undefined };
+}
+
+export function callLogOf(outgoing: Outgoing | undefined, { run, name }: Call): CallLog | undefined {
+  return outgoing?.calls?.[run]?.[name];
+}
+
+export function withCallLog(outgoing: Outgoing, { run, name }: Call, log: CallLog): Outgoing {
+  return { ...outgoing, calls: { ...outgoing.calls, [run]: { ...outgoing.calls?.[run], [name]: log } } };
+}
+
+/** Drops the calls of the effects that cannot run again. */
+export function withCallsOf(outgoing: Outgoing, isActive: (run: string) => boolean): Outgoing {
+  if (!outgoing.calls) return outgoing;
+  const kept = Object.entries(outgoing.calls).filter(([run]) => isActive(run));
+  return { ...outgoing, calls: kept.length > 0 ? Object.fromEntries(kept) : undefined };
+}

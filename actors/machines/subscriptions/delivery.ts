@@ -1,0 +1,137 @@
+// Takes one stream message to its actor, or to the dead-letter subject if it can never be applied.
+import type { AnyEventObject } from 'xstate';
+import { asTroupeError, encode, statusOf } from '../../../messaging/envelope.ts';
+import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
+import type { ConsumerRef, StoredMessage } from '../../../messaging/jetstream.ts';
+import { isFinal, staleStampRevision, wasApplied, withoutFinal } from '../../../messaging/outcome.ts';
+import { backOff } from '../../../schemas/back-off.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { storedRefusal } from '../../runtime/activation/repeated-requests.ts';
+import type { Host } from '../../resources/host.ts';
+import { deliveryOptions } from '../outbox/replies.ts';
+import { eventMessage } from '../outbox/targets.ts';
+import type { StreamOrigin } from '../../runtime/ledger/stream-marks.ts';
+import { type StreamSubscription, streamMessageOf } from '../definition/subscription.ts';
+
+const FIRST_RETRY_MS = 50;
+const MAX_RETRY_MS = 5_000;
+/** A warning is logged at this attempt and at each multiple of it. */
+const WARN_EVERY = 10;
+const MAX_DEAD_LETTER_BYTES = 16 * 1024;
+
+export type SubscriptionHost = Pick<Host, 'world' | 'subjects' | 'limits' | 'router' | 'view'>;
+
+export interface Source extends ConsumerRef {
+  readonly key: string;
+  readonly kind: Kind;
+  readonly subscription: StreamSubscription;
+}
+
+/** A message with its receiver and its event or error. It has neither if the subscription skips it. */
+export interface RoutedMessage {
+  readonly stored: StoredMessage;
+  /** If the message names no actor, its name is that of the stream. */
+  readonly to: ActorId;
+  readonly event?: AnyEventObject;
+  readonly error?: TroupeError;
+}
+
+export function route({ kind, stream, subscription }: Source, stored: StoredMessage): RoutedMessage {
+  const message = streamMessageOf(stored);
+  let to: ActorId = { plural: kind.plural, namespace: '', name: stream };
+  try {
+    if (stored.isTruncated) throw new Error('the message is too large to relay to a limited service');
+    const address = subscription.actor(message);
+    if (address !== undefined) to = idOfKey(eventMessage({ kind, address }, { type: '' }, to).to);
+    const event = subscription.event ? subscription.event(message) : (message.json<AnyEventObject>() ?? {});
+    if (event === null) return { stored, to };
+    if (address === undefined) throw new Error('the message names no actor');
+    return { stored, to, event: eventMessage({ kind, address }, event as AnyEventObject, to).event };
+  } catch (cause) {
+    const text = cause instanceof Error ? cause.message : String(cause);
+    return { stored, to, error: new TroupeError('BAD_REQUEST', text) };
+  }
+}
+
+/**
+ * Resolves when the message may be acknowledged. `since` is a revision that the store had reached while the message was
+ * unacknowledged. Errors: `GONE` if that is too old for the actor; the reason of `signal`.
+ */
+export async function deliver(
+  host: SubscriptionHost,
+  source: Source,
+  routed: RoutedMessage,
+  { since, signal }: { readonly since: number; readonly signal: AbortSignal },
+): Promise<void> {
+  const { clock, trace } = host.world;
+  let refusal = routed.error;
+  for (let attempt = 0; ; attempt += 1) {
+    signal.throwIfAborted();
+    try {
+      if (routed.event) refusal ??= await send(host, source, routed, since, signal);
+      if (refusal) await publishDeadLetter(host, source, routed, refusal);
+      return;
+    } catch (error) {
+      if (staleStampRevision(error) !== undefined) throw error;
+      if ((attempt + 1) % WARN_EVERY === 0) {
+        const fields = { stream: source.stream, sequence: routed.stored.sequence, key: keyOf(routed.to) };
+        trace.log('warn', 'a stream message is waiting for its actor', { ...fields, message: String(error) });
+      }
+    }
+    await clock.sleep(backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
+  }
+}
+
+/** Resolves to the refusal, if any. Rejects if the outcome is not known yet. */
+async function send(
+  { router, limits }: SubscriptionHost,
+  { key, stream, consumer }: Source,
+  { to, event, stored: { sequence, timeMicros } }: RoutedMessage,
+  since: number,
+  signal: AbortSignal,
+): Promise<TroupeError | undefined> {
+  const origin: StreamOrigin = { stream, consumer, timeMicros };
+  try {
+    await router.ask(to, event!, {
+      from: `stream.${key}`,
+      id: `${key}-${sequence}-${timeMicros}`,
+      identity: { session: key, sequence, floor: sequence, since, isRetry: true },
+      options: { ...deliveryOptions({}), origin },
+      isHosted: true,
+      callerRetries: true,
+      withinMs: limits.attemptTimeoutMs,
+      shouldContinue: () => !signal.aborted,
+    });
+  } catch (thrown) {
+    const error = asTroupeError(thrown);
+    if (isFinal(error) || hasCode(error, 'FORBIDDEN', 'TOO_LARGE', 'QUARANTINED')) return withoutFinal(error);
+    if (!wasApplied(error)) throw error;
+  }
+  return undefined;
+}
+
+async function publishDeadLetter(
+  { world: { bus, trace }, subjects }: SubscriptionHost,
+  { key, stream }: Source,
+  { to, event, stored: { subject, sequence, timeMicros, data } }: RoutedMessage,
+  error: TroupeError,
+): Promise<void> {
+  const reason = storedRefusal(error);
+  trace.log('warn', 'a stream message is a dead letter', {
+    stream,
+    sequence,
+    message: statusOf(error).message,
+  });
+  // A kind that consumes dead letters would receive this one too, without end.
+  if (subject.startsWith(subjects.deadAll.slice(0, -1))) return;
+  const id = `${key}-${sequence}-${timeMicros}`;
+  const fits = data.length <= MAX_DEAD_LETTER_BYTES && encode(event ?? {}).length <= MAX_DEAD_LETTER_BYTES;
+  const content = fits && { event, data: Buffer.from(data).toString('base64') };
+  bus.publish(subjects.dead(to), encode({ id, stream, subject, sequence, ...content, reason }), {
+    'Nats-Msg-Id': id,
+  });
+  // A message that is published without a connection is dropped.
+  if (bus.status !== 'connected') throw new TroupeError('UNAVAILABLE', 'there is no connection to NATS');
+  await bus.flush();
+}

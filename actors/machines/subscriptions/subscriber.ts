@@ -1,0 +1,90 @@
+// Runs the subscriptions of a user's kind. Each has one reader, in the replica that owns the shard of its key.
+import type { Consumers } from '../../../messaging/jetstream.ts';
+import { staleStampRevision } from '../../../messaging/outcome.ts';
+import type { Timer } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { Host } from '../../resources/host.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { Reader } from './reader.ts';
+import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
+
+const OWNERSHIP_CHECK_MS = 500;
+const FIRST_RETRY_MS = 50;
+const MAX_RETRY_MS = 5_000;
+
+/**
+ * Creates the consumers, so that a mistake fails the start of the service. An outage does not, since readers retry.
+ * Errors: `NOT_FOUND`, `FORBIDDEN`, `INVALID`, `SETUP`.
+ */
+export async function checkSubscriptions(
+  consumers: Consumers,
+  cluster: string,
+  { kind, subscribes = [] }: ActorDefinition,
+): Promise<void> {
+  for (const subscription of subscribes) {
+    const options = consumerOf(cluster, kind, subscription);
+    try {
+      await consumers.position(await consumers.open(options));
+      await consumers.read(options.stream, options.subject, Number.MAX_SAFE_INTEGER);
+    } catch (cause) {
+      if (!(cause instanceof TroupeError)) throw cause;
+      if (cause.code === 'UNAVAILABLE' || cause.code === 'TIMEOUT') continue;
+      const advice = cause.code === 'NOT_FOUND' ? '; create it first' : '';
+      const text = `${kind.kind} cannot subscribe to ${options.subject}: ${cause.message}${advice}`;
+      throw new TroupeError(cause.code, text, { cause });
+    }
+  }
+}
+
+/** They run until the host stops. */
+export function startSubscriptions(host: Host, consumers: Consumers, definition: ActorDefinition): void {
+  for (const subscription of definition.subscribes ?? [])
+    void subscribe(host, consumers, definition.kind, subscription);
+}
+
+async function subscribe(
+  host: Host,
+  consumers: Consumers,
+  kind: Kind,
+  subscription: StreamSubscription,
+): Promise<void> {
+  const { world, stopped } = host;
+  const { clock, trace } = world;
+  const options = consumerOf(host.cluster, kind, subscription);
+  const { key, stream } = options;
+  const isOwner = () => !stopped.aborted && host.accepts({ plural: kind.plural, namespace: '', name: key });
+  let [failures, revision] = [0, 0];
+  while (!stopped.aborted) {
+    if (!isOwner()) {
+      await clock.sleep(OWNERSHIP_CHECK_MS, stopped);
+      continue;
+    }
+    let reader: Reader | undefined;
+    let timer: Timer | undefined;
+    const stop = () => reader?.stop(new TroupeError('UNAVAILABLE', 'the subscription has moved'));
+    const checkOwnership = () => {
+      if (isOwner()) timer = clock.after(OWNERSHIP_CHECK_MS, checkOwnership);
+      else stop();
+    };
+    stopped.addEventListener('abort', stop);
+    try {
+      reader = new Reader(host, consumers, { ...(await consumers.open(options)), key, kind, subscription });
+      checkOwnership();
+      await reader.run(revision);
+    } catch (error) {
+      revision = staleStampRevision(error) ?? 0;
+      const isTransient = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'GONE');
+      failures = isTransient && reader?.hasProgressed ? 0 : failures + 1;
+      const level = !isTransient ? 'error' : failures > 1 ? 'warn' : 'debug';
+      const fields = { kind: kind.kind, stream, message: String(error) };
+      if (isOwner()) trace.log(level, 'failed to read a stream', fields);
+    } finally {
+      stop();
+      timer?.cancel();
+      stopped.removeEventListener('abort', stop);
+    }
+    await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), stopped);
+  }
+}

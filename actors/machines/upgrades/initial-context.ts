@@ -1,0 +1,94 @@
+// Evaluates the initial context of a machine for an actor that exists already, to find the fields that it lacks.
+
+import type { AnyStateMachine } from 'xstate';
+import type { Untyped } from '../../../schemas/any.ts';
+import { UpgradeNeeded } from '../xstate/declarations.ts';
+import { messageOf } from '../record/stored-machine.ts';
+
+const UNKNOWN_TEXT = '<unknown to an upgrade>';
+const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';
+
+/** Stands for a value that is not available: every property and call gives it again, and its text gives it away. */
+const UNKNOWN: Untyped = new Proxy(() => {}, {
+  get(_, key) {
+    if (key === Symbol.toPrimitive || key === 'toJSON') return () => UNKNOWN_TEXT;
+    return typeof key === 'symbol' ? undefined : UNKNOWN;
+  },
+  apply: () => UNKNOWN,
+});
+
+function evaluate(
+  { config: { context } }: AnyStateMachine,
+  input: unknown,
+  self: unknown,
+): Record<string, unknown> {
+  return (
+    (typeof context === 'function' ? context({ input, self, spawn: UNKNOWN } as Untyped) : context) ?? {}
+  );
+}
+
+function tryEvaluate(
+  machine: AnyStateMachine,
+  input: unknown,
+  self: unknown,
+): Record<string, unknown> | undefined {
+  try {
+    return evaluate(machine, input, self);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The fields that the context has whatever the input is. Undefined if they cannot be found without an input. */
+export function contextFields(machine: AnyStateMachine): string[] | undefined {
+  const context = tryEvaluate(machine, UNKNOWN, UNKNOWN);
+  return context && Object.keys(context);
+}
+
+function missingFrom(context: object, initial: Record<string, unknown>): [string, unknown][] {
+  return Object.entries(initial).filter(([field]) => !Object.hasOwn(context, field));
+}
+
+/** The initial values of the fields that the root's `context` lacks. Throws `UpgradeNeeded`. */
+export function newRootFields(
+  machine: AnyStateMachine,
+  context: object,
+  input: unknown,
+  self: unknown,
+): object {
+  let initial: Record<string, unknown>;
+  try {
+    initial = evaluate(machine, input, self);
+  } catch (error) {
+    const fix = 'append { up(record), down(record) } to `upgrades` that corrects `record.object.spec`';
+    throw new UpgradeNeeded(
+      `the machine's context function throws for a stored spec (${messageOf(error)}); ${fix}`,
+    );
+  }
+  const missing = missingFrom(context, initial);
+  for (const [field, value] of missing) {
+    if (value === UNKNOWN || JSON.stringify(value)?.includes(UNKNOWN_TEXT))
+      throw new UpgradeNeeded(`the new context field "${field}" spawns a child; use \`invoke\`, or ${FIX}`);
+  }
+  return Object.fromEntries(missing);
+}
+
+/** Like {@link newRootFields}. A child's input is not stored, so a new field must not depend on it. */
+export function newChildFields(
+  machine: AnyStateMachine,
+  context: object,
+  src: string,
+  self: unknown,
+): object {
+  const [probed, empty] = [tryEvaluate(machine, UNKNOWN, self), tryEvaluate(machine, {}, self)];
+  const missing = missingFrom(context, probed ?? empty ?? {});
+  for (const [field, value] of missing) {
+    const text = JSON.stringify(value);
+    const dependsOnInput = !probed || (empty && text !== JSON.stringify(empty[field])) || Number.isNaN(value);
+    if (dependsOnInput || value === UNKNOWN || text?.includes(UNKNOWN_TEXT)) {
+      const problem = `the new context field "${field}" of the machine "${src}" needs an input or a child`;
+      throw new UpgradeNeeded(`${problem}; ${FIX} in \`record.actor.machine.actors\``);
+    }
+  }
+  return Object.fromEntries(missing);
+}

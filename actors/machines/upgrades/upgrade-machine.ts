@@ -1,0 +1,189 @@
+// Adapts a state that another release of a machine stored: it adds new context fields, starts the timers and invokes
+// that active states have gained, and stops those that they have lost. It runs no entry or exit actions. Pure.
+
+import { type AnyStateNode, createActor } from 'xstate';
+import type { Untyped } from '../../../schemas/any.ts';
+import type { State, Step } from '../xstate/step.ts';
+import {
+  type ActiveMachine,
+  activeMachines,
+  activeNodes,
+  canContinue,
+  invokeKey,
+  timerKey,
+  UpgradeNeeded,
+} from '../xstate/declarations.ts';
+import { newChildFields, newRootFields } from './initial-context.ts';
+import { isMachine } from '../xstate/internals.ts';
+import { isActive, type Member } from '../xstate/snapshots.ts';
+import type { MachineStepper } from '../xstate/stepper.ts';
+import { messageOf, type Ref, ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
+import type { System } from '../xstate/system.ts';
+
+const AFTER = 'xstate.after.';
+
+export interface Upgrade {
+  /** The timers and invokes of the active states in the release that stored the state. */
+  readonly declared: readonly string[];
+  readonly deadlines: Readonly<Record<string, number>>;
+  /** The root machine's input. */
+  readonly input: unknown;
+  readonly nowMs: number;
+}
+
+/** Throws `UpgradeNeeded`. */
+export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: Upgrade): Step {
+  const declared = new Set(upgrade.declared);
+  const dropped = new Set<Ref>();
+  const machines = activeMachines(stepper.charts, stored, (ref, child, parent) => {
+    if (!isOutdated(child, parent, declared)) return false;
+    // A changed invoke counts as a new one.
+    if (!child.status) declared.delete(invokeKey(parent.ref, child.id));
+    dropped.add(ref);
+    return true;
+  });
+  const { state, disarm } = withoutChildren(stored, dropped);
+  const step = stepper.amend(withoutLostStates(stepper, state, machines), upgrade.nowMs, (system) => {
+    for (const { ref } of machines) addFields(system.members.get(ref)!, upgrade.input);
+    for (const machine of machines) adjustTimers(system, machine, state, upgrade);
+    for (const { ref, nodes } of machines) {
+      for (const node of nodes)
+        for (const invoke of node.invoke)
+          if (!declared.has(invokeKey(ref, invoke.id))) startInvoke(system.members.get(ref)!, node, invoke);
+    }
+  });
+  return { ...step, disarm: [...disarm, ...step.disarm] };
+}
+
+/** True for the child of an invoke that was removed, or whose logic was replaced. */
+function isOutdated(
+  child: StoredChild,
+  { ref, chart, nodes }: ActiveMachine,
+  declared: Set<string>,
+): boolean {
+  if (!declared.has(invokeKey(ref, child.id))) return false;
+  const invoke = nodes.flatMap((node) => node.invoke).find(({ id }) => id === child.id);
+  return invoke?.src !== child.src || (!child.status && !canContinue(child, chart));
+}
+
+/** Removes children with their descendants and timers. The commit then aborts their invocations. */
+function withoutChildren(state: State, dropped: Set<Ref>): { state: State; disarm: string[] } {
+  if (dropped.size === 0) return { state, disarm: [] };
+  const { actors = {}, timers = {} } = state.machine!;
+  for (const [ref, { parent }] of Object.entries(actors)) if (dropped.has(parent)) dropped.add(Number(ref));
+  const unlinked = <T extends StoredSnapshot>(parent: T): T => {
+    const children = Object.entries(parent.children ?? {}).filter(([, ref]) => !dropped.has(ref));
+    return { ...parent, children: Object.fromEntries(children) };
+  };
+  const kept = Object.entries(actors).filter(([ref]) => !dropped.has(Number(ref)));
+  const disarm = Object.keys(timers).filter((id) => dropped.has(timers[id]!.from));
+  const machine = {
+    ...unlinked(state.machine!),
+    actors: Object.fromEntries(kept.map(([ref, child]) => [ref, unlinked(child)])),
+    timers: Object.fromEntries(Object.entries(timers).filter(([id]) => !disarm.includes(id))),
+  };
+  return { state: { ...state, machine }, disarm };
+}
+
+/** A finished child forgets a last state that its machine no longer has. */
+function withoutLostStates(
+  { charts }: MachineStepper,
+  state: State,
+  active: readonly ActiveMachine[],
+): State {
+  if (!state.machine?.actors) return state;
+  const chartOf = new Map([[ROOT, charts.root], ...active.map(({ ref, chart }) => [ref, chart] as const)]);
+  const actors = Object.entries(state.machine.actors).map(([ref, child]) => {
+    const logic = child.status && chartOf.get(child.parent)?.sources.get(child.src);
+    if (!isMachine(logic)) return [ref, child];
+    chartOf.set(Number(ref), charts.of(logic));
+    try {
+      activeNodes(logic.root, child.value);
+      return [ref, child];
+    } catch {
+      return [ref, { ...child, value: undefined }];
+    }
+  });
+  return { ...state, machine: { ...state.machine, actors: Object.fromEntries(actors) } };
+}
+
+function addFields({ ref, actor, chart, src }: Member, input: unknown): void {
+  const snapshot = actor.getSnapshot();
+  const context = snapshot.context ?? {};
+  const added =
+    ref === ROOT
+      ? newRootFields(chart!.machine, context, input, actor)
+      : newChildFields(chart!.machine, context, src, actor);
+  snapshot.context = { ...context, ...added };
+}
+
+/** The time at which each pending `after` of one machine is due, by its event type. */
+function pendingTimers(ref: Ref, { machine }: State, deadlines: Upgrade['deadlines']): Map<string, number> {
+  const pending = Object.entries(deadlines).flatMap(([id, at]) => {
+    const { from = ROOT, id: type = id } = machine?.timers?.[id] ?? {};
+    return from === ref && type.startsWith(AFTER) ? [[type, at] as const] : [];
+  });
+  return new Map(pending);
+}
+
+/** A timer that replaces a former one counts from the same start. Any other new timer counts from now. */
+function adjustTimers(system: System, { ref, nodes }: ActiveMachine, state: State, upgrade: Upgrade): void {
+  const member = system.members.get(ref)!;
+  const { actor } = member;
+  const pending = pendingTimers(ref, state, upgrade.deadlines);
+  const own = upgrade.declared.filter((key) => key.startsWith(timerKey(ref, AFTER)));
+  const former = new Set([...pending.keys(), ...own.map((key) => key.slice(timerKey(ref, '').length))]);
+  const timers = new Map(
+    nodes.flatMap((node) => node.after.map(({ eventType, delay }) => [eventType, { node, delay }] as const)),
+  );
+  const removed = [...former].filter((type) => !timers.has(type));
+  for (const type of removed) system.scheduler.cancel(actor, type);
+  for (const [type, { node, delay }] of timers) {
+    if (former.has(type)) continue;
+    const ofState = removed.findIndex((one) => one.endsWith(`.${node.id}`));
+    const at = ofState >= 0 ? ofState : removed.findIndex((one) => one.startsWith(`${AFTER}${delay}.`));
+    const replaced = at >= 0 ? removed.splice(at, 1)[0] : undefined;
+    if (replaced && !pending.has(replaced)) continue;
+    const formerMs = ofState >= 0 ? Number(replaced!.slice(AFTER.length, -node.id.length - 1)) : Number.NaN;
+    const leftMs = replaced ? pending.get(replaced)! - upgrade.nowMs : 0;
+    const keepsTime = replaced && Number.isNaN(formerMs);
+    const delayMs = keepsTime ? leftMs : leftMs - (formerMs || 0) + delayOf(member, node, delay);
+    system.scheduler.schedule(actor, actor, { type }, Math.max(0, delayMs), type);
+  }
+}
+
+function delayOf(member: Member, node: AnyStateNode, delay: unknown): number {
+  const given = typeof delay === 'string' ? member.chart!.machine.implementations.delays[delay] : delay;
+  return Number(evaluate(given, member, node, `the new delay "${delay}"`));
+}
+
+function startInvoke(member: Member, node: AnyStateNode, invoke: AnyStateNode['invoke'][number]): void {
+  const { actor: parent, chart } = member;
+  const snapshot = parent.getSnapshot();
+  // An earlier child may have sent an event that left the state.
+  if (!isActive(member) || !snapshot._nodes.includes(node) || snapshot.children[invoke.id]) return;
+  const { id, src, systemId, onSnapshot } = invoke;
+  const input = evaluate(invoke.input, member, node, `the input of the new invoke "${id}"`);
+  const options = { id, src, parent, systemId, syncSnapshot: !!onSnapshot, input };
+  const child = createActor(chart!.sources.get(src as string)!, options as Untyped);
+  snapshot.children = { ...snapshot.children, [id]: child };
+  child.start();
+}
+
+/** Calls a function that normally runs when its state is entered. The event that entered the state is not stored. */
+function evaluate(given: unknown, { actor }: Member, node: AnyStateNode, what: string): unknown {
+  if (typeof given !== 'function') return given;
+  const refuse = () => {
+    throw new Error('it reads the event that entered the state');
+  };
+  const event = new Proxy({}, { get: refuse, ownKeys: refuse });
+  try {
+    return given({ context: actor.getSnapshot().context, event, self: actor });
+  } catch (error) {
+    const fix =
+      'compute it from the context, or append a renameStates() to `upgrades` that moves the actors out';
+    throw new UpgradeNeeded(
+      `${what} of the state ${node.id} cannot be computed (${messageOf(error)}); ${fix}`,
+    );
+  }
+}

@@ -1,0 +1,56 @@
+// What passes between the pure step of a user's machine and the code that runs after the commit.
+
+import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
+import type { Effect, State, Steps } from './step.ts';
+import type { Charts } from './charts.ts';
+import type { Ref } from '../record/stored-machine.ts';
+
+/** The effect of a `sendTo` whose target is an actor of another object. Its parameters are `{ to, event }`. */
+export const SEND = 'troupe.send';
+
+/** An effect whose parameter is a function of the {@link Runtime}. */
+export const LOCAL = 'troupe.local';
+
+/** The operations that a step can request from its activation. */
+export interface Runtime {
+  start(ref: Ref): void;
+  stop(ref: Ref): void;
+  /** Sends an event to a running callback. */
+  forward(ref: Ref, event: AnyEventObject): void;
+  /** Aborts the entry effects of a state. */
+  exit(state: string): void;
+  /** Runs an action with a body. */
+  run(name: string, action: () => unknown): void;
+  log(values: readonly unknown[]): void;
+  report(report: Report): void;
+}
+
+export function localEffect(perform: (runtime: Runtime) => void): Effect {
+  return { type: LOCAL, params: perform };
+}
+
+/** A message from code that runs after the commit. It is ignored if the invocation `from` is no longer running. */
+export type Report =
+  | { readonly type: 'event'; readonly from?: Ref; readonly to: Ref; readonly event: AnyEventObject }
+  | { readonly type: 'address'; readonly from?: Ref; readonly to: unknown; readonly event: AnyEventObject }
+  | { readonly type: 'snapshot' | 'done' | 'error'; readonly from: Ref; readonly value: unknown };
+
+/** The property of an event that holds a report. It is a symbol, so no message from the bus can have it. */
+export const REPORT = Symbol('report');
+
+export interface ReportEvent extends AnyEventObject {
+  readonly [REPORT]?: Report & { readonly id: string };
+}
+
+/** Read access to the actors in a stored state. */
+export interface ActorReader {
+  /** The logic of a running child. */
+  logicOf(ref: Ref): AnyActorLogic;
+  snapshotOf(ref: Ref): ReturnType<AnyActorRef['getSnapshot']>;
+}
+
+/** The steps of a user's machine. */
+export interface MachineSteps extends Steps {
+  readonly charts: Charts;
+  read(state: State): ActorReader;
+}

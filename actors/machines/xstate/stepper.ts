@@ -1,0 +1,199 @@
+// Runs one step of a user's machine, which may use all of xstate. Pure: no clock, I/O or randomness.
+
+import type { AnyEventObject, AnyStateNode } from 'xstate';
+import type { Untyped } from '../../../schemas/any.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { type Effect, entryActions, type State, type Step } from './step.ts';
+import { withSlots } from '../outbox/runs.ts';
+import { isEffect, stateKey } from './actions.ts';
+import { type Charts, nameOf } from './charts.ts';
+import { copyJson } from './json.ts';
+import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
+import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
+import { compact, invocationsOf, messageOf, ROOT, type StoredMachine } from '../record/stored-machine.ts';
+import { System, type SystemOptions } from './system.ts';
+
+/** Events of the kernel that a wildcard of an ordinary machine does not receive. */
+const LIFECYCLE = /^(object\.(created|changed|statusChanged|deleted)|related\.changed)$/;
+
+const NOTHING = { changed: false, effects: [], arm: new Map<string, number>(), disarm: [] } as const;
+
+export class MachineStepper implements MachineSteps {
+  private readonly options: SystemOptions;
+
+  constructor(charts: Charts, hasObject: boolean) {
+    this.options = { charts, hasObject };
+  }
+
+  get charts(): Charts {
+    return this.options.charts;
+  }
+
+  start(input: unknown, nowMs?: number, id?: string): Step {
+    const system = new System(this.options, undefined, nowMs);
+    system.start(input, id);
+    return { ...this.finish(system, undefined, true), changed: true };
+  }
+
+  step(state: State, event: ReportEvent, nowMs?: number): Step {
+    const system = this.restore(state, nowMs);
+    const before = system.root.actor.getSnapshot();
+    const report = event[REPORT];
+    const isIgnored = report
+      ? isStale(report, state)
+      : LIFECYCLE.test(event.type) && !this.handles(event.type);
+    if (isIgnored || !isActive(system.root))
+      return { ...state, ...NOTHING, ...progressOf(system, state.machine) };
+    const active = [...system.members.values()].filter(isActive);
+    const timer = system.scheduler.take(event.type);
+    if (timer) {
+      const { to } = timer;
+      const target = typeof to === 'number' ? system.actorOf(to) : to.address;
+      if (target) system.relay(target, timer.event as AnyEventObject);
+    } else if (report) deliverReport(system, report);
+    else system.relay(system.root.actor, event);
+    for (const { ref, chart } of active.filter((member) => !isActive(member)))
+      for (const node of chart?.effectStates ?? []) system.actions.exit(stateKey(ref, node.id));
+    const hasSender = !report && !timer && !event.type.startsWith('xstate.after.');
+    const step = this.finish(system, state.machine, hasSender);
+    const changed =
+      system.hasActed ||
+      step.effects.length > 0 ||
+      system.root.actor.getSnapshot() !== before ||
+      !sameJson(withoutOrder(step.machine), withoutOrder(state.machine));
+    return { ...step, changed, ...(report && { machine: { ...step.machine, lastReport: report.id } }) };
+  }
+
+  /** A step in which `change` modifies the actors directly, in place of an event. */
+  amend(state: State, nowMs: number, change: (system: System) => void): Step {
+    const system = this.restore(state, nowMs);
+    change(system);
+    return this.finish(system, state.machine, false);
+  }
+
+  handles(type: string): boolean {
+    const { charts, hasObject } = this.options;
+    const matches = (known: string) =>
+      known === '*' || (known.endsWith('.*') && type.startsWith(known.slice(0, -1)));
+    return charts.root.machine.events.some((known) => known === type || (hasObject && matches(known)));
+  }
+
+  resume(state: State): Step {
+    const system = this.restore(state);
+    const effects: Effect[] = [];
+    const arm = new Map<string, number>();
+    for (const { ref, actor, chart } of [...system.members.values()].filter(isActive)) {
+      if (!chart) continue;
+      const { actions } = chart.machine.implementations;
+      const named = this.options.charts.effects;
+      for (const node of actor.getSnapshot()._nodes as AnyStateNode[]) {
+        // The parameters and delays of other actions may depend on the event that entered the state.
+        const entry = node.entry.filter((action: Untyped) => {
+          const name = nameOf(action);
+          if (name !== undefined) return isEffect(name, actions[name], named);
+          return ref === ROOT && action.id !== undefined && action.id === action.event?.type;
+        });
+        for (const { type, params } of entryActions(actor.getSnapshot(), [{ entry }])) {
+          if (type === 'xstate.raise') arm.set(params.id, params.delay);
+          else effects.push({ type, params, state: named.has(type) ? stateKey(ref, node.id) : undefined });
+        }
+      }
+    }
+    return { ...state, ...NOTHING, effects: withSlots(effects), arm, ...progressOf(system, state.machine) };
+  }
+
+  /** Gives the code that runs after the commit access to the actors of a state. */
+  read(state: State): ActorReader {
+    const system = this.restore(state);
+    system.seal();
+    return {
+      logicOf: (ref) => system.members.get(ref)!.logic!,
+      snapshotOf: (ref) => system.actorOf(ref)?.getSnapshot() ?? { status: 'stopped' },
+    };
+  }
+
+  private restore(state: State, nowMs?: number): System {
+    const system = new System(this.options, state.machine, nowMs);
+    system.restore(state);
+    return system;
+  }
+
+  /** With `hasSender`, an unhandled error fails the step. Otherwise it stops the machine, as under `createActor`. */
+  private finish(system: System, before: StoredMachine | undefined, hasSender: boolean): Step {
+    system.seal();
+    const { root, members, scheduler, actions } = system;
+    const { value, context, status, output, error } = root.actor.getSnapshot();
+    if (status === 'error' && hasSender) throw error instanceof Error ? error : new Error(messageOf(error));
+    if (status === 'error') actions.effects.push(...failureEffects(error));
+    scheduler.retain((from) => isActive(members.get(from)!));
+    const writer = new SnapshotWriter(members);
+    const { object, ...own } = context;
+    const stored = this.options.hasObject
+      ? { ...(writer.encode(own, 'context') as object), object: copyJson(object, 'context.object') }
+      : writer.encode(context, 'context');
+    const fields = compact<StoredMachine>({
+      ...writer.snapshot(root),
+      status: status === 'error' || status === 'stopped' ? status : undefined,
+      output: writer.encode(output, 'output'),
+      sequence: system.sequence || undefined,
+      lastReport: before?.lastReport,
+      timers: scheduler.store((event, path) => writer.encode(event, path)),
+      actors: writer.descendants(),
+    });
+    const machine = Object.keys(fields).length > 0 ? fields : undefined;
+    const { arm, disarm } = scheduler;
+    const progress = progressOf(system, machine);
+    return {
+      id: root.actor.id,
+      value,
+      context: stored,
+      machine,
+      changed: true,
+      effects: actions.effects,
+      arm,
+      disarm,
+      ...progress,
+    };
+  }
+}
+
+function isStale({ from, id }: Report & { readonly id: string }, { machine }: State): boolean {
+  return id === machine?.lastReport || (from !== undefined && !machine?.actors?.[from]?.isInvocation);
+}
+
+function deliverReport(system: System, report: Report): void {
+  if (report.type === 'address') system.relay(report.to, report.event);
+  else if (report.type !== 'event')
+    system.relay(system.actorOf(report.from), { type: report.type, [REPORT]: report });
+  else if (system.actorOf(report.to)) system.relay(system.actorOf(report.to), report.event);
+}
+
+// COMPAT(0.2.0): records without `entered`, which must not count as changed for that reason.
+function withoutOrder(machine: StoredMachine | undefined): object {
+  return { ...machine, entered: undefined };
+}
+
+/** An actor is settled if nothing has to start again after a crash. */
+function progressOf(
+  { root, members }: System,
+  machine: StoredMachine | undefined,
+): Pick<Step, 'done' | 'settled'> {
+  const hasEffects = (member: Member) => {
+    const snapshot = member.actor.getSnapshot();
+    if (!member.chart || !isActive(member) || snapshot.hasTag('settled')) return false;
+    return snapshot._nodes.some((node: AnyStateNode) => member.chart!.effectStates.has(node));
+  };
+  const settled = invocationsOf(machine).length === 0 && ![...members.values()].some(hasEffects);
+  return { done: !isActive(root), settled };
+}
+
+function failureEffects(error: unknown): Effect[] {
+  const message = messageOf(error);
+  return [
+    { type: 'announce', params: { fact: 'failed', message } },
+    {
+      type: 'note',
+      params: { type: 'Warning', reason: 'MachineFailed', message: `unhandled error: ${message}` },
+    },
+  ];
+}

@@ -1,0 +1,259 @@
+// An xstate system that lives for one step: the root machine and its descendants, restored from a record.
+//
+// The actors are xstate's own, so events pass between machines in the same order as under `createActor`. The system
+// intercepts everything impure. Timers become deadlines and actions become effects. A promise, callback or observable
+// is replaced by a stand-in, and invocations.ts runs the real one after the commit.
+
+import { type AnyActorLogic, type AnyEventObject, createActor } from 'xstate';
+import type { Untyped } from '../../../schemas/any.ts';
+import type { State } from './step.ts';
+import { Actions } from './actions.ts';
+import type { Charts } from './charts.ts';
+import { isInvocation, isMachine, isStopped, type XActor } from './internals.ts';
+import { copyJson, fromJson, REF, refOf } from './json.ts';
+import { REPORT, type ReportEvent } from './protocol.ts';
+import { Scheduler } from './scheduler.ts';
+import { type Member, restoreSnapshot } from './snapshots.ts';
+import { type Ref, ROOT, type StoredChild, type StoredMachine } from '../record/stored-machine.ts';
+
+/** The maximum number of events between machines in one step. Machines that exceed it are assumed to loop. */
+const MAX_EVENTS = 10_000;
+
+export interface SystemOptions {
+  readonly charts: Charts;
+  /** True if the root's context has the `object`, as for a kind with a spec. */
+  readonly hasObject: boolean;
+}
+
+export class System {
+  readonly members = new Map<Ref, Member>();
+  readonly actions: Actions;
+  readonly scheduler: Scheduler;
+  sequence: number;
+  /** True once any action has been requested. */
+  hasActed = false;
+  private readonly options: SystemOptions;
+  private readonly nowMs: number | undefined;
+  private phase: 'restoring' | 'running' | 'sealed' = 'running';
+  /** The first exception that fails the whole step. xstate would report it as the error of one actor. */
+  private fault: { readonly error: unknown } | undefined;
+  private events = 0;
+  /** The actor's ID, which the root machine reads as `self.id`. */
+  private id: string | undefined;
+  /** The stored child that is being recreated, and the snapshot to fill in when all actors exist. */
+  private restoring: { readonly ref: Ref; readonly snapshot: object } | undefined;
+
+  constructor(options: SystemOptions, stored: StoredMachine | undefined, nowMs?: number) {
+    const { charts, hasObject } = options;
+    this.options = options;
+    this.nowMs = nowMs;
+    this.sequence = stored?.sequence ?? 0;
+    this.actions = new Actions(charts.effects, charts.isStrict);
+    const nextNumber = () => ++this.sequence;
+    this.scheduler = new Scheduler({ stored: stored?.timers, hasObject, nextNumber, actorOf: this.actorOf });
+  }
+
+  get root(): Member {
+    return this.members.get(ROOT)!;
+  }
+
+  readonly actorOf = (ref: Ref): XActor | undefined => this.members.get(ref)?.actor;
+
+  /** Enters the initial state. */
+  start(input: unknown, id?: string): void {
+    this.id = id;
+    const root = this.createRoot(input);
+    root.start();
+  }
+
+  /** Recreates the actors of a stored state, without running any of the user's code. */
+  restore({ id, value, context, machine = {} }: State): void {
+    this.id = id;
+    this.phase = 'restoring';
+    this.restoring = { ref: ROOT, snapshot: { status: 'active' } };
+    this.createRoot(undefined);
+    const children = Object.entries(machine.actors ?? {}).map(
+      ([ref, child]) => [Number(ref), child] as const,
+    );
+    // A parent has a lower ref than its children.
+    for (const [ref, child] of children) this.restoreChild(ref, child);
+    this.restoring = undefined;
+    const fill = (ref: Ref, stored: Parameters<typeof restoreSnapshot>[0], decoded: unknown) => {
+      const { actor, chart } = this.members.get(ref)!;
+      const snapshot = restoreSnapshot(stored, decoded, chart, this.actorOf);
+      if (Object.assign(actor.getSnapshot(), snapshot).status === 'active') actor.start();
+      else actor._stop();
+    };
+    fill(ROOT, { ...machine, value }, this.rootContext(context));
+    for (const [ref, child] of children) fill(ref, child, fromJson(child.context, this.actorOf));
+    this.scheduler.restore();
+    this.phase = 'running';
+  }
+
+  /** Sends an event to an actor of this system or, through an effect, to an actor of another object. */
+  relay(target: unknown, event: AnyEventObject): void {
+    const to = refOf(target);
+    if (this.phase === 'sealed') {
+      // An action with a body has sent it, after the commit.
+      this.actions.runtime?.report(
+        to === undefined ? { type: 'address', to: target, event } : { type: 'event', to, event },
+      );
+    } else if (this.phase === 'running' && !this.fault) {
+      const actor = to === undefined ? undefined : this.actorOf(to);
+      if (++this.events > MAX_EVENTS)
+        this.fail(
+          new Error(`Infinite loop detected: machines sent more than ${MAX_EVENTS} events in one step`),
+        );
+      else if (to === undefined) this.actions.send(target, event);
+      else if (actor && !isStopped(actor)) actor._send(to === ROOT ? this.stamped(event) : event);
+    }
+  }
+
+  /** Ends the step. Throws if the root machine has thrown, or if a child cannot be stored. */
+  seal(): void {
+    this.phase = 'sealed';
+    if (this.fault) throw this.fault.error;
+  }
+
+  private fail(error: unknown): void {
+    this.fault ??= { error };
+  }
+
+  /** Adds the time. For an ordinary machine it is not enumerable, so a copy of the event equals what was sent. */
+  private stamped(event: AnyEventObject): AnyEventObject {
+    if (this.nowMs === undefined || event.at !== undefined) return event;
+    const at = { value: this.nowMs, enumerable: this.options.hasObject, writable: true };
+    return Object.defineProperty({ ...event }, 'at', at);
+  }
+
+  private rootContext(context: Untyped): unknown {
+    if (!this.options.hasObject) return fromJson(context, this.actorOf);
+    const { object, ...own } = context;
+    return { ...(fromJson(own, this.actorOf) as object), object: copyJson(object, 'context.object') };
+  }
+
+  private createRoot(input: unknown): XActor {
+    // xstate announces an actor before it computes the first snapshot, which may already spawn children.
+    const inspect = ({ actorRef }: Untyped) => {
+      this.takeOver(actorRef.system);
+      this.adopt(actorRef);
+    };
+    const root = createActor(this.options.charts.root.machine, { input, inspect }) as unknown as XActor;
+    // Without an observer, xstate rethrows the error from a timer.
+    root.subscribe({ error: () => {} });
+    return root;
+  }
+
+  private restoreChild(ref: Ref, { id, src, parent, systemId, syncSnapshot, status }: StoredChild): void {
+    const { actor, chart } = this.members.get(parent)!;
+    const logic = chart?.sources.get(src);
+    if (!logic && !status)
+      throw new Error(`the stored child "${id}" runs the actor "${src}", which the machine no longer has`);
+    this.restoring = { ref, snapshot: { status: 'active' } };
+    createActor(logic ?? MISSING, { id, src, parent: actor, systemId, syncSnapshot } as Untyped);
+  }
+
+  private takeOver(system: Untyped): void {
+    const { scheduler } = this;
+    const guarded = (run: () => void) => {
+      try {
+        if (this.phase === 'running') run();
+      } catch (error) {
+        this.fail(error);
+      }
+    };
+    system._bookId = () => `x:${this.restoring?.ref ?? ++this.sequence}`;
+    system._relay = (_source: unknown, target: unknown, event: AnyEventObject) => this.relay(target, event);
+    system._sendInspectionEvent = ({ type, actorRef }: Untyped) =>
+      type === '@xstate.actor' && this.adopt(actorRef);
+    system.scheduler = {
+      schedule: (...args: Parameters<Scheduler['schedule']>) => guarded(() => scheduler.schedule(...args)),
+      cancel: (source: XActor, id: string) => guarded(() => scheduler.cancel(source, id)),
+      cancelAll: (source: XActor) => guarded(() => scheduler.cancelAll(source)),
+    };
+  }
+
+  /** Registers a new actor, and redirects its logic and its actions. */
+  private adopt(actor: XActor): void {
+    const parent = this.members.get(refOf(actor._parent) ?? -1);
+    const ref = parent ? (this.restoring?.ref ?? this.sequence) : ROOT;
+    const logic = actor.logic === MISSING ? undefined : actor.logic;
+    const { charts } = this.options;
+    const chart = !parent ? charts.root : isMachine(logic) ? charts.of(logic) : undefined;
+    const src = parent ? this.sourceName(actor, parent) : '';
+    if (!parent) Object.assign(actor, { id: this.id ?? 'x:0', sessionId: 'x:0' });
+    actor[REF] = ref;
+    this.members.set(ref, { ref, actor, parent, src, logic, chart });
+    actor.logic = this.logicFor(ref, chart?.machine ?? actor.logic);
+    const { actions } = this;
+    const scope = actor._actorScope;
+    const execute = scope.actionExecutor;
+    scope.actionExecutor = (action) => {
+      this.hasActed = true;
+      const isBuiltIn = action.type.startsWith('xstate.');
+      execute(isBuiltIn ? action : { ...action, exec: () => actions.request(ref, action) });
+    };
+    scope.logger = (...values) => actions.local((runtime) => runtime.log(values));
+    // As under `createActor`, the events that children emit do not reach the root's listeners.
+    if (!parent) scope.emit = (event) => actions.emit(event, ++this.sequence);
+  }
+
+  private sourceName({ src, logic }: XActor, { chart }: Member): string {
+    if (typeof src === 'string') return src;
+    for (const [name, source] of chart?.sources ?? []) if (source === logic) return name;
+    const machine = `the machine "${chart?.machine.id}"`;
+    this.fail(
+      new Error(`${machine} spawns logic that cannot be found after a restart; add it to setup({ actors })`),
+    );
+    return '';
+  }
+
+  private logicFor(ref: Ref, given: AnyActorLogic): AnyActorLogic {
+    const logic = isInvocation(given) ? this.standIn(ref) : given;
+    const restored = this.restoring?.snapshot;
+    return {
+      getInitialSnapshot: (scope, input) => restored ?? logic.getInitialSnapshot(scope, input),
+      getPersistedSnapshot: (snapshot) => snapshot,
+      start: restored ? undefined : logic.start,
+      transition: (snapshot, event, scope) => {
+        try {
+          return logic.transition(snapshot, event, scope);
+        } catch (error) {
+          if (ref === ROOT) this.fail(error);
+          throw error;
+        }
+      },
+    };
+  }
+
+  private standIn(ref: Ref): AnyActorLogic {
+    const { actions } = this;
+    return {
+      getInitialSnapshot: (_scope, input) => ({
+        status: 'active',
+        output: undefined,
+        error: undefined,
+        input,
+      }),
+      getPersistedSnapshot: (snapshot) => snapshot,
+      start: () => actions.local((runtime) => runtime.start(ref)),
+      transition: (snapshot, event: ReportEvent) => {
+        const report = event[REPORT];
+        if (report?.type === 'snapshot') return { ...snapshot, context: report.value };
+        const ended = { ...snapshot, input: undefined };
+        if (report?.type === 'done') return { ...ended, status: 'done', output: report.value };
+        if (report?.type === 'error') return { ...ended, status: 'error', error: report.value };
+        const isStop = event.type === 'xstate.stop';
+        actions.local((runtime) => (isStop ? runtime.stop(ref) : runtime.forward(ref, event)));
+        return isStop ? { ...ended, status: 'stopped' } : snapshot;
+      },
+    };
+  }
+}
+
+/** The logic of a finished child that a later release of the machine no longer has. */
+const MISSING: AnyActorLogic = {
+  getInitialSnapshot: () => ({}),
+  getPersistedSnapshot: (snapshot) => snapshot,
+  transition: (snapshot) => snapshot,
+};

@@ -1,0 +1,85 @@
+// Prepares a user's machine for the kernel, and reports the mistakes that can be found before it runs.
+
+import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
+import type { AnyType, Untyped } from '../../../schemas/any.ts';
+import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { isEffect } from './actions.ts';
+import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
+import { MachineStepper } from './stepper.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { effect } from '../../resources/kinds/machine-types.ts';
+
+/** With a `spec`, the machine's context includes `object`. Errors: `INVALID`. */
+export function prepareMachine(
+  kind: string,
+  given: AnyStateMachine,
+  effects: readonly string[],
+  spec: object | undefined,
+): Pick<ActorDefinition, 'machine' | 'stepper'> {
+  if (!given?.config) throw new TroupeError('INVALID', `${kind}: machine must be an xstate 5 machine`);
+  const charts = new Charts(spec ? withObject(given, spec) : given, effects, spec !== undefined);
+  const problems = charts.all.flatMap((chart) =>
+    nodesOf(chart.machine.root).flatMap((node) =>
+      problemsIn(node, chart, charts).map((text) => `state ${node.id}: ${text}`),
+    ),
+  );
+  if (problems.length > 0) throw new TroupeError('INVALID', `${kind}: ${[...new Set(problems)].join('\n')}`);
+  return { machine: charts.root.machine, stepper: new MachineStepper(charts, spec !== undefined) };
+}
+
+/** The machine's input is the spec with the `object`. */
+function withObject({ config, implementations }: AnyStateMachine, spec: object): AnyStateMachine {
+  const { context: given } = config;
+  const context = (args: Untyped) => {
+    const { object } = args.input;
+    const input = { ...object.spec, object };
+    // COMPAT(0.2.0): machines with an io-ts spec spread their input into the context, and expect only `object`.
+    if (!isStandardSchema(spec))
+      for (const field of Object.keys(input))
+        Object.defineProperty(input, field, { enumerable: field === 'object' });
+    return { ...(typeof given === 'function' ? given({ ...args, input }) : given), object };
+  };
+  return createMachine({ ...config, context } as AnyType, implementations as AnyType);
+}
+
+function problemsIn(node: AnyStateNode, { sources }: Chart, { effects, isStrict }: Charts): string[] {
+  const { delays, actions } = node.machine.implementations;
+  const isMissing = (name: string) =>
+    !isEffect(name, actions[name], effects) && (actions[name] === effect() || (isStrict && !actions[name]));
+  return [
+    node.entry.some((action) => effects.has(nameOf(action) ?? '') && readsEvent(action)) &&
+      'an entry effect repeats after a restart, without its event; assign the values to the context first',
+    ...node.after.map(
+      ({ delay }) =>
+        typeof delay === 'string' &&
+        !(delay in delays) &&
+        `the delay ${delay} is missing from setup({ delays })`,
+    ),
+    ...node.invoke.map(
+      ({ src }) => !sources.has(src as string) && `the actor ${src} is missing from setup({ actors })`,
+    ),
+    ...actionsOf(node)
+      .map(nameOf)
+      .map(
+        (name) => name !== undefined && isMissing(name) && `the effect ${name} is missing from \`effects\``,
+      ),
+  ].filter((problem) => typeof problem === 'string');
+}
+
+function readsEvent({ params }: Untyped): boolean {
+  let isRead = false;
+  const args = {
+    context: {},
+    get event() {
+      isRead = true;
+      return {};
+    },
+  };
+  try {
+    if (typeof params === 'function') params(args);
+  } catch {
+    // The function needs a real context. If it destructures its argument, it has already read the event.
+  }
+  return isRead;
+}

@@ -1,0 +1,143 @@
+// The `usage` verb: the current resource usage of pods or nodes, in the format of the Kubernetes metrics API. It
+// queries the nodes with limited concurrency and one overall timeout. A node that does not reply is omitted, with a
+// warning.
+
+import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
+import type { ActorId } from '../../messaging/identity.ts';
+import type { Headers } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Kind } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { timestamp } from '../../schemas/time.ts';
+import {
+  METRICS_VERSION,
+  type MetricsList,
+  type NodeMetrics,
+  NodeUse,
+  type PodMetrics,
+  usedAmounts,
+} from '../../schemas/usage.ts';
+import { notFound, parseListCriteria, selectEntries, type VerbHost } from '../resources/index.ts';
+
+interface Usage {
+  readonly list: MetricsList;
+  readonly warnings: readonly string[];
+}
+
+/** Returns the usage of the named pod or node, or of all that a list with these options would return. */
+export async function usageReply(
+  host: VerbHost,
+  kind: Kind,
+  id: ActorId,
+  options: Record<string, unknown>,
+): Promise<{ value: MetricsList; headers: Headers }> {
+  const isPods = kind.plural === 'pods';
+  if (!isPods && kind.plural !== 'nodes')
+    throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
+  const { view } = host;
+  await view.freshness.confirm();
+  const select = <Plural extends 'pods' | 'nodes'>(plural: Plural) => {
+    const objects = selectEntries(view, plural, parseListCriteria(kind, id.namespace, options))
+      .map(({ record }) => record.object)
+      .filter(({ metadata }) => id.name === '' || metadata.name === id.name);
+    if (id.name !== '' && objects.length === 0) throw notFound(id);
+    return objects;
+  };
+  const { list, warnings } = await (isPods
+    ? usageOfPods(host, select('pods'))
+    : usageOfNodes(host, select('nodes')));
+  return { value: list, headers: warnings.length > 0 ? { [HEADER.warning]: JSON.stringify(warnings) } : {} };
+}
+
+/** The usage of the running pods. A pod that its node has not measured yet is omitted. */
+async function usageOfPods(host: VerbHost, pods: readonly Pod[]): Promise<Usage> {
+  const running = pods.filter((pod) => pod.status?.phase === 'Running' && nodeOf(pod) !== undefined);
+  const { answers, warnings } = await queryNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
+  const items: PodMetrics[] = [];
+  for (const pod of running) {
+    const use = answers.get(nodeOf(pod)!);
+    const containers = use?.pods.find(({ uid }) => uid === pod.metadata.uid)?.containers ?? [];
+    if (!use || containers.length === 0) continue;
+    items.push({
+      kind: 'PodMetrics',
+      apiVersion: METRICS_VERSION,
+      ...commonMetricsFields(pod, use),
+      containers: containers.map(({ name, cpuNanoCores, memoryBytes, storageBytes }) => ({
+        name,
+        usage: usedAmounts(cpuNanoCores, memoryBytes, storageBytes),
+      })),
+    });
+  }
+  return {
+    list: { kind: 'PodMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items },
+    warnings,
+  };
+}
+
+async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promise<Usage> {
+  const { answers, warnings } = await queryNodes(host, new Set(nodes.map(({ metadata }) => metadata.name)));
+  const items: NodeMetrics[] = [];
+  for (const node of nodes) {
+    const use = answers.get(node.metadata.name);
+    if (!use) continue;
+    const usage = usedAmounts(use.cpuNanoCores, use.memoryBytes);
+    items.push({
+      kind: 'NodeMetrics',
+      apiVersion: METRICS_VERSION,
+      ...commonMetricsFields(node, use),
+      usage,
+    });
+  }
+  return {
+    list: { kind: 'NodeMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items },
+    warnings,
+  };
+}
+
+function nodeOf({ spec }: Pod): string | undefined {
+  return spec?.nodeName;
+}
+
+function commonMetricsFields({ metadata }: KubeObject, { at, windowMs }: NodeUse) {
+  const { name, namespace, labels, creationTimestamp } = metadata;
+  return {
+    metadata: { name, namespace, labels, creationTimestamp },
+    timestamp: timestamp(at),
+    window: `${Math.round(windowMs) / 1_000}s`,
+  };
+}
+
+interface NodeUsageResults {
+  readonly answers: ReadonlyMap<string, NodeUse>;
+  readonly warnings: readonly string[];
+}
+
+async function queryNodes(host: VerbHost, names: ReadonlySet<string>): Promise<NodeUsageResults> {
+  const { limits, world } = host;
+  const answers = new Map<string, NodeUse>();
+  const warnings: string[] = [];
+  const remaining = [...names].sort();
+  const deadline = world.clock.monotonic() + limits.usageTimeoutMs;
+  const worker = async () => {
+    for (let node = remaining.shift(); node !== undefined; node = remaining.shift()) {
+      try {
+        answers.set(node, await queryNode(host, node, deadline));
+      } catch (error) {
+        warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: limits.usageConcurrency }, worker));
+  return { answers, warnings: warnings.sort() };
+}
+
+/** All nodes share one deadline. A node that is not queried by then counts as not responding. */
+async function queryNode({ world, subjects }: VerbHost, node: string, deadline: number): Promise<NodeUse> {
+  const { bus, clock } = world;
+  const timeoutMs = deadline - clock.monotonic();
+  if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'the request timed out before the node was queried');
+  const value = decodeReply(await bus.request(subjects.node(node, 'usage'), encode({}), { timeoutMs }));
+  if (NodeUse.is(value)) return value;
+  throw new TroupeError('INTERNAL', 'its response is invalid');
+}

@@ -1,0 +1,54 @@
+// Creates an actor of a user's kind with its first message. The creation is admitted like any other, and is stored in
+// the same commit as the event, so an event that is refused creates nothing.
+
+import { fromToken, keyOf } from '../../../messaging/identity.ts';
+import { definitionKind } from '../../../schemas/custom/definition.ts';
+import { admitOnce } from './slow-results.ts';
+import { checkCreation } from './creation.ts';
+import type { VerbOutcome } from '../verbs/verbs.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
+import type { Decision, LoadedRecord } from '../../machines/decisions/decide.ts';
+import { type ActorMessage, isUserEvent } from '../../runtime/activation/mailbox.ts';
+
+type Decide = (message: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome) => Decision;
+
+/** True if the message creates its actor when that does not exist. */
+export function createsActor({ definition }: ActiveActor, message: ActorMessage): boolean {
+  return definition.initialSpec !== undefined && isUserEvent(message);
+}
+
+/** Errors: those of a create, and those of the event. */
+export async function decideFirstMessage(
+  actor: ActiveActor,
+  message: ActorMessage,
+  host: ActivationHost,
+  decide: Decide,
+): Promise<Decision> {
+  const { id, definition } = actor;
+  definition.decodeEvent(message.event);
+  const crd = host.view.get(
+    keyOf({ plural: definitionKind.plural, namespace: '', name: fromToken(id.plural) }),
+  );
+  const isTerminating = crd?.record.object.metadata.deletionTimestamp !== undefined;
+  await checkCreation(host, { kind: definition.kind, isTerminating }, id);
+  const { apiVersion, kind } = definition.kind;
+  const body = { apiVersion, kind, metadata: { name: id.name }, spec: definition.initialSpec!(id) };
+  const creation: ActorMessage = {
+    event: { type: 'object.create', body },
+    id: message.id,
+    from: message.from,
+    user: message.user,
+    options: { fieldValidation: 'Strict' },
+    answer: () => {},
+  };
+  return admitOnce(actor, creation, undefined, host, (outcome) => {
+    const created = decide(creation, undefined, outcome);
+    const handled = decide(message, { record: created.record!, revision: 0 });
+    return {
+      ...handled,
+      record: handled.record ?? created.record,
+      effects: [...created.effects, ...handled.effects],
+      fact: 'created',
+    };
+  });
+}

@@ -1,0 +1,344 @@
+// The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
+// writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
+
+import {
+  asTroupeError,
+  decode,
+  encode,
+  errorHeaders,
+  HEADER,
+  respondError,
+  statusOf,
+} from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
+import { sharedAbortController } from '../../../messaging/shared-abort.ts';
+import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
+import { checkedOptions, isMutation } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
+import { DISCOVERY } from '../../../schemas/discovery.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { asServed, converted } from '../../../schemas/kind.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { VERSION } from '../../../schemas/version.ts';
+import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
+import { resultHeaders } from '../verbs/result-headers.ts';
+import { admitAction } from '../admission/actions.ts';
+import { batchedRequests, handleNodeEvent } from '../events/node-events.ts';
+import { isPastRead, PastReads } from './past-reads.ts';
+import type { Inspector } from '../inspect/inspector.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { discover, servedKind } from '../registry/discovery.ts';
+import { ApiTelemetry } from './api-telemetry.ts';
+import { addressedKind } from './addressed-kind.ts';
+import { verbsOf } from './kind-verbs.ts';
+import { asBatch, asList } from './list-reply.ts';
+import { matchesConverted, parseListCriteria } from './listing.ts';
+import type { NodeRules } from '../definition/node-rules.ts';
+import { type ApiReply, ReadHandler } from './reads.ts';
+import { finalizeRefusal } from './refusals.ts';
+import { type GatedRequest, type Renewal, RequestGate, STREAM_VERBS } from './request-gate.ts';
+import type { RequestObserver } from './request-observer.ts';
+import { apiOptionsOf, messageIdOf, type Options, parseNumberHeader, writeIdentityOf } from './requests.ts';
+import { checkKindSize } from '../verbs/sizes.ts';
+import { resolveStreamTarget } from '../../pod/stream-target.ts';
+import { usageReply } from '../../pod/usage.ts';
+import { VERBS } from '../verbs/verb-request.ts';
+import { checkDepth } from '../verbs/verbs.ts';
+import { EVENT_VERBS, handleWrite } from './writes.ts';
+import { withPacedJsonBody } from './yaml-body.ts';
+
+export interface ApiServiceOptions {
+  readonly host: VerbHost & ActivationHost;
+  readonly hosts: Renewal;
+  readonly events: Bucket;
+  readonly inspector: Inspector;
+  /** The authorization rules for nodes. Without them, requests from nodes are not served. */
+  readonly nodeRules?: NodeRules;
+  readonly observe?: RequestObserver;
+}
+
+const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
+
+export class ApiService {
+  readonly telemetry: ApiTelemetry;
+  readonly gate: RequestGate;
+  private readonly verbs: readonly string[];
+  private readonly options: ApiServiceOptions;
+  /** Verbs that only some kinds have. */
+  private readonly kindVerbs: ReadonlySet<string>;
+  private readonly closing = sharedAbortController();
+  private readonly reads: ReadHandler;
+  private readonly pastReads: PastReads;
+  private service: Subscription | undefined;
+  /** Requests in flight, excluding streams. */
+  private readonly inFlight = new Set<Promise<void>>();
+
+  constructor(options: ApiServiceOptions) {
+    this.options = options;
+    this.gate = new RequestGate(options.host, options.hosts);
+    this.reads = new ReadHandler(options.host, options.events);
+    this.pastReads = new PastReads(options.host);
+    this.kindVerbs = new Set(options.host.registry.all.flatMap((one) => [...verbsOf(one).keys()]));
+    this.verbs = [...VERBS, ...READS, ...STREAM_VERBS, ...this.kindVerbs, ...EVENT_VERBS];
+    this.telemetry = new ApiTelemetry(options.host, this.verbs);
+  }
+
+  async open(): Promise<void> {
+    const { host } = this.options;
+    this.service = await host.world.bus.serve(
+      {
+        name: `troupe-${host.cluster}`,
+        version: VERSION,
+        description: `The API of Troupe cluster ${host.cluster}`,
+        metadata: { cluster: host.cluster, host: host.name },
+        endpoints: [
+          ...this.verbs.map((verb) => ({
+            name: verb,
+            subject: host.subjects.apiVerb(verb),
+            metadata: { form: host.subjects.apiVerb(verb).replace('*.*.*', '<plural>.<namespace>.<name>') },
+          })),
+          ...(this.options.nodeRules ? [{ name: 'from-nodes', subject: host.subjects.fromNodes.api }] : []),
+        ],
+      },
+      (message) => {
+        const observed = this.options.observe?.(host, message);
+        const answered = this.accept(observed?.message ?? message);
+        if (observed) void answered.then(observed.end);
+      },
+    );
+  }
+
+  /** Stops accepting requests, and resolves when all pending ones are answered. Watches continue until `close`. */
+  async drain(): Promise<void> {
+    await this.service?.drain();
+    while (this.inFlight.size > 0) await Promise.all(this.inFlight);
+  }
+
+  close(): void {
+    this.service?.unsubscribe();
+    this.closing.abort();
+    this.reads.close();
+  }
+
+  /** Resolves when the host has finished with the request. */
+  private accept(message: Message): Promise<void> {
+    const answered = this.receive(message).finally(() => this.inFlight.delete(answered));
+    if (!isStreamed(message.subject)) this.inFlight.add(answered);
+    return answered;
+  }
+
+  private async receive(message: Message): Promise<void> {
+    const { clock } = this.options.host.world;
+    const startedAt = clock.monotonic();
+    let gated: GatedRequest | undefined;
+    let sentBytes = 0;
+    let address: ApiAddress | undefined;
+    let span: Span | undefined;
+    let fault: TroupeError | undefined;
+    try {
+      address = parseApi(message.subject);
+      gated = this.gate.accept(address, message);
+      if (!gated) return;
+      span = this.telemetry.span(address, message);
+      const waiting = gated.start();
+      if (waiting) await waiting;
+      const json = withPacedJsonBody(this.options.host.world, this, message, gated);
+      const reply = await this.answer(address, 'then' in json ? await json : json, gated, span?.traceparent);
+      const data = reply && (reply.data ?? encode(reply.value));
+      sentBytes = data?.length ?? 0;
+      if (data) message.respond(data, reply.headers);
+    } catch (error) {
+      fault = asTroupeError(error);
+      if (fault.code === 'INTERNAL') {
+        const fields = { subject: message.subject, message: fault.message };
+        this.options.host.world.trace.log('error', 'request failed', fields);
+      }
+      this.refuse(message, fault);
+    }
+    gated?.finish(sentBytes);
+    this.telemetry.finished(address, startedAt, fault, span);
+  }
+
+  /** Replies with an error. Never throws, because no caller could handle the exception. */
+  private refuse(message: Message, fault: TroupeError): void {
+    try {
+      if (isStreamed(message.subject)) message.respond(new Uint8Array(), streamErrorHeaders(fault));
+      else respondError(message, fault);
+    } catch (error) {
+      const fields = { subject: message.subject, message: String(error) };
+      this.options.host.world.trace.log('warn', 'failed to send a response', fields);
+    }
+  }
+
+  private async answer(
+    given: ApiAddress,
+    message: Message,
+    gated: GatedRequest,
+    traceparent?: string,
+  ): Promise<ApiReply | undefined> {
+    const { host, events, observe } = this.options;
+    const isObserved = observe !== undefined;
+    // The view may not show a new CustomResourceDefinition yet.
+    if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
+    if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
+      return { value: discover(host.registry, given.name) };
+    }
+    const kind = addressedKind(host.registry, given);
+    const address = { ...given, plural: kind.plural };
+    const options = apiOptionsOf(address.verb, message);
+    const [{ node }, { user }] = [address, gated];
+    const isPast = isPastRead(address.verb, options);
+    if (node !== undefined) {
+      const reply = await this.admitNodeRequest(node, address, options, message);
+      if (reply) return reply;
+    }
+    const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
+    if (preparing) await preparing;
+    if (isPast || address.verb === 'history') await gated.startPage();
+    switch (address.verb) {
+      case 'get': {
+        const reply = isPast
+          ? { value: await this.pastReads.get(kind, address, options) }
+          : await this.get(kind, address, options);
+        return kind.convertAll
+          ? { ...reply, value: await converted(reply.value as KubeObject, kind) }
+          : reply;
+      }
+      case 'history':
+        return { value: await this.pastReads.history(kind, address, options) };
+      case 'inspect':
+        return { value: await this.options.inspector.inspect(address, user) };
+      case 'list':
+        return this.list(kind, address, options, gated, message.headers[HEADER.batch] !== undefined);
+      case 'watch': {
+        const criteria = parseListCriteria(kind, address.namespace, options, address.name);
+        const origin = { message, signal: this.closing.signal, output: gated.watchOutput() };
+        await this.reads.watch(kind, criteria, options, origin);
+        return undefined;
+      }
+      case 'logs':
+      case 'exec':
+      case 'attach':
+      case 'portforward':
+        await this.stream(address, message, user);
+        return undefined;
+      case 'usage':
+        return usageReply(this.options.host, kind, address, options);
+      default:
+        if (this.kindVerbs.has(address.verb))
+          return this.performKindVerb(address, message, options, user, traceparent);
+        await handleWrite(host, { kind, address, message, options, user, traceparent, events, isObserved });
+        return undefined;
+    }
+  }
+
+  /** Authorizes a node's request, and returns the reply if it is about Events. */
+  private async admitNodeRequest(
+    node: string,
+    address: ApiAddress,
+    options: Options,
+    message: Message,
+  ): Promise<ApiReply | undefined> {
+    // The node authorization rules interpret every patch as a merge patch.
+    if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
+    const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
+    const nodeRequest = { ...address, options, body: decode(message.data), epoch };
+    const batch = batchedRequests(nodeRequest);
+    const requests = batch ?? [nodeRequest];
+    for (const one of requests) await this.options.nodeRules!.authorizeRequest(node, one);
+    if (isPastRead(address.verb, options))
+      throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
+    if (address.plural !== 'events') return undefined;
+    checkedOptions('events', options);
+    checkKindSize(address, message.data.length);
+    const [first] = await Promise.all(requests.map((one) => handleNodeEvent(this.options.events, node, one)));
+    return { value: batch ? { written: batch.length } : first };
+  }
+
+  private async list(
+    kind: Kind,
+    { namespace, name }: ApiAddress,
+    options: Options,
+    gated: GatedRequest,
+    acceptsBatch: boolean,
+  ): Promise<ApiReply> {
+    const criteria = parseListCriteria(kind, namespace, options, name);
+    const reply = isPastRead('list', options)
+      ? { value: await this.pastReads.list(kind, criteria, options) }
+      : await this.reads.list(kind, criteria, options, acceptsBatch, gated);
+    const page = reply.value as { items: KubeObject[]; metadata: { remainingItemCount?: number } };
+    if (kind.convertAll)
+      page.items = (await kind.convertAll(page.items)).filter((item) => matchesConverted(item, criteria));
+    if (criteria.convertedFields) delete page.metadata.remainingItemCount;
+    return acceptsBatch ? asBatch(reply, kind, this.options.host.world.bus.maxPayloadBytes) : asList(reply);
+  }
+
+  /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
+  private async get(kind: Kind, address: ApiAddress, options: Options): Promise<ApiReply> {
+    try {
+      const reply = await this.reads.get(address, options);
+      return { ...reply, value: asServed(reply.value as KubeObject, kind) };
+    } catch (error) {
+      const asOf = Number(options.resourceVersion ?? 0);
+      const hasPast = asOf > 0 && address.node === undefined && kind.plural !== 'events';
+      if (!hasPast || !hasCode(error, 'NOT_FOUND') || asOf > (await this.options.host.bucket.lastRevision()))
+        throw error;
+      return { value: await this.pastReads.get(kind, address, { asOf }) };
+    }
+  }
+
+  /** Performs a kind-specific verb, which the kind's definition must declare. */
+  private async performKindVerb(
+    { verb, ...id }: ApiAddress,
+    message: Message,
+    options: Options,
+    user?: UserInfo,
+    traceparent?: string,
+  ): Promise<ApiReply> {
+    const { host } = this.options;
+    const definition = host.registry.get(id.plural);
+    const perform = definition && verbsOf(definition).get(verb);
+    if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} do not support ${verb}`);
+    const body = decode(message.data);
+    checkDepth(body);
+    const warnings: string[] = [];
+    const warn = (text: string) => void warnings.push(text);
+    const read = () => perform(id, undefined, host, {});
+    const identity = isMutation(verb, body, options)
+      ? writeIdentityOf(message.headers, host.mayLoseSessions)
+      : undefined;
+    const request = { id: messageIdOf(message.headers), identity, options, user, traceparent };
+    const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host).catch(
+      async (error: unknown) => {
+        await finalizeRefusal(host.router, id, verb, request, error);
+        throw appliedWithoutResult(`its retry was refused: ${asTroupeError(error).message}`);
+      },
+    );
+    const value = await perform(id, admitted, host, request);
+    return { value, headers: resultHeaders({ warnings }) };
+  }
+
+  /** Forwards a stream request to the pod's node, which streams directly to the client. */
+  private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
+    const { host } = this.options;
+    const { verb, plural } = address;
+    if (plural !== 'pods')
+      throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only pods do`);
+    const pod = await this.reads.object({ ...address, plural });
+    const { node, body } = resolveStreamTarget(verb, pod, decode(message.data));
+    await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
+    host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
+  }
+}
+
+function isStreamed(subject: string): boolean {
+  return /\.api\.(watch|logs|exec|attach|portforward)\./.test(subject);
+}
+
+/** The headers that close a stream with an error. */
+export function streamErrorHeaders(error: TroupeError): Headers {
+  return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
+}

@@ -1,0 +1,60 @@
+// Counts and traces the requests of a host's NATS API. A client's write starts a trace; reads and the requests of nodes
+// only continue one.
+import { HEADER } from '../../../messaging/envelope.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import type { ApiAddress } from '../../../messaging/subjects.ts';
+import { RequestMetrics } from '../../../messaging/telemetry/metrics.ts';
+import { isTraceparent, type Span } from '../../../messaging/telemetry/tracer.ts';
+import { ERRORS, type TroupeError } from '../../../schemas/errors.ts';
+import { VERBS } from '../verbs/verb-request.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { servedKind } from '../registry/discovery.ts';
+import type { Registry } from '../registry/registry.ts';
+import { objectAttributes } from '../../runtime/telemetry/actor-spans.ts';
+
+const WRITES: ReadonlySet<string> = new Set([...VERBS, 'scale', 'evict', 'send', 'ask']);
+const STREAMS: ReadonlySet<string> = new Set(['watch', 'logs', 'exec', 'attach', 'portforward']);
+
+type ApiHost = Pick<VerbHost, 'world'> & { readonly registry: Registry };
+
+export class ApiTelemetry {
+  readonly requests = new RequestMetrics();
+  private readonly host: ApiHost;
+  private readonly verbs: ReadonlySet<string>;
+
+  constructor(host: ApiHost, verbs: readonly string[]) {
+    this.host = host;
+    this.verbs = new Set(verbs);
+  }
+
+  span(address: ApiAddress, message: Message): Span | undefined {
+    const { tracer } = this.host.world;
+    if (!tracer || STREAMS.has(address.verb)) return undefined;
+    const parent = message.headers[HEADER.traceparent];
+    if (!isTraceparent(parent) && (address.node !== undefined || !WRITES.has(address.verb))) return undefined;
+    const name = `api ${this.verbOf(address)} ${this.resourceOf(address)}`.trim();
+    return tracer.start(name, { parent, kind: 'server', attributes: objectAttributes(address) });
+  }
+
+  /** `address` is undefined for a malformed subject. */
+  finished(address: ApiAddress | undefined, startedAt: number, fault?: TroupeError, span?: Span): void {
+    const verb = this.verbOf(address);
+    const durationMs = STREAMS.has(verb) ? undefined : this.host.world.clock.monotonic() - startedAt;
+    this.requests.count(verb, this.resourceOf(address), fault ? ERRORS[fault.code].http : 200, durationMs);
+    if (fault) span?.fail(fault);
+    span?.end();
+  }
+
+  private verbOf(address: ApiAddress | undefined): string {
+    return address && this.verbs.has(address.verb) ? address.verb : 'other';
+  }
+
+  private resourceOf(address: ApiAddress | undefined): string {
+    try {
+      return (address && servedKind(this.host.registry, address.plural)?.plural) ?? '';
+    } catch {
+      // The plural is ambiguous.
+      return '';
+    }
+  }
+}

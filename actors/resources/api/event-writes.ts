@@ -1,0 +1,100 @@
+// Writes of Events by API clients. Events have no actors: the host that receives the request admits it, and commits to
+// the Events bucket by compare-and-set.
+
+import { HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { eventKind } from '../../../schemas/event.ts';
+import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
+import { commit } from '../../runtime/activation/commit.ts';
+import type { Decision } from '../../machines/decisions/decide.ts';
+import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+import { resultHeaders } from '../verbs/result-headers.ts';
+import { commitFailedError } from '../../runtime/messages/retry-errors.ts';
+import { admit } from '../admission/pipeline.ts';
+import type { VerbOutcome } from '../verbs/verbs.ts';
+import { passiveActor } from '../kinds/passive.ts';
+import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
+import { plainRecord } from '../../runtime/store/plain-records.ts';
+import { decodeRecord, encodeRecord, encodeTombstone, withResourceVersion } from '../../runtime/store/record.ts';
+import { revisionOffset } from '../events/event-reader.ts';
+
+/** Size limits, since the NATS server keeps the Events bucket in memory. */
+const MAX_EVENT_BYTES = 64 * 1024;
+const MAX_BUCKET_BYTES = 256 * 1024 * 1024;
+
+export const eventDefinition = passiveActor(eventKind);
+
+export async function writeEvent(
+  host: ActivationHost,
+  bucket: Bucket,
+  id: ActorId,
+  message: ActorMessage,
+): Promise<ActorResponse> {
+  const key = keyOf(id);
+  const offset = await revisionOffset(bucket);
+  for (let attempt = 1; ; attempt += 1) {
+    const entry = await bucket.get(key);
+    const revision = entry?.operation === 'put' ? entry.revision : 0;
+    const loaded =
+      revision > 0 ? { record: decodeRecord(entry!.value, key), revision: revision + offset } : undefined;
+    if (loaded?.record.actor.applied === message.id) {
+      const result = message.event.type === 'object.create' ? 'created' : 'configured';
+      return {
+        value: withResourceVersion(loaded.record.object, loaded.revision),
+        headers: { [HEADER.result]: result },
+      };
+    }
+    const actor = { id, definition: eventDefinition };
+    const {
+      record,
+      remove,
+      object,
+      headers = {},
+    } = await admit(actor, message, loaded, host, (outcome) => decisionOf(outcome, message));
+    if (!record) return { value: loaded ? withResourceVersion(object!, loaded.revision) : object, headers };
+    if (!remove && (await bucket.usage()).sizeBytes > MAX_BUCKET_BYTES) {
+      const details = { causes: [], retryAfterSeconds: 60 };
+      throw new TroupeError('TOO_MANY_REQUESTS', `the stored Events exceed ${MAX_BUCKET_BYTES} bytes`, {
+        details,
+      });
+    }
+    const value = remove ? encodeTombstone({ applied: message.id }) : encodeRecord(record);
+    const send = (expected: number) =>
+      remove ? bucket.delete(key, expected, undefined, value) : bucket.update(key, value, expected);
+    const { commitAttempts: attempts } = host.limits;
+    try {
+      const stored = await commit({
+        bucket,
+        key,
+        value,
+        base: entry?.revision ?? 0,
+        attempts,
+        send,
+        isOwner: () => true,
+      });
+      return { value: withResourceVersion(record.object, stored + offset), headers };
+    } catch (error) {
+      if (!hasCode(error, 'STALE_REVISION')) throw error;
+      if (attempt >= attempts) throw commitFailedError(key, error);
+    }
+  }
+}
+
+function decisionOf(outcome: VerbOutcome, message: ActorMessage): Decision {
+  const { event } = outcome;
+  // As in Kubernetes, an Event has no generation.
+  const { generation: _, ...metadata } = outcome.object.metadata;
+  const object = { ...outcome.object, metadata };
+  const { name, deletionTimestamp, finalizers } = object.metadata;
+  const remove = deletionTimestamp !== undefined && !finalizers?.length;
+  if (!remove && Buffer.byteLength(JSON.stringify(object)) > MAX_EVENT_BYTES) {
+    throw new TroupeError(
+      'TOO_LARGE',
+      `events "${name}": an Event may have at most ${MAX_EVENT_BYTES} bytes`,
+    );
+  }
+  const record = event && { object, actor: { ...plainRecord(object).actor, applied: message.id } };
+  return { record, remove, effects: [], object, value: undefined, headers: resultHeaders(outcome) };
+}

@@ -1,0 +1,91 @@
+// Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored, because a list
+// with extra objects would make a pruning client delete them.
+
+import { keyOf, toToken } from '../../../messaging/identity.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import {
+  type FieldSelector,
+  matches,
+  matchesFields,
+  parseFieldSelector,
+  parseSelector,
+  type Selector,
+} from '../../../schemas/selector.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { EntryOf } from '../../runtime/store/view-entry.ts';
+
+const MAX_NAME_LENGTH = 253;
+
+export interface ListCriteria {
+  /** Empty: all namespaces. */
+  readonly namespace: string;
+  readonly labels: Selector | undefined;
+  readonly fields: FieldSelector | undefined;
+  /** The terms that apply only after a conversion webhook has converted an object to the requested version. */
+  readonly convertedFields?: FieldSelector;
+  /** A cache key that is equal for textually identical criteria. */
+  readonly id: string;
+}
+
+/** Reads the options of a list or watch; throws BAD_REQUEST for selectors that do not parse or do not fit the kind. */
+export function parseListCriteria(
+  kind: Kind,
+  namespace: string,
+  options: Record<string, unknown>,
+  name = '',
+): ListCriteria {
+  const { labelSelector, fieldSelector } = options;
+  const terms =
+    typeof fieldSelector === 'string' && fieldSelector
+      ? orThrow(parseFieldSelector(fieldSelector, kind))
+      : undefined;
+  const convertedFields = kind.convertAll && terms?.filter(({ field }) => !field.startsWith('metadata.'));
+  const fields = convertedFields ? terms?.filter((term) => !convertedFields.includes(term)) : terms;
+  return {
+    namespace,
+    ...(convertedFields?.length && { convertedFields }),
+    labels:
+      typeof labelSelector === 'string' && labelSelector ? orThrow(parseSelector(labelSelector)) : undefined,
+    fields: name ? [...(fields ?? []), { field: 'metadata.name', equal: true, value: name }] : fields,
+    id: JSON.stringify([namespace, name, labelSelector, fieldSelector]),
+  };
+}
+
+/** The key of the only object that can match, if the criteria name one. */
+export function selectedKey(kind: Kind, { namespace, fields }: ListCriteria): string | undefined {
+  const name = fields?.find(({ field, equal }) => equal && field === 'metadata.name')?.value;
+  if (!name || name.length > MAX_NAME_LENGTH || kind.namespaced !== (namespace !== '')) return undefined;
+  return keyOf({ plural: kind.plural, namespace, name });
+}
+
+export function matchesCriteria({ object, actor }: ActorRecord, { labels, fields }: ListCriteria): boolean {
+  if (labels && !matches(labels, object.metadata.labels ?? {})) return false;
+  return !fields || matchesFields(fields, object, actor.release?.state ?? actor.value);
+}
+
+export function matchesConverted(object: KubeObject, { convertedFields }: ListCriteria): boolean {
+  return !convertedFields || matchesFields(convertedFields, object);
+}
+
+export function inNamespace(key: string, namespace: string): boolean {
+  return namespace === '' || key.startsWith(`${toToken(namespace)}.`, key.indexOf('.') + 1);
+}
+
+/** The matching objects in key order. Values are decoded only for selectors. */
+export function selectEntries<Plural extends string>(
+  source: { all(plural: NoInfer<Plural>): Iterable<EntryOf<NoInfer<Plural>>> },
+  plural: Plural,
+  criteria: ListCriteria,
+): EntryOf<Plural>[] {
+  const found: EntryOf<Plural>[] = [];
+  const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
+  const prefix = criteria.namespace === '' ? '' : `${plural}.${toToken(criteria.namespace)}.`;
+  for (const entry of source.all(plural)) {
+    if (!entry.key.startsWith(prefix)) continue;
+    if (!hasSelector || matchesCriteria(entry.record, criteria)) found.push(entry);
+    entry.compact();
+  }
+  return found.sort((left, right) => (left.key < right.key ? -1 : 1));
+}

@@ -1,0 +1,175 @@
+// Historical reads, served from the store's retained entries: get and list with `asOf`, and `history`.
+import { type ObjectHistory, type Point, parsePoint } from '../../../messaging/history.ts';
+import { type ActorId, keyOf, toToken } from '../../../messaging/identity.ts';
+import type { Options } from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { inVersion, type Kind, listKindOf } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { ITEM_BYTES } from './list-items.ts';
+import { type ListCriteria, matchesCriteria } from './listing.ts';
+import { encodeContinueToken, pageBytes, parseContinueToken } from './paging.ts';
+import { notFound } from '../verbs/verbs.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { throwNoLeader } from '../../runtime/store/freshness.ts';
+import { type ActorRecord, presentRecord } from '../../runtime/store/record.ts';
+import { changesOf, isOutcomeOnly, recordIn } from '../history/changes.ts';
+import { indexAt, type PastIndex } from '../history/past-index.ts';
+import { scan, tooOldError } from '../history/window.ts';
+
+/** Marks the continue token of a list with `asOf`. Other tokens have no dot. */
+const TOKEN_PREFIX = 'past.';
+const MAX_SCANS = 4;
+/** The maximum number of objects that one page examines, because each may need a request to the store. */
+const PAGE_OBJECTS = 500;
+/** Tolerance for a client whose clock is ahead of the host's. */
+const SKEW_MS = 5_000;
+
+export function isPastRead(verb: string, options: Options): boolean {
+  return verb === 'history' || options.asOf !== undefined || isPastToken(options.continue);
+}
+
+function isPastToken(token: unknown): token is string {
+  return typeof token === 'string' && token.startsWith(TOKEN_PREFIX);
+}
+
+export class PastReads {
+  private readonly host: VerbHost;
+  /** Scans in progress. A client retries a slow request, and the retries share one scan. */
+  private readonly scans = new Map<string, Promise<PastIndex>>();
+  /** The index of the last unfinished list, for its next page. */
+  private paged: { readonly filter: string; readonly index: PastIndex } | undefined;
+
+  constructor(host: VerbHost) {
+    this.host = host;
+  }
+
+  /** Errors: `NOT_FOUND` if the object did not exist then, `GONE`, `BAD_REQUEST`. */
+  async get(kind: Kind, id: ActorId, options: Options): Promise<KubeObject> {
+    checkRequest(kind, options);
+    const point = await this.pointOf(options.asOf);
+    const entries = await this.host.bucket.history(keyOf(id));
+    const [version] = (await indexAt(this.host, entries, point, !!kind.confidential)).versions;
+    const record = version && (await this.load(kind, version, point));
+    if (!record) throw notFound(id);
+    return record.object;
+  }
+
+  /** Returns one page. Errors: `GONE`, `BAD_REQUEST`, `TOO_MANY_REQUESTS`. */
+  async list(kind: Kind, criteria: ListCriteria, options: Options): Promise<unknown> {
+    checkRequest(kind, options);
+    const token = options.continue;
+    if (token && !isPastToken(token)) {
+      throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not from a list with asOf');
+    }
+    const position = parseContinueToken(isPastToken(token) && token.slice(TOKEN_PREFIX.length), kind.plural);
+    const point = await this.pointOf(position?.revision ?? options.asOf);
+    const filter = `${kind.plural}.${criteria.namespace ? toToken(criteria.namespace) : '*'}.*`;
+    const cached = this.paged?.filter === filter ? this.paged.index : undefined;
+    const index =
+      cached && cached.revision === position?.revision ? cached : await this.index(kind, filter, point);
+    const remaining = index.versions.filter(({ key }) => key > (position?.after ?? ''));
+    const limit = Number(options.limit) || PAGE_OBJECTS;
+    const items: KubeObject[] = [];
+    let freeBytes = pageBytes(this.host.world.bus);
+    let next = 0;
+    for (; next < Math.min(remaining.length, PAGE_OBJECTS) && items.length < limit; next += 1) {
+      const record = await this.load(kind, remaining[next]!, point);
+      if (!record || !matchesCriteria(record, criteria)) continue;
+      const { object } = record;
+      freeBytes -= Buffer.byteLength(JSON.stringify(object)) + ITEM_BYTES;
+      if (freeBytes < 0 && items.length > 0) break;
+      items.push(object);
+    }
+    const more = next < remaining.length && {
+      continue: TOKEN_PREFIX + encodeContinueToken(remaining[next - 1]!.key, index.revision),
+    };
+    this.paged = more ? { filter, index } : undefined;
+    const metadata = { resourceVersion: String(index.revision), ...more };
+    return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
+  }
+
+  /** Errors: `NOT_FOUND` if nothing is retained; `GONE` if changes after `since` are missing. */
+  async history(kind: Kind, id: ActorId, options: Options): Promise<ObjectHistory> {
+    checkRequest(kind, options);
+    const { bucket, world } = this.host;
+    const since = options.since === undefined ? undefined : await this.pointOf(options.since);
+    // Confirms the leader, as `pointOf` does.
+    if (!since) await bucket.lastRevision().catch(throwNoLeader);
+    const stored = await bucket.history(keyOf(id));
+    if (since) await indexAt(this.host, stored, since);
+    const entries = stored.filter((entry) => !isOutcomeOnly(entry));
+    if (entries.length === 0) throw notFound(id);
+    const diffBytes = kind.confidential ? 0 : pageBytes(world.bus) / 2;
+    const changes = changesOf(entries, diffBytes, this.host.registry.get(id.plural)).filter(
+      (_, at) => !since || entries[at]![since.by] > since.value,
+    );
+    const complete = since !== undefined || changes[0]!.type === 'ADDED';
+    return { apiVersion: 'troupe.dev/v1', kind: 'History', complete, changes };
+  }
+
+  private async pointOf(given: unknown): Promise<Point> {
+    const { bucket, world } = this.host;
+    const point = parsePoint(given);
+    if (!point) throw new TroupeError('BAD_REQUEST', 'the request names no valid revision or time');
+    const last = await bucket.lastRevision().catch(throwNoLeader);
+    if (point.value <= (point.by === 'revision' ? last : world.clock.now() + SKEW_MS)) return point;
+    throw new TroupeError('BAD_REQUEST', `${given} is in the future: the current revision is ${last}`);
+  }
+
+  private index(kind: Kind, filter: string, point: Point): Promise<PastIndex> {
+    const { host, scans } = this;
+    const id = `${filter} ${point.by} ${point.value}`;
+    if (!scans.has(id)) {
+      if (scans.size >= MAX_SCANS) {
+        throw new TroupeError(
+          'TOO_MANY_REQUESTS',
+          `the host is serving ${MAX_SCANS} lists with asOf; try again later`,
+        );
+      }
+      const index = indexAt(host, scan(host, { filter }), point, !!kind.confidential);
+      scans.set(
+        id,
+        index.finally(() => scans.delete(id)),
+      );
+    }
+    return scans.get(id)!;
+  }
+
+  /** Reading the entry again also proves that none of its successors was removed during the scan. */
+  private async load(
+    kind: Kind,
+    { key, revision }: PastIndex['versions'][number],
+    point: Point,
+  ): Promise<ActorRecord | undefined> {
+    const { bucket, view } = this.host;
+    const presented = (record: ActorRecord) => ({
+      ...record,
+      object: inVersion(presentRecord(record, revision), kind),
+    });
+    const current = view.get(key);
+    if (current?.revision === revision) {
+      const { record } = current;
+      current.compact();
+      return presented(record);
+    }
+    const entry = await (kind.confidential ? bucket.get(key) : bucket.getRevision(key, revision));
+    if (entry?.revision !== revision) {
+      // Usually throws, with the exact oldest revision.
+      await indexAt(this.host, await bucket.history(key), point, !!kind.confidential);
+      throw tooOldError(
+        point,
+        { revision: view.revision, createdAt: this.host.world.clock.now() },
+        `${key} was removed`,
+      );
+    }
+    const record = recordIn(entry);
+    return record && presented(record);
+  }
+}
+
+function checkRequest({ plural }: Kind, { resourceVersion, resourceVersionMatch }: Options): void {
+  if (plural === 'events') throw new TroupeError('BAD_REQUEST', 'events have no history');
+  if (resourceVersion || resourceVersionMatch) {
+    throw new TroupeError('BAD_REQUEST', 'resourceVersion and resourceVersionMatch cannot be set with asOf');
+  }
+}

@@ -1,0 +1,241 @@
+// Serves get, list and watch. A read sees every write that was acknowledged before it, or fails. A get reads from a
+// confirmed stream leader; lists and watches read the view after it has caught up with that leader. The exception is
+// `resourceVersion=0`: while the store is unavailable, a recently confirmed view answers it, with a warning.
+// A user's kind that is too large for the view is listed from the store, and loaded for as long as it is watched.
+
+import { HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
+import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import { type BucketReader, EventReader } from '../events/event-reader.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { succeedsWithin, throwNoLeader } from '../../runtime/store/freshness.ts';
+import { recentChanges, Snapshot } from '../history/view-history.ts';
+import { restoreOldValues } from '../history/old-values.ts';
+import { decodeRecord, presentRecord } from '../../runtime/store/record.ts';
+import type { View } from '../../runtime/store/view.ts';
+import { type ListCriteria, selectedKey } from './listing.ts';
+import { Pager, pageBytes, parseContinueToken } from './paging.ts';
+import type { GatedRequest } from './request-gate.ts';
+import type { Options } from './requests.ts';
+import { isStorePosition, pageFromStore } from './store-list.ts';
+import { notFound } from '../verbs/verbs.ts';
+import type { WatchOutput } from './watch-output.ts';
+import { streamWatch } from './watching.ts';
+
+export interface ApiReply {
+  readonly value: unknown;
+  /** Sent instead of `value`. */
+  readonly data?: Uint8Array;
+  readonly headers?: Headers;
+}
+
+const FIRST_REREAD_MS = 25;
+
+export class ReadHandler {
+  private readonly host: VerbHost;
+  private readonly events: EventReader;
+  private readonly pager = new Pager();
+
+  constructor(host: VerbHost, events: Bucket) {
+    this.host = host;
+    this.events = new EventReader(events, host.world, host.limits);
+  }
+
+  close(): void {
+    this.events.close();
+  }
+
+  async get(id: ActorId, options: Options): Promise<ApiReply> {
+    const bucket = this.bucketOf(id.plural);
+    const key = keyOf(id);
+    const revision = Number(options.resourceVersion ?? 0);
+    if (allowsStale(options)) {
+      const { view, headers } = await this.viewFor(id.plural, 0, true);
+      const seen = view.get(key);
+      if (seen) return { value: presentRecord(seen.record, seen.revision), headers };
+      if (view.idle.isWhole(id.plural)) throw notFound(id);
+    }
+    const read =
+      revision > 0
+        ? bucket.lastRevision().then(() => bucket.getRevision(key, revision))
+        : this.readLatest(id, bucket);
+    const entry = await read.catch(throwNoLeader);
+    if (!entry && revision > 0) {
+      // Later commits of actor state may have pushed the entry of the object's current version out of the history.
+      const value = await this.object(id);
+      if (value.metadata.resourceVersion === String(revision)) return { value };
+    }
+    if (!entry || entry.operation === 'delete') throw notFound(id);
+    return { value: presentRecord(decodeRecord(entry.value, key), entry.revision) };
+  }
+
+  /** Reads the latest entry. A former leader can reply first, so the read is retried if the view has a newer value. */
+  private async readLatest(id: ActorId, bucket: BucketReader): Promise<Entry | undefined> {
+    const { world, limits, view } = this.host;
+    const key = keyOf(id);
+    const until = world.clock.monotonic() + limits.staleReadAfterMs;
+    for (let pauseMs = FIRST_REREAD_MS; ; pauseMs *= 2) {
+      const entry = await bucket.get(key, { confirmed: true });
+      const seen = view.get(key)?.revision ?? 0;
+      if ((entry?.revision ?? 0) >= seen) return entry;
+      if (world.clock.monotonic() + pauseMs > until) throw STORE_UNAVAILABLE;
+      await world.clock.sleep(pauseMs);
+    }
+  }
+
+  /** Gets the current object. */
+  async object<Plural extends string>(id: ActorId<Plural>): Promise<ObjectOfPlural<Plural>> {
+    return (await this.get(id, {})).value as ObjectOfPlural<Plural>;
+  }
+
+  /** Returns one page. Errors: `GONE` for an expired snapshot, `TIMEOUT` for a resource version in the future. */
+  async list(
+    kind: Kind,
+    criteria: ListCriteria,
+    options: Options,
+    forGateway: boolean,
+    { startPage, pace }: Pick<GatedRequest, 'startPage' | 'pace'>,
+  ): Promise<ApiReply> {
+    const { bus, clock } = this.host.world;
+    const position = parseContinueToken(options.continue, kind.plural);
+    const version = Number(options.resourceVersion ?? 0);
+    const isExact = options.resourceVersionMatch === 'Exact';
+    if (position && (version > 0 || options.resourceVersionMatch)) {
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'resourceVersion and resourceVersionMatch cannot be set with continue',
+      );
+    }
+    if (isExact && version === 0) {
+      throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" needs a resourceVersion above 0');
+    }
+    const exact = isExact ? version : position?.revision;
+    const minRevision = exact ?? version;
+    // Later pages use the snapshot of the first page, regardless of newer writes.
+    const started = position?.revision === undefined ? undefined : await this.startedView(kind.plural);
+    const { view, headers } =
+      started?.isSynced && started.revision >= minRevision
+        ? { view: started, headers: undefined }
+        : await this.viewFor(kind.plural, minRevision, !position && allowsStale(options));
+    if (view.revision < minRevision)
+      throw revisionTooLargeError(position ? 'GONE' : 'TIMEOUT', minRevision, view);
+    const turn = startPage();
+    if (turn) await turn;
+    if (turn && !view.isSynced) throw new TroupeError('UNAVAILABLE', 'the host is reloading the store');
+    const revision = exact ?? view.revision;
+    const request = {
+      criteria,
+      forGateway,
+      pace,
+      after: position?.after,
+      nowMs: clock.monotonic(),
+      limit: Number(options.limit ?? 0),
+      // Conversion can enlarge the objects.
+      maxBytes: pageBytes(bus) / (kind.convertAll ? 2 : 1),
+    };
+    const isLarge = view.idle.summaryIfLarge(kind.plural) !== undefined;
+    if (position ? isStorePosition(position.after) && isCustomPlural(kind.plural) : isLarge)
+      return { value: await pageFromStore(this.host, kind, revision, request) };
+    // A list that began in key order also ends in it.
+    if (isLarge) await view.idle.load(kind.plural);
+    const changes = recentChanges(view, kind, revision);
+    if (changes.some(({ lacksBefore }) => lacksBefore)) await restoreOldValues(this.host, changes);
+    if (!view.idle.isWhole(kind.plural))
+      throw new TroupeError('UNAVAILABLE', `${kind.plural} have left the view`);
+    return {
+      value: await this.pager.page(new Snapshot(view, kind, revision, clock.monotonic()), request),
+      headers,
+    };
+  }
+
+  /** Streams until the client disconnects or `signal` aborts. */
+  async watch(kind: Kind, criteria: ListCriteria, options: Options, given: WatchOrigin): Promise<void> {
+    const { bus, clock, random } = this.host.world;
+    if (options.resourceVersionMatch === 'Exact') {
+      throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" is not supported for a watch');
+    }
+    const version = Number(options.resourceVersion ?? 0);
+    const { view } = await this.viewFor(kind.plural, version, allowsStale(options));
+    // The store never issued this revision, as after a restore. Waiting for it would skip the changes until then.
+    if (view.revision < version) throw revisionTooLargeError('GONE', version, view);
+    const isInitial = options.sendInitialEvents ?? version === 0;
+    const from = isInitial ? 'objects' : version || 'now';
+    const timeoutMs = Number(options.timeoutSeconds ?? 0) * 1_000 || Number.POSITIVE_INFINITY;
+    const ports = { bus, clock, subjects: this.host.subjects };
+    const key = selectedKey(kind, criteria);
+    const kept = key ? view.idle.keepKey(key) : { loaded: undefined, release: view.idle.keep(kind.plural) };
+    try {
+      await (kept.loaded ?? view.idle.load(kind.plural));
+      if (typeof from === 'number' && view.isSynced) {
+        const changes = recentChanges(view, kind, from).filter(
+          (change) => change.key === (key ?? change.key),
+        );
+        await restoreOldValues(this.host, changes);
+      }
+      await streamWatch({ kind, view, criteria, ...given, id: random.uuid(), from, timeoutMs, ...ports });
+    } finally {
+      kept.release();
+    }
+  }
+
+  private bucketOf(plural: string): BucketReader {
+    return plural === 'events' ? this.events : this.host.bucket;
+  }
+
+  private async startedView(plural: string): Promise<View | undefined> {
+    return plural === 'events' ? this.events.startedView : this.host.view;
+  }
+
+  /**
+   * Returns the view after it has caught up with the store, and waits briefly for `minRevision`. If the store does not
+   * respond within `staleReadAfterMs`, a view that is fully loaded and recently confirmed may be returned instead,
+   * with a warning in `headers`.
+   */
+  private async viewFor(plural: string, minRevision: number, mayBeStale: boolean): Promise<ConfirmedView> {
+    const view = plural === 'events' ? await this.events.view() : this.host.view;
+    const confirmed = view.freshness.confirm();
+    const { world, limits } = this.host;
+    const isLate = mayBeStale && !(await succeedsWithin(world.clock, limits.staleReadAfterMs, confirmed));
+    if (isLate && view.isSynced && view.freshness.isRecent)
+      return { view, headers: staleWarningHeaders(view.revision) };
+    await confirmed;
+    if (view.revision < minRevision) await view.reach(minRevision, limits.futureRevisionMs).catch(() => {});
+    const isReplaced = plural === 'events' && view !== (await this.events.startedView);
+    if (isReplaced) throw new TroupeError('UNAVAILABLE', 'Events are being reloaded');
+    return { view };
+  }
+}
+
+interface ConfirmedView {
+  readonly view: View;
+  readonly headers?: Headers;
+}
+
+/** The request that opened a watch, its output, and the signal that stops it. */
+interface WatchOrigin {
+  readonly output: WatchOutput;
+  readonly message: Message;
+  readonly signal: AbortSignal;
+}
+
+const STORE_UNAVAILABLE = new TroupeError('UNAVAILABLE', 'the store is not responding');
+
+function allowsStale({ resourceVersion }: Options): boolean {
+  return String(resourceVersion) === '0';
+}
+
+function staleWarningHeaders(revision: number): Headers {
+  const text = `the store is not responding: serving cached data at resource version ${revision}`;
+  return { [HEADER.warning]: JSON.stringify([text]) };
+}
+
+/** client-go recognises the cause and lists again without a resource version. */
+function revisionTooLargeError(code: 'GONE' | 'TIMEOUT', revision: number, view: View): TroupeError {
+  const message = 'Too large resource version';
+  const details = { causes: [{ reason: 'ResourceVersionTooLarge', message, field: '' }] };
+  return new TroupeError(code, `${message}: ${revision}, current: ${view.revision}`, { details });
+}

@@ -1,0 +1,24 @@
+// The API rejects some writes before they reach their actor. If such a request was retried, another attempt may have
+// passed earlier or may pass later, so only the actor can make the rejection final.
+import { statusOf } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import { isFinal, isRefusal } from '../../../messaging/outcome.ts';
+import { mayHaveDuplicates } from '../../../messaging/session.ts';
+import { REFUSED } from '../../machines/decisions/decide.ts';
+import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
+import type { Router, Sender } from '../../runtime/sharding/router.ts';
+
+/** Resolves to the reply of an earlier attempt that was applied. Otherwise it throws the rejection, or `TIMEOUT`. */
+export async function finalizeRefusal(
+  router: Router,
+  target: ActorId,
+  eventType: string,
+  { id, identity, withinMs }: Pick<Sender, 'id' | 'identity' | 'withinMs'>,
+  error: unknown,
+): Promise<ActorResponse> {
+  if (!mayHaveDuplicates(identity) || !isRefusal(error) || isFinal(error)) throw error;
+  const event = { type: REFUSED, eventType, status: statusOf(error) };
+  return router.ask(target, event, { from: 'api', id, identity, withinMs }).catch((answer: unknown) => {
+    throw isRefusal(answer) && !isFinal(answer) ? error : answer;
+  });
+}

@@ -1,0 +1,110 @@
+// The `scale` verb of kinds with replicas. It reads and writes the desired replicas as an autoscaling/v1 Scale, so a
+// client does not need to know the rest of the object.
+
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { joinOptions } from '../../../messaging/verb-options.ts';
+import type { Untyped } from '../../../schemas/any.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { REPLICAS, type ScalePaths } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import { formatSelector, labelSelectorIn, selectorOf } from '../../../schemas/selector.ts';
+import type { KindVerb } from '../definition/definition.ts';
+import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
+import { decodeRecord, presentRecord } from '../../runtime/store/record.ts';
+import { finalizeRefusal } from './refusals.ts';
+import { notFound } from '../verbs/verbs.ts';
+
+interface ScaleBody {
+  readonly kind?: string;
+  readonly metadata?: { readonly name?: string; readonly uid?: string; readonly resourceVersion?: string };
+  readonly spec?: { readonly replicas?: unknown };
+}
+
+/**
+ * A request without a body reads the scale. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT` when the object has changed
+ * since it was read.
+ */
+export const scale: KindVerb = async (
+  id,
+  body,
+  { name, hasRecentHeartbeat, bucket, router, registry, world, subjects },
+  request,
+) => {
+  const definition = registry.get(id.plural);
+  const paths = definition?.kind.scale ?? REPLICAS;
+  if (body === undefined || body === null || Object.keys(body).length === 0) {
+    const entry = await bucket.get(keyOf(id), { confirmed: true });
+    if (entry?.operation !== 'put') throw notFound(id);
+    return scaleOf(presentRecord(decodeRecord(entry.value, entry.key), entry.revision), paths);
+  }
+  // A request that arrived while this host was paused or disconnected was also sent to other hosts, and may have been
+  // superseded since.
+  if (!hasRecentHeartbeat)
+    throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
+  const { metadata = {}, spec } = validateScale(id, body as ScaleBody);
+  const { uid, resourceVersion } = metadata;
+  const change = replicasPatch(paths, spec!.replicas);
+  const patch = { ...(uid && { metadata: { uid } }), ...change };
+  const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
+  const sender = {
+    from: 'api',
+    options,
+    id: request.id,
+    identity: request.identity,
+    user: request.user,
+    traceparent: request.traceparent,
+  };
+  if (definition?.isHosted)
+    await checkHosted(world.bus, subjects, definition.kind).catch((error: unknown) =>
+      finalizeRefusal(router, id, 'object.patch', request, error),
+    );
+  const { value } = await router.ask(id, { type: 'object.patch', body: patch }, sender);
+  return scaleOf(value as KubeObject, paths);
+};
+
+function validateScale({ name }: ActorId, body: ScaleBody): ScaleBody {
+  if (typeof body !== 'object' || Array.isArray(body) || (body.kind !== undefined && body.kind !== 'Scale')) {
+    throw new TroupeError('BAD_REQUEST', 'the body of the request must be a Scale of autoscaling/v1');
+  }
+  const { replicas } = body.spec ?? {};
+  if (Number.isInteger(replicas) && (replicas as number) >= 0) return body;
+  const value = `Invalid value: ${JSON.stringify(replicas)}: must be greater than or equal to 0`;
+  const detail = replicas === undefined ? 'Required value' : value;
+  throw new TroupeError('INVALID', `Scale.autoscaling "${name}" is invalid: spec.replicas: ${detail}`);
+}
+
+const pathSegments = (path: string) => path.split('.').slice(1);
+
+/** The merge patch that sets an object's replicas. */
+export function replicasPatch({ specReplicasPath }: ScalePaths, replicas: unknown): object {
+  return pathSegments(specReplicasPath).reduceRight((inner, step) => ({ [step]: inner }), replicas) as object;
+}
+
+type Scale = KubeObject<{ replicas: number }, { replicas: number; selector?: string }>;
+
+export function scaleOf(object: KubeObject, paths: ScalePaths): Scale {
+  const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
+  const at = (path?: string): Untyped =>
+    path && pathSegments(path).reduce((value: Untyped, step) => value?.[step], object);
+  const [replicas = 0, current = 0, selector] = [
+    paths.specReplicasPath,
+    paths.statusReplicasPath,
+    paths.labelSelectorPath,
+  ].map(at);
+  return {
+    apiVersion: 'autoscaling/v1',
+    kind: 'Scale',
+    metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
+    spec: { replicas },
+    status: {
+      replicas: current,
+      selector:
+        typeof selector === 'object'
+          ? formatSelector(
+              orThrow(selectorOf(object.apiVersion === 'v1' ? labelSelectorIn(object) : selector)),
+            )
+          : selector,
+    },
+  };
+}

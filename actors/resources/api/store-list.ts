@@ -1,0 +1,96 @@
+// Pages of a list of a kind that is too large for the view. They are read from the store, in the order in which the
+// objects were last written, and each page is sorted by key.
+//
+// The list is still a snapshot. An object that has not changed since the snapshot's revision is current in the store.
+// For one that has, the view's backlog has the old value.
+import { toToken } from '../../../messaging/identity.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { asServed, type Kind, listKindOf } from '../../../schemas/kind.ts';
+import { recordIn } from '../history/changes.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { changesSince, recentChanges } from '../history/view-history.ts';
+import { restoreOldValues } from '../history/old-values.ts';
+import { presentRecord } from '../../runtime/store/record.ts';
+import { readStorePage } from '../history/store-page.ts';
+import { ViewEntry } from '../../runtime/store/view-entry.ts';
+import { ITEM_BYTES } from './list-items.ts';
+import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
+import { encodeContinueToken, type PageRequest, STORE_POSITION } from './paging.ts';
+
+export function isStorePosition(after: string): boolean {
+  return after.includes(STORE_POSITION);
+}
+
+/** The view must have reached `revision`. Errors: `GONE`, `UNAVAILABLE`, `BAD_REQUEST`. */
+export async function pageFromStore(
+  host: VerbHost,
+  kind: Kind,
+  revision: number,
+  request: PageRequest,
+): Promise<unknown> {
+  const { criteria, maxBytes } = request;
+  const limit = request.limit || Number.POSITIVE_INFINITY;
+  const after = positionIn(request.after, revision);
+  const namespace = criteria.namespace ? toToken(criteria.namespace) : '*';
+  const page = await readStorePage(host, {
+    filter: selectedKey(kind, criteria) ?? `${kind.plural}.${namespace}.*`,
+    after,
+    upTo: revision,
+    maxEntries: limit,
+    maxBytes,
+    accepts(entry) {
+      const record = recordIn(entry);
+      return record !== undefined && matchesCriteria(record, criteria);
+    },
+  });
+  const replaced = await replacedSince(host, kind, revision, criteria);
+  const entries = page.entries.filter(({ key }) => !replaced.has(key)).map((entry) => new ViewEntry(entry));
+  for (const old of replaced.values()) {
+    if (!old || old.revision <= after || old.revision > page.end) continue;
+    if (matchesCriteria(old.record, criteria)) entries.push(old);
+    old.compact();
+  }
+  entries.sort((left, right) => left.revision - right.revision);
+  let [count, bytes] = [0, 0];
+  for (; count < Math.min(entries.length, limit); count += 1) {
+    bytes += entries[count]!.sizeBytes + ITEM_BYTES;
+    if (bytes > maxBytes && count > 0) break;
+  }
+  const end = count < entries.length ? entries[count - 1]!.revision : page.end;
+  const included = entries.slice(0, count).sort((left, right) => (left.key < right.key ? -1 : 1));
+  const items = included.map((entry) => asServed(presentRecord(entry.record, entry.revision), kind));
+  for (const entry of included) entry.compact();
+  const more = end < revision && {
+    continue: encodeContinueToken(`${kind.plural}${STORE_POSITION}${end}`, revision),
+  };
+  const metadata = { resourceVersion: String(revision), ...more };
+  return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
+}
+
+function positionIn(after: string | undefined, revision: number): number {
+  const position = Number(after?.split(STORE_POSITION)[1] ?? 0);
+  if (Number.isInteger(position) && position >= 0 && position <= revision) return position;
+  throw new TroupeError('BAD_REQUEST', 'continue: Invalid value: it is not a position in this list');
+}
+
+/** The value at `revision` of each key that was written since, up to now; undefined if it did not exist. */
+async function replacedSince(
+  host: VerbHost,
+  kind: Kind,
+  revision: number,
+  criteria: ListCriteria,
+): Promise<Map<string, ViewEntry | undefined>> {
+  const { view, world } = host;
+  await view.freshness.confirm();
+  const only = selectedKey(kind, criteria);
+  const first = new Map<string, number>();
+  const changes = recentChanges(view, kind, revision).filter(({ key, revision: at }) => {
+    if (first.has(key) || (only ? key !== only : !inNamespace(key, criteria.namespace))) return false;
+    first.set(key, at);
+    return true;
+  });
+  await restoreOldValues(host, changes);
+  // Fails if one of them is still incomplete.
+  changesSince(view, kind, revision, world.clock.monotonic(), (one) => first.get(one.key) === one.revision);
+  return new Map(changes.map(({ key, before }) => [key, before]));
+}

@@ -1,0 +1,95 @@
+// Cuts the JSON of an object out of its stored record, so that lists and watches need not decode and encode it. Pure.
+import type { Kind } from '../../../schemas/kind.ts';
+import type { ViewEntry } from '../../runtime/store/view-entry.ts';
+
+const [QUOTE, BACKSLASH, COLON, SPACE] = [0x22, 0x5c, 0x3a, 0x20];
+const [OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET, CLOSE_BRACKET] = [0x7b, 0x7d, 0x5b, 0x5d];
+const RECORD_START = '{"object":{';
+const OBJECT_START = RECORD_START.length - 1;
+const SHORT_STRING_BYTES = 256;
+
+/** Offsets in a record. */
+interface Layout {
+  /** The start of the value of `apiVersion`. */
+  apiVersion: number;
+  /** The closing brace of `metadata`. */
+  metadataEnd: number;
+  /** After the object's closing brace. */
+  end: number;
+  hasManagedFields: boolean;
+}
+
+/**
+ * The parts of the JSON of the object, with its resourceVersion. Undefined if the object must be decoded: to convert
+ * it, to apply defaults, or to add the `managedFields` that it implies.
+ */
+export function storedJson(
+  entry: ViewEntry,
+  { apiVersion, onRead, convertAll }: Kind,
+  needsManagedFields: boolean,
+): Uint8Array[] | undefined {
+  const { value, objectRevision } = entry;
+  const layout = onRead || convertAll ? undefined : entry.summary(layoutOf);
+  if (!layout || (needsManagedFields && !layout.hasManagedFields)) return undefined;
+  if (!hasText(value, layout.apiVersion, `"${apiVersion}"`)) return undefined;
+  return [
+    value.subarray(OBJECT_START, layout.metadataEnd),
+    Buffer.from(`,"resourceVersion":"${objectRevision}"`, 'latin1'),
+    value.subarray(layout.metadataEnd, layout.end),
+  ];
+}
+
+/** The record must be valid JSON. Undefined if another NATS client has written it in a different form. */
+function layoutOf({ value: record }: ViewEntry): Layout | undefined {
+  if (!hasText(record, 0, RECORD_START)) return undefined;
+  const layout = { apiVersion: 0, metadataEnd: 0, end: 0, hasManagedFields: false };
+  let [depth, isInMetadata] = [0, false];
+  for (let at = OBJECT_START; at < record.length; at += 1) {
+    const byte = record[at]!;
+    if (byte === QUOTE) {
+      const start = at;
+      at = endOfString(record, start);
+      if (depth > 2 || record[at + 1] !== COLON) continue;
+      if (depth === 1) {
+        isInMetadata = hasText(record, start, '"metadata":{"');
+        if (hasText(record, start, '"apiVersion"')) layout.apiVersion = at + 2;
+      } else if (isInMetadata) {
+        if (hasText(record, start, '"resourceVersion"')) return undefined;
+        layout.hasManagedFields ||= hasText(record, start, '"managedFields":[');
+      }
+    } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) depth += 1;
+    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
+      depth -= 1;
+      if (depth === 1 && isInMetadata) layout.metadataEnd = at;
+      if (depth > 0) continue;
+      layout.end = at + 1;
+      return layout.metadataEnd > 0 ? layout : undefined;
+    } else if (byte <= SPACE) return undefined;
+  }
+  return undefined;
+}
+
+/** The offset of the closing quote. A native search is faster only in a long string. */
+function endOfString(record: Uint8Array, start: number): number {
+  let searchAt = start + SHORT_STRING_BYTES;
+  for (let at = start + 1; at < record.length; at += 1) {
+    if (at >= searchAt) {
+      const quote = Buffer.prototype.indexOf.call(record, QUOTE, at) as number;
+      if (quote < 0) break;
+      // The backslashes before it decide whether it is escaped.
+      let first = quote;
+      while (first > at && record[first - 1] === BACKSLASH) first -= 1;
+      [at, searchAt] = [first, quote + SHORT_STRING_BYTES];
+    }
+    if (record[at] === QUOTE) return at;
+    if (record[at] === BACKSLASH) at += 1;
+  }
+  return record.length;
+}
+
+/** `text` must be ASCII. */
+function hasText(bytes: Uint8Array, at: number, text: string): boolean {
+  for (let index = 0; index < text.length; index += 1)
+    if (bytes[at + index] !== text.charCodeAt(index)) return false;
+  return true;
+}

@@ -1,0 +1,165 @@
+// Serves the writes of the NATS API: checks each request and sends it to its actor's mailbox.
+
+import type { AnyEventObject } from 'xstate';
+import { asTroupeError, decode, HEADER } from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import type { Bucket, Message } from '../../../messaging/ports.ts';
+import { isReply, MINIMAL_REPLY } from '../../../messaging/reply.ts';
+import type { ApiAddress } from '../../../messaging/subjects.ts';
+import { RESERVED_EVENT, routeHeader } from '../../../messaging/user-event.ts';
+import { deleteOptionsOf, isMutation } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
+import { isStatus, TroupeError } from '../../../schemas/errors.ts';
+import { asServed, converted } from '../../../schemas/kind.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
+import { respond } from '../../runtime/messages/message-codec.ts';
+import { eventDefinition, writeEvent } from './event-writes.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
+import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
+import { checkCreation } from '../admission/creation.ts';
+import { resolveName } from './naming.ts';
+import { finalizeRefusal } from './refusals.ts';
+import { messageIdOf, type Options, parseNumberHeader, writeIdentityOf } from './requests.ts';
+import { checkKindSize } from '../verbs/sizes.ts';
+import { checkDepth } from '../verbs/verbs.ts';
+
+/** Verbs that carry an event to the actor of a user's kind. `ask` fails when the current state does not handle it. */
+export const EVENT_VERBS: readonly string[] = ['send', 'ask'];
+
+interface WriteRequest {
+  /** In the version that the subject addresses. */
+  readonly kind: Kind;
+  readonly address: ApiAddress;
+  readonly message: Message;
+  /** The bucket of Events. */
+  readonly events: Bucket;
+  readonly options: Options;
+  readonly user: UserInfo | undefined;
+  readonly traceparent: string | undefined;
+  /** The host must see every request, such as for the audit log. */
+  readonly isObserved?: boolean;
+}
+
+export async function handleWrite(
+  host: VerbHost & ActivationHost,
+  { events, kind: addressed, address, message, options, user, traceparent, isObserved }: WriteRequest,
+): Promise<void> {
+  const definition = address.plural === 'events' ? eventDefinition : host.registry.get(address.plural);
+  if (!definition) {
+    throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
+  }
+  // This host was paused or disconnected, so a queued request may have been retried on another host and reverted.
+  if (!host.hasRecentHeartbeat)
+    throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
+  const { verb, plural, namespace } = address;
+  checkKindSize(address, message.data.length);
+  const given = decode(message.data);
+  checkDepth(given);
+  // COMPAT(0.1.0): copies `dryRun` from the body to the options.
+  // A host of an older release, which may own the object, reads dryRun from the options only.
+  const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
+  const id = messageIdOf(message.headers);
+  const { name, body } = resolveName(verb, address, given, id, (length) => host.world.random.token(length));
+  const kind =
+    definition.kind.versions?.find(({ apiVersion }) => apiVersion === (body as KubeObject)?.apiVersion) ??
+    addressed;
+  const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
+  const isEvent = EVENT_VERBS.includes(verb);
+  const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
+  const target = { plural, namespace, name };
+  // COMPAT(0.2.0): sends typed patches in a separate field.
+  // A host of an older release would take the `body` of any patch for a merge patch.
+  const payload = options.patchType ? { patch: body } : { body };
+  const event = isEvent
+    ? parseUserEvent(body, kind, definition.isHosted)
+    : { type: `object.${verb}`, ...payload };
+  const checkHasHost = () => checkHosted(host.world.bus, host.subjects, kind);
+  const sender = {
+    from: address.node === undefined ? 'api' : `node/${address.node}`,
+    id,
+    identity: isMutation(verb, given, options)
+      ? writeIdentityOf(message.headers, host.mayLoseSessions)
+      : undefined,
+    user,
+    traceparent,
+    options: { ...options, ...deletion, ...custom, ...(isMinimal && { wants: 'nothing' }) },
+    withinMs: actorTimeoutMs(host, message),
+    onNoResponders: isEvent ? checkHasHost : undefined,
+  };
+  const isOnlyForwarded = isEvent && !user && sender.from === 'api' && !isObserved && !host.mayLoseSessions;
+  const offersRoute =
+    isOnlyForwarded && typeof sender.identity === 'object' && definition.kind.versions?.length === 1;
+  const send = (done: ActorResponse) => reply(host, message, kind, done, offersRoute);
+  let earlier: ActorResponse | undefined;
+  try {
+    if (definition.isHosted && !isEvent) await checkHasHost();
+    if (verb === 'create' || verb === 'apply') await checkCreation(host, definition, target);
+  } catch (error) {
+    if (definition === eventDefinition) throw error;
+    earlier = await finalizeRefusal(host.router, target, event.type, sender, error);
+  }
+  if (definition === eventDefinition) {
+    const actorMessage = { ...sender, id: id ?? host.world.random.uuid(), event, answer: () => {} };
+    return send(await writeEvent(host, events, target, actorMessage));
+  }
+  if (!kind.convertAll) return earlier ? send(earlier) : host.ask(target, event, sender, send);
+  const { value, headers } = earlier ?? (await host.router.ask(target, event, sender));
+  const shown = isStatus(value)
+    ? value
+    : await converted(value as KubeObject, kind).catch(throwConversionFailed);
+  send({ value: shown, headers });
+}
+
+function throwConversionFailed(error: unknown): never {
+  throw appliedWithoutResult(`its result cannot be converted: ${asTroupeError(error).message}`);
+}
+
+/**
+ * The actor request's timeout, at most `requestTimeoutMs`. It is `replyMarginMs` shorter than the client's, so
+ * the client gets the cause of a failure.
+ */
+function actorTimeoutMs(host: VerbHost, { headers }: Message): number {
+  const { requestTimeoutMs, replyMarginMs } = host.limits;
+  const clientTimeoutMs = parseNumberHeader(headers[HEADER.timeout]);
+  return clientTimeoutMs === undefined
+    ? requestTimeoutMs
+    : Math.max(1, Math.min(clientTimeoutMs - replyMarginMs, requestTimeoutMs));
+}
+
+/**
+ * Never throws, because the change is committed. A reply that cannot be sent is replaced by an error with the reason.
+ */
+function reply(
+  host: VerbHost,
+  message: Message,
+  kind: Kind,
+  { value, headers }: ActorResponse,
+  offersRoute: boolean,
+): void {
+  const shown: Record<string, string> = offersRoute
+    ? { [HEADER.route]: routeHeader(host.limits.shards) }
+    : {};
+  for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
+  respond(
+    message,
+    {
+      ok: true,
+      value: isStatus(value) || isReply(value) ? value : asServed(value as KubeObject, kind),
+      headers: shown,
+    },
+    host.world.trace,
+  );
+}
+
+function parseUserEvent(body: unknown, { kind }: Kind, isHosted = false): AnyEventObject {
+  if (!isHosted)
+    throw new TroupeError('UNSUPPORTED', `a ${kind} accepts no events: only kinds from defineKind do`);
+  const { type } = (body ?? {}) as { type?: unknown };
+  if (typeof type !== 'string') throw new TroupeError('BAD_REQUEST', 'an event needs a "type"');
+  if (RESERVED_EVENT.test(type))
+    throw new TroupeError('BAD_REQUEST', `the event type ${JSON.stringify(type)} is reserved`);
+  return body as AnyEventObject;
+}

@@ -1,0 +1,85 @@
+// Describes the entries of one key as changes. The cause is derived from fields that a record already has (its request,
+// fences and deadlines), so history adds only the username to a write. `applied` is the ID of the commit's message, and
+// `createdBy` that of the message that created the object.
+
+import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
+import type { Entry } from '../../../messaging/ports.ts';
+import { preciseTimestamp } from '../../../schemas/time.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
+import { inNewestVersion } from '../../runtime/store/versions.ts';
+import { type ActorRecord, decodeRecord, decodeTombstone } from '../../runtime/store/record.ts';
+import { boundedDiff, diffOf } from './diff.ts';
+
+/** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
+export function recordIn({ key, value, operation }: Entry): ActorRecord | undefined {
+  try {
+    return operation === 'put' ? decodeRecord(value, key) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** True for a version that only stores the outcome of a request which changed nothing. */
+export function isOutcomeOnly(entry: Entry): boolean {
+  const state = entry.operation === 'put' ? recordIn(entry)?.actor : decodeTombstone(entry.value);
+  return state?.outcomes?.current?.isOutcomeOnly === true;
+}
+
+export function isCreation(record: ActorRecord | undefined): boolean {
+  return record !== undefined && record.actor.createdBy === record.actor.applied;
+}
+
+/** `diffBytes` limits the total size of the diffs; 0 omits them. */
+export function changesOf(
+  entries: readonly Entry[],
+  diffBytes: number,
+  definition?: ActorDefinition,
+): ObjectChange[] {
+  const changes: ObjectChange[] = [];
+  let before: ActorRecord | undefined;
+  for (const entry of entries) {
+    const stored = recordIn(entry);
+    const after = stored && inNewestVersion(stored, definition, entry.key);
+    const diff = before && after && diffBytes > 0 && diffOf(before.object, after.object);
+    const cause: ChangeCause = after ? causeOf(before, after, entry.createdAt) : { type: 'delete' };
+    changes.push({
+      type: after ? (isCreation(after) ? 'ADDED' : 'MODIFIED') : 'DELETED',
+      revision: String(entry.revision),
+      time: preciseTimestamp(entry.createdAt),
+      uid: (after ?? before)?.object.metadata.uid,
+      cause: { ...cause, user: after ? after.actor.user : entry.deletedBy },
+      state: { from: before?.actor.value, to: after?.actor.value },
+      ...(diff && boundedDiff(diff, diffBytes / entries.length)),
+    });
+    before = after;
+  }
+  return changes;
+}
+
+function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: number): ChangeCause {
+  const {
+    applied: id,
+    outcomes,
+    requests,
+    fences = {},
+    deadlines,
+    quarantine,
+    storedAt = atMs,
+  } = after.actor;
+  const from = Object.keys(fences).find((sender) => fences[sender] !== before?.actor.fences?.[sender]);
+  const name = after.actor.event?.id === id ? after.actor.event.type : undefined;
+  if (isCreation(after)) return { type: 'create', id, from, name };
+  if (name !== undefined)
+    return { type: 'message', id, from, name, others: outcomes?.current?.others?.length };
+  if (!before) return { type: 'unknown', id };
+  if (quarantine && !before.actor.quarantine) return { type: 'quarantine', id, name: quarantine.event };
+  if (outcomes?.current || requests?.at(-1) === id) {
+    const isDelete = after.object.metadata.deletionTimestamp !== before.object.metadata.deletionTimestamp;
+    return { type: isDelete ? 'delete' : 'update', id, from };
+  }
+  const fired = Object.entries(before.actor.deadlines).find(
+    ([name, at]) => at <= storedAt && deadlines[name] !== at,
+  );
+  if (fired && !from) return { type: 'timer', id, name: fired[0].replace(/^xstate\.after\./, '') };
+  return { type: 'message', id, from };
+}

@@ -1,0 +1,129 @@
+// Serves a host's metrics on NATS. Gauges are computed at the scrape, and cover only the actors that this host owns, so
+// that their sum over all hosts is the cluster's.
+import { idOfKey } from '../../messaging/identity.ts';
+import {
+  type Family,
+  family,
+  LabeledCounter,
+  processFamilies,
+  single,
+} from '../../messaging/telemetry/metrics.ts';
+import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
+import type { Host } from './host.ts';
+import type { ViewEntry } from '../runtime/store/view-entry.ts';
+import type { ActorCounts } from '../runtime/telemetry/actor-counts.ts';
+import { stateName } from '../runtime/telemetry/actor-spans.ts';
+
+interface Summary {
+  readonly state: string;
+  readonly isQuarantined: boolean;
+}
+
+/** Records decoded in one turn of the event loop. */
+const DECODED_PER_TURN = 200;
+/** A scrape omits the store's size after this timeout, because metrics matter most when JetStream is unhealthy. */
+const USAGE_MS = 2_000;
+
+const COUNTERS: readonly (readonly [keyof ActorCounts, string, string])[] = [
+  ['messages', 'messages_total', 'Messages that actors have processed.'],
+  ['commits', 'commits_total', 'Records that actors have written or deleted.'],
+  ['conflicts', 'commit_conflicts_total', 'Commits that lost the compare-and-set.'],
+  ['quarantines', 'quarantines_total', 'Times that an actor was quarantined.'],
+  ['deadLetters', 'dead_letters_total', 'Messages that were published as dead letters.'],
+];
+
+/** A view entry never changes, so only new revisions are decoded. */
+const summaries = new WeakMap<ViewEntry, Summary>();
+
+/** `hosts` are the kernels of one process, which share a name. Serves until the first of them stops. */
+export function serveHostMetrics(hosts: readonly Host[], name = hosts[0]!.name): void {
+  const { world, subjects, stopped } = hosts[0]!;
+  if (stopped.aborted) return;
+  let collecting: Promise<Family[]> | undefined;
+  const collect = () => {
+    collecting ??= hostFamilies(hosts).finally(() => {
+      collecting = undefined;
+    });
+    return collecting;
+  };
+  const open = [
+    world.bus.subscribe(subjects.hostMetrics(name), (message) => void respondMetrics(message, collect)),
+    world.bus.subscribe(subjects.metricsHosts, (message) => message.respond(Buffer.from(name))),
+  ];
+  stopped.addEventListener('abort', () => {
+    for (const subscription of open) subscription.unsubscribe();
+  });
+}
+
+async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
+  const [store, ...actors] = await Promise.all([storeFamilies(hosts[0]!), ...hosts.map(actorFamilies)]);
+  const audit = hosts[0]!.world.audit?.families() ?? [];
+  return [...hosts.flatMap(kernelFamilies), ...actors.flat(), ...store, ...audit, ...processFamilies()];
+}
+
+function kernelFamilies({ catalog, api, hostedKind, shardCount, limits }: Host): Family[] {
+  const [active, depth] = [new LabeledCounter('resource'), new LabeledCounter('resource')];
+  const counts = [...catalog.counts].filter(([, { messages }]) => messages > 0);
+  for (const [resource] of counts) for (const tally of [active, depth]) tally.add([resource], 0);
+  for (const activation of catalog.all) {
+    active.add([activation.id.plural]);
+    depth.add([activation.id.plural], activation.workload.mailbox);
+  }
+  const labels = { group: hostedKind ?? 'cluster' };
+  return [
+    ...(api?.telemetry.requests.families('api', 'the NATS API') ?? []),
+    ...(api?.gate.control.families('api') ?? []),
+    ...COUNTERS.map(([field, name, help]) => {
+      const samples = counts.map(([resource, own]) => ({ labels: { resource }, value: own[field] }));
+      return family('counter', name, help, samples);
+    }),
+    family('gauge', 'activations', 'Actors in memory.', active.samples),
+    family('gauge', 'mailbox_depth', 'Messages that wait in mailboxes.', depth.samples),
+    family('gauge', 'shards_held', 'Shards that this host holds.', [{ labels, value: shardCount }]),
+    family('gauge', 'shards', 'Shards that the hosts share.', [{ labels, value: limits.shards }]),
+  ];
+}
+
+async function actorFamilies(host: Host): Promise<Family[]> {
+  const [actors, quarantined] = [new LabeledCounter('resource', 'state'), new LabeledCounter('resource')];
+  let decoded = 0;
+  for (const entry of [...host.view.everything()]) {
+    const id = idOfKey(entry.key);
+    if (!host.hasLease(id) || !host.registry.get(id.plural)) continue;
+    let summary = summaries.get(entry);
+    if (!summary) {
+      if (++decoded % DECODED_PER_TURN === 0) await host.world.clock.sleep(0);
+      const { value, quarantine } = entry.record.actor;
+      summary = { state: stateName(value).slice(0, 128), isQuarantined: quarantine !== undefined };
+      summaries.set(entry, summary);
+      entry.compact();
+    }
+    // A count without the omitted actors would be wrong.
+    if (host.view.idle.isWhole(id.plural)) actors.add([id.plural, summary.state]);
+    quarantined.add([id.plural], summary.isQuarantined ? 1 : 0);
+  }
+  return [
+    family('gauge', 'actors', 'Actors by the state of their machine.', actors.samples),
+    family('gauge', 'actors_quarantined', 'Actors that are quarantined.', quarantined.samples),
+  ];
+}
+
+async function storeFamilies({ bucket, world, view, hostedKind }: Host): Promise<Family[]> {
+  if (hostedKind) return [];
+  const done = new AbortController();
+  const usage = await Promise.race([
+    bucket.usage().catch(() => undefined),
+    world.clock.sleep(USAGE_MS, done.signal),
+  ]);
+  done.abort();
+  const always = [
+    single('gauge', 'store_up', 'Whether the store responded during this scrape.', usage ? 1 : 0),
+    single('gauge', 'store_revision', 'The newest revision that this host has seen.', view.revision),
+  ];
+  if (!usage) return always;
+  return [
+    ...always,
+    single('gauge', 'store_size_bytes', 'Size of the object bucket, with history.', usage.sizeBytes),
+    single('gauge', 'store_entries', 'Entries of the object bucket, with history.', usage.entries),
+  ];
+}

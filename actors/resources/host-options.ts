@@ -1,0 +1,55 @@
+// The options of a host.
+import type { World } from '../../messaging/ports.ts';
+import type { Attributes } from '../../schemas/access/attributes.ts';
+import type { UserInfo } from '../../schemas/access/user.ts';
+import type { ClusterNetworks } from './api/node-request-handler.ts';
+import type { NodeRulesFactory } from './definition/node-rules.ts';
+import type { RequestObserver } from './api/request-observer.ts';
+import type { SharedRule } from './definition/observation.ts';
+import type { LimitOverrides } from '../runtime/limits.ts';
+import type { ActorDefinition } from './definition/definition.ts';
+import type { Registry } from './registry/registry.ts';
+import type { View } from '../runtime/store/view.ts';
+
+export interface HostOptions {
+  /** The cluster's address ranges, which are sent to nodes. */
+  readonly networks?: ClusterNetworks;
+  readonly world: World;
+  readonly cluster: string;
+  /** Unique among running hosts. A restarted host keeps its name and immediately reacquires its shards. */
+  readonly name: string;
+  readonly definitions: readonly ActorDefinition[];
+  readonly limits?: LimitOverrides;
+  /** Replicas of each bucket on a NATS cluster. */
+  readonly replicas?: number;
+  /** The free space on the disk of the store, if this process can see that disk. */
+  readonly freeDiskBytes?: () => number;
+  /** True if Troupe does not manage the NATS servers, so their operator may set a quota at any time. */
+  readonly isStoreExternal?: boolean;
+  /** Whether to serve the NATS API. Default: true. */
+  readonly serveApi?: boolean;
+  // COMPAT(0.2.0): the former name of `serveApi`.
+  /** @deprecated Use `serveApi`. */
+  readonly door?: boolean;
+  /** The authorization rules for nodes. Without them, messages from nodes are not served. */
+  readonly nodeRules?: NodeRulesFactory;
+  /** @internal */
+  readonly observeRequest?: RequestObserver;
+  readonly sharedRule?: SharedRule;
+  /** Decides which other actors the `inspect` verb reveals to a limited user. Default: none. */
+  readonly isAllowed?: (view: View, user: UserInfo, attributes: Attributes) => unknown;
+  /** Runs only the user-defined kind with this plural. Default: all kinds that are not user-defined. */
+  readonly hostedKind?: string;
+  /** The kinds of which the view must have every object, however many there are. */
+  readonly keptKinds?: readonly string[];
+  /** A running view in the same process, to share instead of starting another. */
+  readonly view?: View;
+  /** Called when the view is loaded, before the host acquires shards. */
+  readonly prepare?: (host: {
+    world: World;
+    cluster: string;
+    view: View;
+    registry: Registry;
+    hostedKind?: string;
+  }) => void;
+}

@@ -1,0 +1,107 @@
+// Kubernetes' objects on top of the runtime: verbs, admission, watches, reconciles and Events. README.md has the map.
+export { decodeMutated, type PendingRequest, runPhase } from './admission/chain.ts';
+export { checkCreation } from './admission/creation.ts';
+export { findObject, forbidden } from './admission/objects.ts';
+export { paced } from './admission/pacing.ts';
+export { streamErrorHeaders } from './api/api-service.ts';
+export { parseListCriteria, selectEntries } from './api/listing.ts';
+export { generatedName } from './api/naming.ts';
+export type { ClusterNetworks, ClusterShape } from './api/node-request-handler.ts';
+export { encodeContinueToken, parseContinueToken } from './api/paging.ts';
+export { finalizeRefusal } from './api/refusals.ts';
+export type { ObservedRequest, RequestObserverHost } from './api/request-observer.ts';
+export { apiOptionsOf, parseOptionsHeader, READ_VERBS } from './api/requests.ts';
+export { replicasPatch, scaleOf } from './api/scale.ts';
+export { withJsonBody, withPacedJsonBody } from './api/yaml-body.ts';
+export {
+  type Admission,
+  type AdmissionHost,
+  type AdmissionPlugin,
+  type AdmissionRequest,
+  type CommitListener,
+  WEBHOOK_ORDER,
+} from './definition/admission.ts';
+export {
+  type ActorContext,
+  type ActorDefinition,
+  type ActorLimits,
+  DEFAULT_LIMITS,
+  defineActor,
+  type EffectScope,
+  type EventDetails,
+  type KindVerb,
+  type PerformEffect,
+  type VerbHost,
+  type WriteSubresource,
+} from './definition/definition.ts';
+export { type NodeApiRequest, type NodeRules, nodeEpoch } from './definition/node-rules.ts';
+export type { Observe, ObserveScope, SharedRule } from './definition/observation.ts';
+export type {
+  MappedWatch,
+  Notify,
+  ObjectName,
+  Owns,
+  ReferenceWatch,
+  SelectorWatch,
+  SourceHost,
+  SourceWatch,
+  Watch,
+} from './definition/watch.ts';
+export type { InvolvedObject } from './events/event-correlator.ts';
+export { EventRecorder, type EventSink, type EventWrite } from './events/event-recorder.ts';
+export { MAX_EVENT_BATCH } from './events/node-events.ts';
+export { recordIn } from './history/changes.ts';
+export { FactRelay } from './history/fact-relay.ts';
+export { readStorePage } from './history/store-page.ts';
+export { Host } from './host.ts';
+export { serveHostMetrics } from './host-metrics.ts';
+export type { HostOptions } from './host-options.ts';
+export { statechartOf } from './inspect/statechart.ts';
+export { checkRelease } from './kinds/check-release.ts';
+export { defaultObjects } from './kinds/default-objects.ts';
+export { defineKind, type EffectsOf, type KindOptions } from './kinds/define-kind.ts';
+export { type DerivedStates, derivedStates } from './kinds/derived-states.ts';
+export {
+  type ActionOf,
+  deleteSelf,
+  effect,
+  eventOf,
+  type KernelEvent,
+  kernelEffect,
+  kernelEffects,
+  type MachineEvent,
+  type MachineTypes,
+  machineTypes,
+  type OutboxFailed,
+  ownEffect,
+  type RelatedChanged,
+  type Unstamped,
+  type WithContext,
+} from './kinds/machine-types.ts';
+export { passiveActor, passiveMachine } from './kinds/passive.ts';
+export type { UserAdmission, UserAdmissionRequest } from './kinds/user-admission.ts';
+export type { ObjectOf, UserKindOptions, UserWatch } from './kinds/user-options.ts';
+export type { UserScope } from './kinds/user-scope.ts';
+export { readModel } from './reconcile/read-model.ts';
+export { POSTPONE_MS } from './reconcile/reconciler.ts';
+export { ownedKinds, reconciledKinds, watchedKinds } from './reconcile/related-kinds.ts';
+export { controlledEntries } from './reconcile/relations.ts';
+export { summarize, ViewIndex } from './reconcile/view-index.ts';
+export { type Processed, WorkQueue } from './reconcile/work-queue.ts';
+export {
+  createObject,
+  type DependentsOutdated,
+  deleteObject,
+  outdated,
+  patchMetadata,
+  type Write,
+  writeObjects,
+} from './reconcile/writes.ts';
+export { servedKind, unknownKind } from './registry/discovery.ts';
+export { Registry } from './registry/registry.ts';
+export { RENAMED_LIMITS } from './renamed.ts';
+export { applyDocument, asApplied } from './verbs/merge.ts';
+export { withImpliedManager } from './verbs/ownership/update.ts';
+export { checkKindSize } from './verbs/sizes.ts';
+export { statusPartOf } from './verbs/status-writes.ts';
+export { checkDepth, notFound, PROPAGATION, withDeletionTimestamp } from './verbs/verbs.ts';

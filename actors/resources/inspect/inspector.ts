@@ -1,0 +1,134 @@
+// Serves the `inspect` verb. The host that receives the request broadcasts it. Every host starts to record messages,
+// and only the actor's owner replies. The actor is not loaded and its mailbox is not used, so a stuck actor can be
+// inspected too.
+//
+// Hosts record the messages, rather than the client subscribing to the mailboxes. A subscriber would turn every "no
+// responders" into a timeout, could not be limited by RBAC, and would miss timers and the results of effects.
+import { decode, encode } from '../../../messaging/envelope.ts';
+import { type ActorId, fromToken, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';
+import { type ActorInspection, RECORDING_MS } from '../../../messaging/inspection.ts';
+import type { Message, Timer } from '../../../messaging/ports.ts';
+import { parseInspect } from '../../../messaging/subjects.ts';
+import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { groupOf, resourceOf } from '../../../schemas/kind.ts';
+import { recordIn } from '../history/changes.ts';
+import type { HostOptions } from '../host-options.ts';
+import { DEFAULT_LIMITS, type VerbHost } from '../definition/definition.ts';
+import { hasHost } from '../../runtime/sharding/shard-groups.ts';
+import { inNewestVersion } from '../../runtime/store/versions.ts';
+import { MessageLog, timerName } from '../../runtime/telemetry/message-log.ts';
+import { statechartOf } from './statechart.ts';
+
+type Owner = NonNullable<ActorInspection['owner']>;
+
+export interface InspectorHost extends VerbHost {
+  readonly stopped: AbortSignal;
+  owns(id: ActorId): boolean;
+}
+
+interface Activations {
+  find(key: string): { readonly workload: Owner['activation'] } | undefined;
+}
+
+const OWNER_MS = 2_000;
+const ACTOR_KEY = /^[^./]+\.[^.]+\.[^.]+$/;
+
+export class Inspector {
+  /** Undefined while the host does not record. */
+  log: MessageLog | undefined;
+  private readonly host: InspectorHost;
+  private readonly activations: Activations;
+  private readonly isAllowed: HostOptions['isAllowed'];
+  private expiry: Timer | undefined;
+
+  constructor(host: InspectorHost, activations: Activations, { isAllowed }: HostOptions) {
+    this.host = host;
+    this.activations = activations;
+    this.isAllowed = isAllowed;
+  }
+
+  /** Serves until the host stops. */
+  start(): void {
+    const { world, subjects, stopped } = this.host;
+    const requests = world.bus.subscribe(subjects.inspections, (message) => {
+      try {
+        this.receive(message);
+      } catch (error) {
+        world.trace.log('warn', 'failed to inspect an actor', { message: String(error) });
+      }
+    });
+    stopped.addEventListener('abort', () => {
+      requests.unsubscribe();
+      this.expiry?.cancel();
+    });
+  }
+
+  /** With an empty name, the result describes only the kind. */
+  async inspect(id: ActorId, user: UserInfo | undefined): Promise<ActorInspection> {
+    if (!this.host.registry.get(id.plural))
+      throw new TroupeError('UNSUPPORTED', `${id.plural} have no actors`);
+    const [found, actor] = await Promise.all([this.askOwner(id), id.name ? this.read(id) : undefined]);
+    const shown = (party: string): string => (party === keyOf(id) ? party : this.visibleTo(user, party));
+    const messages = found?.messages.map((one) => ({ ...one, from: shown(one.from) })) ?? [];
+    return { apiVersion: 'troupe.dev/v1', kind: 'Inspection', owner: found && { ...found, messages }, actor };
+  }
+
+  private visibleTo(user: UserInfo | undefined, party: string): string {
+    if (!user || isAdministrator(user) || !ACTOR_KEY.test(party)) return party;
+    const { registry, view } = this.host;
+    const [plural = '', namespace = '', name = ''] = party.split('.');
+    const kind = registry.get(plural)?.kind;
+    const about = kind && { group: groupOf(kind), resource: resourceOf(kind), verb: 'get' };
+    const attributes = about && { ...about, namespace: fromToken(namespace), name: fromToken(name) };
+    return attributes && this.isAllowed?.(view, user, attributes) ? party : `${plural}._._`;
+  }
+
+  private async askOwner(id: ActorId): Promise<Owner | undefined> {
+    const { world, subjects, registry } = this.host;
+    if (registry.get(id.plural)?.isHosted && !(await hasHost(world.bus, subjects, id.plural)))
+      return undefined;
+    try {
+      const reply = await world.bus.request(subjects.inspect(id), new Uint8Array(), { timeoutMs: OWNER_MS });
+      return decode(reply.data) as Owner;
+    } catch (error) {
+      if (hasCode(error, 'TIMEOUT')) return undefined;
+      throw error;
+    }
+  }
+
+  private async read(id: ActorId): Promise<ActorInspection['actor']> {
+    const entry = await this.host.bucket.get(keyOf(id), { confirmed: true });
+    const stored = entry && recordIn(entry);
+    if (!stored) return undefined;
+    const definition = this.host.registry.get(id.plural);
+    const { value, settled, deadlines, quarantine } = inNewestVersion(stored, definition, entry.key).actor;
+    const timers = Object.entries(deadlines).map(([name, dueMs]) => ({ name: timerName(name), dueMs }));
+    return { revision: entry.revision, state: value, settled, timers, quarantine };
+  }
+
+  private receive(message: Message): void {
+    const { world, registry, name, limits } = this.host;
+    this.log ??= new MessageLog(world.clock);
+    this.expiry?.cancel();
+    this.expiry = world.clock.after(RECORDING_MS, () => {
+      this.log = undefined;
+    });
+    const key = parseInspect(message.subject);
+    const id = idOfKey(key);
+    const definition = registry.get(id.plural);
+    if (!definition || !this.host.owns(id)) return;
+    const { intensity, periodMs, mailbox } = { ...DEFAULT_LIMITS, ...definition.limits };
+    const owner: Owner = {
+      host: name,
+      shard: shardOf(id, limits.shards),
+      statechart: statechartOf(definition.machine),
+      intensity,
+      periodMs,
+      mailboxLimit: mailbox,
+      activation: this.activations.find(key)?.workload,
+      ...this.log.of(key),
+    };
+    message.respond(encode(owner));
+  }
+}

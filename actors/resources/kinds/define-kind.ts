@@ -1,0 +1,103 @@
+// `defineKind`: builds the definition of a kind from its schema, machine and effects.
+
+import type * as t from 'io-ts';
+import type { AnyEventObject, AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
+import type { TypedKind } from '../../../client/handle.ts';
+import type { AnyType } from '../../../schemas/any.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
+import { decodeOrThrow } from '../../../schemas/or-throw.ts';
+import type { Observe } from '../definition/observation.ts';
+import { writeObjects } from '../reconcile/writes.ts';
+import type { MachineRecord } from '../../runtime/store/record.ts';
+import type { ActorDefinition, EffectScope } from '../definition/definition.ts';
+import type { ActionOf, Unstamped } from './machine-types.ts';
+import { fromUserOptions } from './user-kind.ts';
+import type {
+  Codec,
+  DefaultEvent,
+  DefaultStatus,
+  UserKindOptions,
+  UserObject,
+  WithSpecInput,
+} from './user-options.ts';
+
+/** The scope of an effect, with the object typed as in the machine's context. */
+export type ScopeOf<M extends AnyStateMachine> = Omit<EffectScope, 'object'> & Pick<ContextFrom<M>, 'object'>;
+
+/** Implementations of the effects that a machine declares, with their parameters inferred. */
+export type EffectsOf<M extends AnyStateMachine> = {
+  readonly [Action in ActionOf<M> as Action['type']]?: (
+    params: Action['params'],
+    scope: ScopeOf<M>,
+  ) => Promise<AnyEventObject | undefined>;
+};
+
+export interface KindOptions<M extends AnyStateMachine, Plural extends string = string>
+  extends Omit<
+    ActorDefinition<ObjectOfPlural<Plural>>,
+    'kind' | 'machine' | 'decodeEvent' | 'effects' | 'status' | 'observe' | 'reply'
+  > {
+  readonly schema: Kind<Plural>;
+  readonly machine: M;
+  /** Codec of the events that other actors and the kind's effects send to it. */
+  readonly events?: t.Type<AnyType, AnyType, unknown>;
+  readonly effects?: NoInfer<EffectsOf<M>>;
+  readonly status?: (state: {
+    readonly value: StateValueFrom<M>;
+    readonly context: ContextFrom<M>;
+  }) => Record<string, unknown> | undefined;
+  readonly observe?: Observe<ContextFrom<M>>;
+  /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
+  readonly reply?: NoInfer<
+    (
+      event: Unstamped<EventFromLogic<M>>,
+      record: MachineRecord<ContextFrom<M>>,
+      after: ContextFrom<M>,
+    ) => unknown
+  >;
+}
+
+/** Defines a built-in kind, whose schema has Kubernetes' defaults and validation. */
+export function defineKind<M extends AnyStateMachine, Plural extends string = string>(
+  options: KindOptions<M, Plural>,
+): ActorDefinition;
+/**
+ * Defines a kind whose objects are actors that run an xstate machine. Run it with `startCluster({ definitions })`, or
+ * with `hostKinds()` in a running cluster.
+ *
+ * Errors: `INVALID` for a bad option, or a machine that lacks an implementation.
+ *
+ * @example
+ * const Lamp = defineKind({
+ *   kind: 'Lamp',
+ *   machine: createMachine({ initial: 'off', states: { off: { on: { toggle: 'on' } }, on: {} } }),
+ * });
+ * await cluster.actor(Lamp, 'Kitchen').send({ type: 'toggle' });
+ */
+export function defineKind<
+  Spec extends Codec | undefined = undefined,
+  M extends AnyStateMachine = AnyStateMachine,
+  Event = DefaultEvent<Spec, M>,
+  Status = DefaultStatus<Spec, M>,
+  Replies = unknown,
+>(
+  options: UserKindOptions<Spec, M, Event, Status, Replies>,
+): ActorDefinition & TypedKind<UserObject<Spec, M, Status> & WithSpecInput<Spec>, Event, Replies>;
+export function defineKind(
+  options: KindOptions<AnyType> | UserKindOptions<AnyType, AnyType, AnyType, AnyType>,
+): ActorDefinition {
+  const { schema, events, effects, ...rest } =
+    'schema' in options ? options : { ...fromUserOptions(options), events: undefined };
+  const article = /^[AEIOU]/.test(schema.kind) ? 'an' : 'a';
+  return {
+    kind: schema,
+    decodeEvent(value) {
+      if (events) return decodeOrThrow(events, value, `an event for ${article} ${schema.kind}`);
+      throw new TroupeError('BAD_REQUEST', `${article} ${schema.kind} accepts only the verbs of the API`);
+    },
+    effects: { note: async (details, scope) => void scope.recordEvent(details), writeObjects, ...effects },
+    ...(rest as Pick<ActorDefinition, 'machine'>),
+  };
+}

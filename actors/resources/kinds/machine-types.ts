@@ -1,0 +1,133 @@
+// Types and declared actions for the `setup()` of a kind's machine, so that it needs no casts.
+
+import type { MachineContext, StateMachine } from 'xstate';
+import type { UntypedObject } from '../../../schemas/any.ts';
+import type { ErrorCode } from '../../../schemas/errors.ts';
+import type { DependentsOutdated } from '../reconcile/writes.ts';
+import type { EventDetails } from '../definition/definition.ts';
+
+/** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
+export interface RelatedChanged {
+  readonly type: 'related.changed';
+  readonly children: readonly UntypedObject[];
+  readonly watched: readonly UntypedObject[];
+}
+
+/** A message of `sendTo` or `publish` was refused or is undeliverable. */
+export interface OutboxFailed {
+  readonly type: 'outbox.failed';
+  readonly code: ErrorCode;
+  readonly message: string;
+  /** For `sendTo`. `kind` is the name of the receiver's CustomResourceDefinition. */
+  readonly to?: { readonly kind: string; readonly namespace: string; readonly id: string };
+  readonly event?: { readonly type: string; readonly [field: string]: unknown };
+  /** For `publish`. */
+  readonly subject?: string;
+  readonly data?: unknown;
+}
+
+/** Events that the kernel sends to every machine. */
+export type KernelEvent =
+  | DependentsOutdated
+  | RelatedChanged
+  | { readonly type: 'object.created' }
+  | { readonly type: 'object.changed' }
+  | { readonly type: 'object.statusChanged' }
+  | { readonly type: 'object.deleted' }
+  | {
+      readonly type: 'effect.failed';
+      readonly effect: string;
+      /** The parameters with which the effect was requested. Only for a user's kind. */
+      readonly params?: unknown;
+      readonly code: ErrorCode;
+      readonly message: string;
+    }
+  | OutboxFailed
+  | { readonly type: 'child.quarantined'; readonly child: string; readonly message: string };
+
+/** An event as a machine receives it. `at` is the time of the step, in epoch milliseconds. */
+export type MachineEvent<Event> = (Event | KernelEvent) & { readonly at: number };
+
+/** Each event of a union as its sender writes it, without `at`. */
+export type Unstamped<Event> = Event extends unknown ? Omit<Event, 'at'> : never;
+
+export interface MachineTypes<Context extends { readonly object: unknown }, Event> {
+  readonly context: Context;
+  readonly events: MachineEvent<Event>;
+  /** The initial context is built from the input: `context: ({ input }) => ({ ...input, attempts: 0 })`. */
+  readonly input: Pick<Context, 'object'>;
+  readonly tags: 'settled';
+}
+
+/** The `types` of `setup()`: a context that holds the `object`, and the kind's own events. */
+export function machineTypes<
+  Context extends { readonly object: unknown },
+  Event extends { readonly type: string } = never,
+>(): MachineTypes<Context, Event> {
+  return {} as MachineTypes<Context, Event>;
+}
+
+const DECLARED = (): void => {};
+
+/** Declares an effect among the `actions` of `setup()`. Its implementation in `effects` runs after the commit. */
+export function effect<Params = undefined>(): (args: unknown, params: Params) => void {
+  return DECLARED;
+}
+
+export const DELETE_SELF = 'troupe.deleteSelf';
+
+/** Effects that the kernel implements. */
+export const kernelEffects = {
+  /** Publishes a fact. */
+  announce: effect<{ readonly fact: string; readonly [field: string]: unknown }>(),
+  /** Records a Kubernetes Event. */
+  note: effect<EventDetails>(),
+  /** Creates, updates and deletes other objects. */
+  writeObjects: effect<Pick<DependentsOutdated, 'writes'>>(),
+  /** See {@link deleteSelf}. */
+  [DELETE_SELF]: effect(),
+};
+
+/** An action that deletes the actor after this step. No later message reaches it. */
+export function deleteSelf(): () => void {
+  return ownEffect({ type: DELETE_SELF });
+}
+
+/** The named actions of a machine, each with the type of its parameters. */
+export type ActionOf<M> =
+  // biome-ignore lint/suspicious/noExplicitAny: xstate's type has 14 parameters, and only one is of interest.
+  M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
+    ? Action
+    : never;
+
+/** The type of a machine that several kinds share, with the context of one of them. */
+export type WithContext<M, Context extends MachineContext> =
+  // biome-ignore format: only the first of xstate's 14 parameters changes.
+  M extends StateMachine<infer _, infer A, infer B, infer C, infer D, infer E, infer F, infer G, infer H,
+    infer I, infer J, infer K, infer L, infer N>
+    ? StateMachine<Context, A, B, C, D, E, F, G, H, I, J, K, L, N>
+    : never;
+
+/** Narrows the event in a named action or guard, where xstate types it as any event. Throws for other types. */
+export function eventOf<Event extends { readonly type: string }, Type extends Event['type']>(
+  event: Event,
+  ...types: Type[]
+): Extract<Event, { type: Type }> {
+  if ((types as string[]).includes(event.type)) return event as Extract<Event, { type: Type }>;
+  throw new Error(`expected the event ${types.join(' or ')}, not ${event.type}`);
+}
+
+type KernelEffects = typeof kernelEffects;
+type KernelEffect = {
+  [Type in keyof KernelEffects]: { type: Type; params: Parameters<KernelEffects[Type]>[1] };
+};
+
+/** A kernel effect for `enqueue` inside `setup()`, where xstate does not know the machine's actions yet. */
+export function kernelEffect(action: KernelEffect[keyof KernelEffect]): () => void {
+  return ownEffect(action);
+}
+
+/** Like `kernelEffect`, for an effect that the machine declares itself. */
+export function ownEffect(action: { readonly type: string; readonly params?: unknown }): () => void {
+  return action as never;
+}

@@ -1,0 +1,123 @@
+// Translates the options of a user's kind into those of a built-in kind.
+
+import type { AnyEventObject } from 'xstate';
+import type { AnyType } from '../../../schemas/any.ts';
+import { idOf } from '../../../schemas/custom/actor-name.ts';
+import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { findKind, type Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import { selectorOf } from '../../../schemas/selector.ts';
+import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
+import { lifecycleOf } from '../../machines/definition/lifecycle-options.ts';
+import { releaseDigest } from '../../machines/lifecycle/release.ts';
+import { copyStatus } from '../../machines/xstate/json.ts';
+import { resultOf } from '../../machines/record/stored-machine.ts';
+import { checkedReplies } from '../../machines/outbox/replies.ts';
+import { checkedSubscriptions } from '../../machines/definition/subscription.ts';
+import type { ActorDefinition, PerformEffect } from '../definition/definition.ts';
+import { DELETE_SELF } from './machine-types.ts';
+import { scalePathsOf, userAdmission, userSubresources } from './user-admission.ts';
+import { prepareMachine } from '../../machines/xstate/user-machine.ts';
+import { OPTIONS, type Options, type RelatedKind } from './user-options.ts';
+import { crdFor, eventDecoderFor, isCodec, schemaFor } from './user-schema.ts';
+import { observeRelated, type UserScope, userScope } from './user-scope.ts';
+
+/** Errors: `INVALID`. */
+export function fromUserOptions(options: Options) {
+  const { kind, spec, events, status, upgrades, limits } = options;
+  const refuse = (text: string) => new TroupeError('INVALID', `${kind ?? 'defineKind'}: ${text}`);
+  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name as keyof Options));
+  if (unknown) throw refuse(`unknown option "${unknown}"; the options are ${OPTIONS.join(', ')}`);
+  if (typeof kind !== 'string') throw refuse('kind is required');
+  if (![spec, events].every((codec) => codec === undefined || isCodec(codec)))
+    throw refuse('spec and events must be io-ts codecs or Standard Schemas');
+  const resolve = (related: RelatedKind): Kind => {
+    const found = typeof related === 'string' ? findKind(related) : schemaOf(related);
+    if (!found) throw refuse(`"${related}" is no built-in kind; for a kind of your own, pass its definition`);
+    return found;
+  };
+  const owns = (options.owns ?? []).map(resolve);
+  const watches = (options.watches ?? []).map((watch): SelectorWatch | ReferenceWatch => {
+    if ('references' in watch) return { ...watch, kind: resolve(watch.kind) };
+    if (!watch.selector) throw refuse('a watch needs `references` or `selector`');
+    return { kind: resolve(watch.kind), selector: (object) => orThrow(selectorOf(watch.selector(object))) };
+  });
+  const effects = Object.entries<AnyType>(options.effects ?? {}).map(
+    ([name, run]) => [name, wrapUserEffect(name, run, owns)] as const,
+  );
+  const crd = crdFor(options, scalePathsOf(options.scale, refuse));
+  const prepared = prepareMachine(
+    kind,
+    options.machine,
+    effects.map(([name]) => name),
+    spec,
+  );
+  const lifecycle = lifecycleOf(options, refuse);
+  return {
+    schema: schemaFor(options, crd),
+    ...prepared,
+    release: releaseDigest(options.machine, prepared.stepper!.charts, [upgrades?.length, lifecycle, status]),
+    isPlain: !spec,
+    decodeEvent: eventDecoderFor(options),
+    initialSpec: initialSpecFor(options, refuse),
+    lifecycle,
+    // The commit has stored the deletion as a timer, so nothing is left to do.
+    effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
+    status: statusFor(options),
+    subscribes: checkedSubscriptions(options.subscribes, refuse),
+    replies: checkedReplies(options.replies, refuse),
+    observe: owns.length + watches.length > 0 ? observeRelated(owns, watches) : undefined,
+    owns,
+    watches,
+    admission: userAdmission(options.admission, refuse),
+    subresources: userSubresources(options.subresources, refuse),
+    upgrades,
+    limits,
+    crd,
+    isHosted: true,
+  };
+}
+
+function statusFor({ spec, status }: Options): ActorDefinition['status'] {
+  return ({ value, context, object, machine }) => {
+    const result = resultOf(machine);
+    if (status) return copyStatus(status({ id: idOf(object), value, context, object, ...result } as AnyType));
+    return spec ? { phase: value, ...result } : { phase: value, context, ...result };
+  };
+}
+
+function initialSpecFor(
+  { spec, events, createOnMessage = !spec }: Options,
+  refuse: (text: string) => Error,
+): ActorDefinition['initialSpec'] {
+  if (createOnMessage === false) return undefined;
+  if (spec && !events && !isStandardSchema(spec)) throw refuse('createOnMessage needs `events`');
+  if (createOnMessage === true) return () => ({});
+  if (typeof createOnMessage !== 'function') throw refuse('createOnMessage must be a boolean or a function');
+  return ({ name }) => createOnMessage({ id: idOf({ metadata: { name } }) });
+}
+
+/** Wraps a user's effect. A failure also records an Event, so that `describe` shows why the actor is stuck. */
+function wrapUserEffect(
+  name: string,
+  run: (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>,
+  owns: readonly Kind[],
+): PerformEffect {
+  return async (params, scope) => {
+    try {
+      const result = await run(params, userScope(scope, owns));
+      if (result === undefined || typeof result?.type === 'string') return result;
+      throw new TypeError('an effect must return an event with a type, or nothing');
+    } catch (error) {
+      if (scope.signal.aborted) throw error;
+      scope.recordEvent({
+        type: 'Warning',
+        reason: 'EffectFailed',
+        message: `${name}: ${(error as Error)?.message ?? error}`,
+      });
+      throw error;
+    }
+  };
+}

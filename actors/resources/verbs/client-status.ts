@@ -1,0 +1,174 @@
+// Combines the status that an actor computes with the status that clients write. Pure.
+//
+// As in Kubernetes, a write is stored as it was sent, so its reply and watches show it. If it changed a field that the
+// actor owns, the same commit stores the corrected status and a deadline, which applies the correction also after a
+// crash. Fields and conditions that the actor does not own are kept in the record, and added at every commit.
+
+import { HEADER } from '../../../messaging/envelope.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { isPlainObject } from '../../../schemas/shape.ts';
+import type { VerbOutcome } from './verbs.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import { DEADLINE, type DecideContext, type Decision } from '../../machines/decisions/decide.ts';
+import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+
+/** The ID of the deadline that applies the correction. */
+const CORRECTION = 'kernel.status';
+
+type Status = Readonly<Record<string, unknown>>;
+
+interface Condition {
+  readonly type?: unknown;
+}
+
+/** The decision for the deadline of a correction; undefined for any other message. */
+export function decideCorrection(
+  { event, id }: ActorMessage,
+  before: ActorRecord | undefined,
+): Decision | undefined {
+  if (event.type !== DEADLINE || event.deadline !== CORRECTION || !before?.actor.correctedStatus)
+    return undefined;
+  const { correctedStatus: status, ...actor } = before.actor;
+  const record = {
+    object: { ...before.object, status },
+    actor: { ...actor, deadlines: withoutCorrection(actor.deadlines), applied: id, user: undefined },
+  };
+  return { record, remove: false, effects: [], object: undefined, value: { accepted: true } };
+}
+
+/** Adds the clients' part to the status that a decision has computed. `outcome` is that of a write verb. */
+export function withClientStatus(
+  decision: Decision,
+  before: ActorRecord | undefined,
+  outcome: VerbOutcome | undefined,
+  context: DecideContext,
+): Decision {
+  const { record: computed } = decision;
+  if (!computed || !before || !context.definition.status) return decision;
+  const isWrite = outcome?.event === 'object.statusChanged';
+  if (!isWrite && !before.actor.clientStatus && !before.actor.correctedStatus) return decision;
+  const record = isWrite
+    ? afterWrite(before, statusOf(outcome.object), computed, context)
+    : afterStep(before, computed);
+  const result = isWrite && (sameJson(before.object, record.object) ? 'unchanged' : 'configured');
+  const headers = result ? { ...decision.headers, [HEADER.result]: result } : decision.headers;
+  return { ...decision, record, object: decision.object && record.object, headers };
+}
+
+function afterStep(before: ActorRecord, { object, actor }: ActorRecord): ActorRecord {
+  const { clientStatus: previous, correctedStatus } = before.actor;
+  // This commit did not compute the status.
+  if (object.status === before.object.status)
+    return { object, actor: { ...actor, clientStatus: previous, correctedStatus } };
+  const own = statusOf(object);
+  const clientStatus = select(previous ?? {}, {
+    field: (name) => own[name] === undefined,
+    condition: (type) => !conditionOf(own, type),
+  });
+  return {
+    object: { ...object, status: merge(own, clientStatus) },
+    actor: {
+      ...actor,
+      deadlines: withoutCorrection(actor.deadlines),
+      clientStatus,
+      correctedStatus: undefined,
+    },
+  };
+}
+
+function afterWrite(
+  before: ActorRecord,
+  written: Status,
+  { object, actor }: ActorRecord,
+  { definition, nowMs }: DecideContext,
+): ActorRecord {
+  const clientStatus = clientPartOf(written, statusOf(object), before, definition);
+  const corrected = merge(statusOf(object), clientStatus);
+  const status = withChanges(corrected, statusOf(before.object), written);
+  const deadlines = withoutCorrection(actor.deadlines);
+  const correction = sameJson(status, corrected)
+    ? { deadlines, correctedStatus: undefined }
+    : { deadlines: { ...deadlines, [CORRECTION]: nowMs }, storedAt: nowMs, correctedStatus: corrected };
+  return { object: { ...object, status }, actor: { ...actor, clientStatus, ...correction } };
+}
+
+/** The written fields and conditions that the actor neither computes now, nor computed before, nor declares. */
+function clientPartOf(
+  written: Status,
+  own: Status,
+  before: ActorRecord,
+  { statusOwnership: { clientFields = [], ownConditions = [] } = {}, isHosted }: ActorDefinition,
+): Status | undefined {
+  const { clientStatus: previous = {}, correctedStatus: stored = statusOf(before.object) } = before.actor;
+  const declared: readonly unknown[] = ['Quarantined', ...ownConditions];
+  return select(written, {
+    field: (name) =>
+      (isHosted || clientFields.includes(name)) &&
+      own[name] === undefined &&
+      (stored[name] === undefined || previous[name] !== undefined),
+    condition: (type) =>
+      !declared.includes(type) &&
+      !conditionOf(own, type) &&
+      (!conditionOf(stored, type) || conditionOf(previous, type) !== undefined),
+  });
+}
+
+/** Returns `corrected` with what the write changed. A condition of the actor's that the write omits is kept. */
+function withChanges(corrected: Status, before: Status, written: Status): Status {
+  const isShown = (was: unknown, wanted: unknown, actual: unknown) =>
+    !sameJson(was, wanted) && !includes(actual, wanted);
+  const changed = Object.keys({ ...before, ...written })
+    .filter((name) => name !== 'conditions' && isShown(before[name], written[name], corrected[name]))
+    .map((name) => [name, written[name]]);
+  const shown = conditionsOf(written).filter((one) =>
+    isShown(conditionOf(before, one.type), one, conditionOf(corrected, one.type)),
+  );
+  const conditions = [
+    ...conditionsOf(corrected).map((one) => shown.find(({ type }) => type === one.type) ?? one),
+    ...shown.filter(({ type }) => !conditionOf(corrected, type)),
+  ];
+  const all = { ...corrected, ...Object.fromEntries(changed), ...(shown.length > 0 && { conditions }) };
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
+}
+
+/** True if `actual` only adds fields to `wanted`, such as the time of a condition. */
+function includes(actual: unknown, wanted: unknown): boolean {
+  if (!isPlainObject(actual) || !isPlainObject(wanted)) return sameJson(actual, wanted);
+  return Object.entries(wanted).every(([name, value]) => sameJson(actual[name], value));
+}
+
+/** Undefined if nothing is selected. */
+function select(
+  status: Status,
+  test: { field(name: string): boolean; condition(type: unknown): boolean },
+): Status | undefined {
+  const fields = Object.entries(status).filter(([name]) => name !== 'conditions' && test.field(name));
+  const conditions = conditionsOf(status).filter(({ type }) => test.condition(type));
+  if (conditions.length > 0) fields.push(['conditions', conditions]);
+  return fields.length > 0 ? Object.fromEntries(fields) : undefined;
+}
+
+function merge(own: Status, client: Status | undefined): Status {
+  if (!client) return own;
+  const conditions = [...conditionsOf(own), ...conditionsOf(client)];
+  return { ...own, ...client, ...(client.conditions !== undefined && { conditions }) };
+}
+
+function statusOf({ status }: KubeObject): Status {
+  return isPlainObject(status) ? status : {};
+}
+
+/** The status of a user's kind has no schema, so `conditions` can be anything. */
+function conditionsOf({ conditions }: Status): Condition[] {
+  return Array.isArray(conditions) ? conditions.filter(isPlainObject) : [];
+}
+
+function conditionOf(status: Status, type: unknown): Condition | undefined {
+  return conditionsOf(status).find((one) => one.type === type);
+}
+
+function withoutCorrection({ [CORRECTION]: _due, ...deadlines }: Readonly<Record<string, number>>) {
+  return deadlines;
+}

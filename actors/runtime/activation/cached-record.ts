@@ -1,0 +1,268 @@
+// An activation's cached record: not loaded, absent, or present at a revision. It reads the record, writes it with
+// compare-and-set and invalidates it. The cache can be stale; only the next compare-and-set confirms it.
+
+import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Entry } from '../../../messaging/ports.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { type ActorDefinition, admissionOf } from '../../resources/definition/definition.ts';
+import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../store/versions.ts';
+import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
+import { throwNoLeader } from '../store/freshness.ts';
+import {
+  type CurrentRequest,
+  fromRequestIds,
+  type Outcomes,
+  outcomesAtRevision,
+  pruneOutcomes,
+  smallestOutcomes,
+} from '../ledger/outcomes.ts';
+import { withOutline } from '../store/outline.ts';
+import {
+  type ActorRecord,
+  decodeRecord,
+  decodeTombstone,
+  encodeRecord,
+  encodeTombstone,
+  objectRevisionOf,
+} from '../store/record.ts';
+import type { ActivationHost } from './activation-host.ts';
+import { commit } from './commit.ts';
+import type { LoadedRecord } from '../../machines/decisions/decide.ts';
+import type { ActorMessage } from './mailbox.ts';
+
+/** The pause before a stale read is repeated. It doubles each time. */
+const STALE_READ_MS = 25;
+/** After a pause of this length, a stale read is accepted: the compare-and-set still protects the record. */
+const MAX_STALE_READ_MS = 1_000;
+/** Room in a NATS message for headers and for encryption. */
+const HEADER_BYTES = 2_048;
+/** Stands for the revision of a commit that has not been sent yet, which is higher than any other. */
+const STAGED = Number.MAX_SAFE_INTEGER;
+
+export class CachedRecord {
+  private readonly id: ActorId;
+  private readonly key: string;
+  private readonly definition: ActorDefinition;
+  private readonly host: ActivationHost;
+  private cached: LoadedRecord | undefined;
+  /** The cached object of a user's kind, as JSON, because its machine may change the context in place. */
+  private objectJson: string | undefined;
+  private loaded = false;
+  /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
+  revision = 0;
+  /** The newest revision that the view has shown. */
+  private newest = 0;
+  /** The version of the stored record. It is never overwritten with an older version. */
+  private storedVersion = 1;
+  /** The outcomes of recent requests to this key, kept even while it has no object. */
+  outcomes: Outcomes | undefined;
+
+  constructor(id: ActorId, key: string, definition: ActorDefinition, host: ActivationHost) {
+    this.id = id;
+    this.key = key;
+    this.definition = definition;
+    this.host = host;
+  }
+
+  /** Undefined if the record does not exist or is not loaded. */
+  get current(): LoadedRecord | undefined {
+    return this.cached;
+  }
+
+  get isLoaded(): boolean {
+    return this.loaded;
+  }
+
+  /** Reads from the stream's leader. Returns the revision of the record or of its deletion. */
+  async load(): Promise<number> {
+    await this.read();
+    // A deposed or newly elected leader can lack an acknowledged write.
+    for (let pauseMs = STALE_READ_MS; this.isStale && pauseMs < MAX_STALE_READ_MS; pauseMs *= 2) {
+      await this.host.world.clock.sleep(pauseMs);
+      await this.read();
+    }
+    return this.revision;
+  }
+
+  private async read(): Promise<void> {
+    const entry = await this.host.bucket.get(this.key);
+    const stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
+    const record = stored && upgradeRecord(stored, this.definition, this.key);
+    this.storedVersion = stored ? versionOf(stored) : 1;
+    this.set(record, entry?.revision ?? 0);
+    this.outcomes = entry ? outcomesIn(entry, stored) : this.compactedOutcomes();
+    // The tombstone that the view reported may have been compacted since.
+    if (!entry) this.newest = 0;
+    // A former leader that has not yet noticed the election can return a stale value.
+    this.observeRevision(this.host.view.get(this.key)?.revision ?? 0);
+    this.loaded = true;
+  }
+
+  /**
+   * Without an entry, the key's tombstone and its outcome table may have been compacted, so the outcomes up to the
+   * revision `forgotten` are marked as unknown.
+   */
+  private compactedOutcomes(): Outcomes | undefined {
+    const { view } = this.host;
+    const forgotten = Math.min(markIn(view.get(MARK_KEY)?.record).tombstoneRevision, view.revision);
+    return forgotten > 0 ? { forgotten } : undefined;
+  }
+
+  /**
+   * Skips the read when creating a key that this host has not seen: the compare-and-set fails if the key exists. A kind
+   * that allocates addresses reads first, since a needless allocation would have to be released.
+   */
+  presumeAbsent({ event, options }: ActorMessage): boolean {
+    const isCreation = event.type === 'object.create' && !options?.dryRun;
+    if (!isCreation || this.host.hasSeen(this.key)) return false;
+    if (admissionOf(this.definition).some(({ kinds, reserve }) => reserve && !kinds)) return false;
+    this.loaded = true;
+    this.set(undefined, 0);
+    this.outcomes = this.compactedOutcomes();
+    return true;
+  }
+
+  /** Checks with a quorum that the record in memory is current. Errors: `STALE_REVISION`, `UNAVAILABLE`. */
+  async confirm(): Promise<void> {
+    const { bucket } = this.host;
+    const { revision = 0 } = (await bucket.get(this.key, { confirmed: true }).catch(throwNoLeader)) ?? {};
+    if (revision !== this.revision) throw staleRevision(bucket.name, this.key, this.revision, revision);
+  }
+
+  /**
+   * Returns the record to store next. An unchanged object keeps its resourceVersion, unless it belongs to a user's
+   * actor whose state has changed, which watches can select by.
+   */
+  versioned(record: ActorRecord): ActorRecord {
+    const { object, actor } = record;
+    const { cached, objectJson } = this;
+    const isSame =
+      cached &&
+      (objectJson
+        ? objectJson === JSON.stringify(object) && sameJson(cached.record.actor.value, actor.value)
+        : sameJson(cached.record.object, object));
+    const objectRevision =
+      isSame && objectRevisionOf(cached) !== STAGED ? objectRevisionOf(cached) : undefined;
+    return objectRevision === actor.objectRevision
+      ? record
+      : { object, actor: Object.assign({}, actor, { objectRevision }) };
+  }
+
+  /** Stores the record in the newest version that every running host can read. Errors: those of {@link commit}. */
+  async store(record: ActorRecord, current?: CurrentRequest): Promise<number> {
+    const { host, key, definition } = this;
+    const readable = host.newestCommonVersion(this.id.plural);
+    const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(definition));
+    const { object, actor } = downgradeRecord(record, definition, version);
+    const recordWith = (outcomes: Outcomes | undefined): ActorRecord => ({
+      object,
+      actor: Object.assign({}, actor, { outcomes, requests: undefined }),
+    });
+    let stored = recordWith(this.outcomesWith(current));
+    let value = encodeRecord(stored);
+    const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
+    if (value.length > maxBytes) {
+      stored = recordWith(this.outcomesWith(current, smallestOutcomes));
+      value = encodeRecord(stored);
+    }
+    const outline = host.hasPeers && version === newestVersion(definition) && definition.outline?.(stored);
+    if (outline) value = withOutline(value, outline, maxBytes);
+    // A user's machine might modify its context later.
+    if (!definition.isHosted) host.view.expect(key, value, stored);
+    const revision = await this.write(value, (expected) => {
+      const write = host.bucket.update(key, value, expected);
+      host.deadlines.backlog.track(write);
+      return write;
+    });
+    this.storedVersion = version;
+    this.outcomes = outcomesAtRevision(stored.actor.outcomes, revision);
+    return revision;
+  }
+
+  /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */
+  async remove(applied: string, user?: string, current?: CurrentRequest): Promise<number> {
+    let outcomes = this.outcomesWith(current);
+    let value = encodeTombstone({ applied, outcomes });
+    if (value.length > MAX_MARKER_BYTES) {
+      const delivery = current?.delivery && ([current.delivery[0], [current.delivery[1][0]]] as const);
+      outcomes = this.outcomesWith(current && { ...current, warning: undefined, delivery }, smallestOutcomes);
+      value = encodeTombstone({ applied, outcomes });
+    }
+    const revision = await this.write(value, (expected) =>
+      this.host.bucket.delete(this.key, expected, user, value),
+    );
+    this.outcomes = outcomesAtRevision(outcomes, revision);
+    return revision;
+  }
+
+  private outcomesWith(current: CurrentRequest | undefined, prune = pruneOutcomes): Outcomes | undefined {
+    const table = prune(this.outcomes, this.host.world.clock.now());
+    return current ? Object.assign({}, table, { current }) : table;
+  }
+
+  private write(value: Uint8Array, send: (expected: number) => Promise<number>): Promise<number> {
+    const { host, key, revision: base } = this;
+    const isOwner = () => host.owns(this.id);
+    return commit({
+      bucket: host.bucket,
+      key,
+      value,
+      base,
+      attempts: host.limits.commitAttempts,
+      send,
+      isOwner,
+    });
+  }
+
+  /** Runs a synchronous function that may {@link stage} decisions, and then restores the cache. */
+  speculate<T>(work: () => T): T {
+    const { cached, objectJson, revision, outcomes } = this;
+    try {
+      return work();
+    } finally {
+      Object.assign(this, { cached, objectJson, revision, outcomes });
+    }
+  }
+
+  /** Shows a decision as if it were committed, so that the next one can follow it. `record` is set if it changed. */
+  stage(record: ActorRecord | undefined, current: CurrentRequest): void {
+    if (record) this.set(record, STAGED);
+    this.outcomes = outcomesAtRevision(Object.assign({}, this.outcomes, { current }), STAGED);
+  }
+
+  /** Caches the record that was stored; undefined if it was deleted. */
+  set(record: ActorRecord | undefined, revision: number): void {
+    this.cached = record && { record, revision };
+    if (this.definition.isHosted) this.objectJson = JSON.stringify(record?.object);
+    this.revision = revision;
+  }
+
+  observeRevision(revision: number): void {
+    this.newest = Math.max(this.newest, revision);
+  }
+
+  /** True if the view has shown a newer revision than the cached one. */
+  get isStale(): boolean {
+    return this.loaded && this.newest > this.revision;
+  }
+
+  /** Invalidates the cache if another host has written a newer revision. */
+  invalidateIfStale(): void {
+    if (this.isStale) this.invalidate();
+  }
+
+  invalidate(): void {
+    this.loaded = false;
+    this.cached = undefined;
+  }
+}
+
+function outcomesIn(
+  { value, revision, createdAt }: Entry,
+  record: ActorRecord | undefined,
+): Outcomes | undefined {
+  const { requests, outcomes } = record?.actor ?? { requests: undefined, ...decodeTombstone(value) };
+  // COMPAT(0.2.0): reads records that have `requests` instead of `outcomes`.
+  return requests ? fromRequestIds(requests, revision, createdAt) : outcomesAtRevision(outcomes, revision);
+}

@@ -1,0 +1,163 @@
+// The activations of one host. The catalog finds or creates them by identity, and deactivates those that are settled
+// and idle. A deactivated actor costs only its stored record.
+
+import { backgroundOf } from '../../../messaging/background-clock.ts';
+import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
+import type { Clock, Timer } from '../../../messaging/ports.ts';
+import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { type ActorDefinition, DEFAULT_LIMITS } from '../../resources/definition/definition.ts';
+import type { Registry } from '../../resources/registry/registry.ts';
+import { ActorCounts } from '../telemetry/actor-counts.ts';
+import { Activation } from './activation.ts';
+import type { ActivationHost, ActorKind } from './activation-host.ts';
+import { Stepper } from '../../machines/xstate/step.ts';
+
+/** The interval between checks for idle activations. */
+const SWEEP_MS = 15_000;
+/** The number of idle, settled activations kept in memory after a burst. Older ones are loaded again when needed. */
+const MAX_IDLE_ACTIVATIONS = 1_000;
+
+export class Catalog {
+  private readonly host: ActivationHost;
+  private readonly clock: Clock;
+  private readonly kinds = new Map<string, ActorKind>();
+  private readonly activations = new Map<string, Activation>();
+  /** The activations by shard, so that releasing all shards visits each activation once. */
+  private readonly byShard = new Map<number, Set<Activation>>();
+  /** By shard, the callback of a pending {@link untilIdle}. */
+  private readonly idleWaiters = new Map<number, () => void>();
+  private sweeper: Timer | undefined;
+  private trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
+
+  constructor(host: ActivationHost, clock: Clock, registry: Registry) {
+    this.host = host;
+    this.clock = clock;
+    for (const definition of registry.all) this.register(definition);
+    registry.onChange((plural) => {
+      // Senders of queued messages retry, and reach an activation of the new definition.
+      for (const activation of this.activations.values())
+        if (activation.id.plural === plural) this.deactivate(activation);
+      const definition = registry.get(plural);
+      if (definition) this.register(definition);
+      else this.kinds.delete(plural);
+    });
+  }
+
+  private register(definition: ActorDefinition): void {
+    const limits = { ...DEFAULT_LIMITS, ...definition.limits };
+    this.kinds.set(definition.kind.plural, {
+      definition,
+      stepper: definition.stepper ?? new Stepper(definition.machine, definition.checkStep),
+      limits,
+      counts: this.kinds.get(definition.kind.plural)?.counts ?? new ActorCounts(),
+    });
+  }
+
+  get size(): number {
+    return this.activations.size;
+  }
+
+  get all(): Iterable<Activation> {
+    return this.activations.values();
+  }
+
+  get counts(): (readonly [string, ActorCounts])[] {
+    return [...this.kinds].map(([plural, { counts }]) => [plural, counts]);
+  }
+
+  definition(plural: string): ActorDefinition | undefined {
+    return this.kinds.get(plural)?.definition;
+  }
+
+  find(key: string): Activation | undefined {
+    return this.activations.get(key);
+  }
+
+  /** Returns the actor's activation on this host, and creates an unloaded one if there is none. */
+  activate(id: ActorId): Activation {
+    const key = keyOf(id);
+    const known = this.activations.get(key);
+    if (known) return known;
+    const kind = this.kinds.get(id.plural);
+    if (!kind) {
+      const message = `the server doesn't have a resource type "${id.plural}"`;
+      // The view of this host may not show a new CustomResourceDefinition yet, so the sender retries.
+      throw new TroupeError(isCustomPlural(id.plural) ? 'UNAVAILABLE' : 'UNSUPPORTED', message);
+    }
+    if (this.activations.size >= this.trimAtSize) this.trim();
+    const activation = new Activation(id, kind, this.host);
+    this.activations.set(key, activation);
+    this.activationsInShardOf(activation).add(activation);
+    this.sweeper ??= backgroundOf(this.clock).after(SWEEP_MS, () => this.sweep());
+    return activation;
+  }
+
+  /** Immediately deactivates every actor of a shard. */
+  dropShard(shard: number): void {
+    for (const activation of this.byShard.get(shard) ?? []) this.deactivate(activation);
+  }
+
+  /** True if no activation of the shard has queued messages or effects in flight. */
+  isIdle(shard: number): boolean {
+    return [...(this.byShard.get(shard) ?? [])].every(({ idle }) => idle);
+  }
+
+  /** Resolves when the shard is idle, or after `withinMs`. */
+  async untilIdle(shard: number, withinMs: number): Promise<void> {
+    if (this.isIdle(shard)) return;
+    const wait = new AbortController();
+    this.idleWaiters.set(shard, () => this.isIdle(shard) && wait.abort());
+    await this.clock.sleep(withinMs, wait.signal);
+    this.idleWaiters.delete(shard);
+  }
+
+  /** Called when an activation becomes idle. */
+  onIdle({ id }: Pick<Activation, 'id'>): void {
+    if (this.idleWaiters.size > 0) this.idleWaiters.get(shardOf(id, this.host.limits.shards))?.();
+  }
+
+  private deactivate(activation: Activation): void {
+    this.activations.delete(activation.key);
+    this.activationsInShardOf(activation).delete(activation);
+    activation.close();
+  }
+
+  private activationsInShardOf({ id }: Activation): Set<Activation> {
+    const shard = shardOf(id, this.host.limits.shards);
+    let activations = this.byShard.get(shard);
+    if (!activations) {
+      activations = new Set();
+      this.byShard.set(shard, activations);
+    }
+    return activations;
+  }
+
+  stop(): void {
+    this.sweeper?.cancel();
+    for (const activation of this.activations.values()) activation.close();
+    this.activations.clear();
+    this.byShard.clear();
+  }
+
+  /** Deactivates the least recently used settled activations. */
+  private trim(): void {
+    const candidates = [...this.activations.values()].filter(({ idle, settled }) => idle && settled);
+    candidates.sort((left, right) => right.usedAt - left.usedAt);
+    for (const activation of candidates.slice(MAX_IDLE_ACTIVATIONS)) this.deactivate(activation);
+    this.trimAtSize = this.activations.size + MAX_IDLE_ACTIVATIONS;
+  }
+
+  private sweep(): void {
+    this.trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
+    this.sweeper = undefined;
+    const now = this.clock.monotonic();
+    for (const activation of this.activations.values()) {
+      const { idleMs } = this.kinds.get(activation.id.plural)!.limits;
+      if (!activation.idle || !activation.settled || now - activation.usedAt < idleMs) continue;
+      this.deactivate(activation);
+    }
+    if (this.activations.size > 0)
+      this.sweeper = backgroundOf(this.clock).after(SWEEP_MS, () => this.sweep());
+  }
+}

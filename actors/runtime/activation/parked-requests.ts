@@ -1,0 +1,55 @@
+// Holds the pipelined requests that have overtaken their predecessor (client/send-order.ts). They wait
+// outside the mailbox, so that they block no other sender.
+import type { Clock, Timer } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { awaitsPredecessor, type Outcomes } from '../ledger/outcomes.ts';
+import type { ActorMessage } from './mailbox.ts';
+
+/** Long enough for the client to send a lost predecessor again, and shorter than one of its attempts. */
+const PARK_MS = 4_000;
+const MAX_PARKED = 256;
+const MAX_PARKED_BYTES = 16 * 1024 * 1024;
+
+export class ParkedRequests {
+  private readonly clock: Clock;
+  private parked: Map<ActorMessage, Timer> | undefined;
+  private bytes = 0;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  get size(): number {
+    return this.parked?.size ?? 0;
+  }
+
+  /** Returns true if it has taken the message. One that waits too long is answered with 429, and its client retries. */
+  park(message: ActorMessage, table: Outcomes | undefined): boolean {
+    if (!awaitsPredecessor(table, message.identity)) return false;
+    const refuse = () => {
+      this.remove(message);
+      const text = 'an earlier event of this client has not arrived yet';
+      message.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', text) });
+    };
+    this.parked ??= new Map();
+    if (this.parked.size >= MAX_PARKED || this.bytes >= MAX_PARKED_BYTES) refuse();
+    else {
+      this.parked.set(message, this.clock.after(PARK_MS, refuse));
+      this.bytes += message.sizeBytes ?? 0;
+    }
+    return true;
+  }
+
+  /** Removes and returns the messages that no longer have to wait. */
+  takeReady(table: Outcomes | undefined): ActorMessage[] {
+    if (!this.parked?.size) return [];
+    const ready = [...this.parked.keys()].filter(({ identity }) => !awaitsPredecessor(table, identity));
+    for (const message of ready) this.remove(message);
+    return ready;
+  }
+
+  private remove(message: ActorMessage): void {
+    this.parked?.get(message)?.cancel();
+    if (this.parked?.delete(message)) this.bytes -= message.sizeBytes ?? 0;
+  }
+}

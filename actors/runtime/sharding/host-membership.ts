@@ -1,0 +1,338 @@
+// Host membership, based on heartbeats on the bus. Every second, each host publishes its identity, its state and the
+// record versions that it can read (`reads`). Heartbeats are not stored, so a leader election in the store cannot make
+// a running host look dead. The receiver measures time, so clocks are never compared. A missing heartbeat counts only
+// while this process was subscribed and running, so a host that was paused does not declare the others dead.
+//
+// A host whose heartbeat is late is pinged on its own subject, `hostPresence`. "No responders" means that its
+// connection is closed and its process has most likely exited, so its lease ends early. If it reconnects, it starts
+// with no shards.
+//
+// A host that does not receive its own heartbeats for `selfFenceMs` fences itself: it was paused or disconnected, and
+// others may have taken over. It reports this in its heartbeats as the state `deaf`, and starts with no shards when it
+// recovers.
+import { backgroundOf } from '../../../messaging/background-clock.ts';
+import { decode, encode } from '../../../messaging/envelope.ts';
+import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
+import type { Subjects } from '../../../messaging/subjects.ts';
+import { hasCode } from '../../../schemas/errors.ts';
+import type { KernelLimits } from '../limits.ts';
+import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
+import { type HostIncarnation, isNewerIncarnation } from './unique-name.ts';
+
+/** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
+export type ReadableVersions = Readonly<Record<string, number>>;
+
+interface HostHeartbeat extends HostIncarnation {
+  readonly host: string;
+  /** Increases with each heartbeat of an incarnation, so that a reordered one is ignored. */
+  readonly number: number;
+  /** The sender's own monotonic time. */
+  readonly sentAt: number;
+  /** `serving`: acquires shards; `leaving`: keeps its shards until handover; `gone`: stopped; `deaf`: self-fenced. */
+  readonly state: 'serving' | 'leaving' | 'gone' | 'deaf';
+  readonly reads: ReadableVersions;
+  // COMPAT(0.1.0): optional in a mixed-version cluster.
+  /** The shards that it holds. Older hosts omit it. */
+  readonly holds?: readonly number[];
+  // COMPAT(0.2.0): absent from a host that drops the header `Troupe-Session` when it forwards a write.
+  readonly sessions?: true;
+}
+
+interface ReceivedHeartbeat {
+  readonly beat: HostHeartbeat;
+  /** The monotonic time of arrival on this host. */
+  readonly at: number;
+}
+
+export interface HostMembershipOptions {
+  readonly bus: Bus;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly subjects: Subjects;
+  readonly host: string;
+  readonly incarnation: string;
+  readonly limits: KernelLimits;
+  readonly reads: ReadableVersions;
+  readonly holds: () => readonly number[];
+  /** See {@link HostIncarnation.since}. */
+  readonly since: () => number | undefined;
+  /** Called when a host joins, leaves or changes state, and once per heartbeat interval. */
+  readonly onChange: () => void;
+  /** Called when this host recovers from self-fencing or a disconnect. Its shards may have new owners. */
+  readonly onLeasesLapsed: () => void;
+  /** Called when a newer process has this host's name, so this one must stop. */
+  readonly onReplaced: () => void;
+}
+
+const EMPTY = new Uint8Array(0);
+/** A heartbeat is late after this many heartbeat intervals. */
+const LATE_HEARTBEATS = 1.5;
+/** Pings before a host is declared dead. More than one, since its connection may be moving to another server. */
+const PING_ATTEMPTS = 2;
+/** The number of dead incarnations that are remembered. */
+const MAX_DEAD_INCARNATIONS = 64;
+
+export class HostMembership {
+  private readonly options: HostMembershipOptions;
+  private readonly peers = new Map<string, ReceivedHeartbeat>();
+  private readonly stopping = new AbortController();
+  private readonly pinging = new Set<string>();
+  /** Incarnations whose ping had no responders. */
+  private readonly deadIncarnations = new Set<string>();
+  private subscriptions: Subscription[] = [];
+  private lostAt: number | undefined;
+  private stopStatus: () => void = () => {};
+  /** The start of the period in which missing heartbeats count. */
+  private listeningSince: number;
+  /** The send time of the newest own heartbeat that this host has received. */
+  renewedAt: number;
+  /** This host's last heartbeat, kept so that it needs no decoding when it is received. */
+  private sent: { readonly beat: HostHeartbeat; readonly data: Uint8Array } | undefined;
+  private hostWithoutSessionsAt = Number.NEGATIVE_INFINITY;
+  private number = 0;
+  private leaving = false;
+  private hasWarnedOfDuplicate = false;
+
+  constructor(options: HostMembershipOptions) {
+    this.options = { ...options, clock: backgroundOf(options.clock) };
+    this.renewedAt = this.options.clock.monotonic();
+    this.listeningSince = this.renewedAt;
+  }
+
+  start(): void {
+    const { bus, subjects, clock } = this.options;
+    this.subscriptions = [
+      bus.subscribe(subjects.hostBeats, (message) => this.onMessage(message)),
+      bus.subscribe(subjects.hostPresence(this.options.host), (message) => message.respond(EMPTY)),
+    ];
+    this.stopStatus = bus.onStatus((status) => {
+      this.listeningSince = clock.monotonic();
+      if (status === 'connected') this.onReconnect();
+      else this.lostAt ??= this.listeningSince;
+    });
+    void this.heartbeatLoop();
+  }
+
+  /** Handles a reconnect. After half a heartbeat interval offline, other hosts may have declared this one dead. */
+  private onReconnect(): void {
+    const { clock, limits, onLeasesLapsed } = this.options;
+    const lostMs = this.lostAt === undefined ? 0 : clock.monotonic() - this.lostAt;
+    this.lostAt = undefined;
+    // Pings may have failed because of the old connection, so discard their results.
+    this.deadIncarnations.clear();
+    if (lostMs >= limits.heartbeatMs / 2) onLeasesLapsed();
+    this.beat(this.state());
+  }
+
+  /** False if this host has not received its own heartbeat for `selfFenceMs` and must not act. */
+  get hasRecentHeartbeat(): boolean {
+    return this.options.clock.monotonic() - this.renewedAt < this.options.limits.selfFenceMs;
+  }
+
+  /** True if a copy of a client's write may have lost its session header on another host. */
+  get mayLoseSessions(): boolean {
+    return this.options.clock.monotonic() - this.hostWithoutSessionsAt < OUTCOME_WINDOW_MS;
+  }
+
+  /** The sorted names of the hosts that acquire shards, including this one unless it is leaving. */
+  serving(): string[] {
+    this.sweep();
+    const names = new Set(this.leaving ? [] : [this.options.host]);
+    for (const [name, { beat }] of this.peers) if (beat.state === 'serving') names.add(name);
+    if (this.leaving) names.delete(this.options.host);
+    return [...names].sort();
+  }
+
+  /** True if that host may still act on its leases. */
+  isAlive(host: string, incarnation: string): boolean {
+    if (host === this.options.host) return incarnation === this.options.incarnation;
+    if (this.deadIncarnations.has(incarnation)) return false;
+    this.sweep();
+    const last = this.peers.get(host);
+    // A host without a heartbeat so far gets a full lease period too.
+    if (!last) return this.options.clock.monotonic() - this.listeningSince < this.options.limits.leaseMs;
+    return last.beat.incarnation === incarnation && ['serving', 'leaving'].includes(last.beat.state);
+  }
+
+  /** True if that host's heartbeat does not list the shard, whatever its lease says. */
+  disownsShard(host: string, incarnation: string, shard: number): boolean {
+    const beat = this.peers.get(host)?.beat;
+    return beat?.incarnation === incarnation && beat.holds !== undefined && !beat.holds.includes(shard);
+  }
+
+  /** The newest record version of a kind that every running host can read; 1 during the first lease period. */
+  newestCommonVersion(plural: string): number {
+    const { clock, limits } = this.options;
+    if (clock.monotonic() - this.listeningSince < limits.leaseMs) return 1;
+    this.sweep();
+    const all = [this.options.reads, ...[...this.peers.values()].map(({ beat }) => beat.reads)];
+    return Math.min(...all.map((reads) => reads[plural] ?? 1));
+  }
+
+  get hasPeers(): boolean {
+    return this.peers.size > 0;
+  }
+
+  /** The record versions that a host can read; undefined if it has no current heartbeat. */
+  readableVersionsOf(host: string): ReadableVersions | undefined {
+    return host === this.options.host ? this.options.reads : this.peers.get(host)?.beat.reads;
+  }
+
+  /** Stops acquiring shards, and notifies the other hosts before any shard is released. */
+  leave(): void {
+    this.leaving = true;
+    this.beat('leaving');
+  }
+
+  /** Announces that this host has stopped, so that others need not wait for its leases to expire. */
+  stop(): void {
+    this.beat('gone');
+    this.abandon();
+  }
+
+  /** Stops without an announcement, like a crash. */
+  abandon(): void {
+    this.stopping.abort();
+    for (const subscription of this.subscriptions) subscription.unsubscribe();
+    this.stopStatus();
+  }
+
+  private async heartbeatLoop(): Promise<void> {
+    const { clock, limits, onChange } = this.options;
+    const { signal } = this.stopping;
+    while (!signal.aborted) {
+      this.beat(this.state());
+      await clock.sleep(limits.heartbeatMs, signal);
+      if (signal.aborted) return;
+      for (const [name, received] of this.peers) void this.pingIfLate(name, received);
+      onChange();
+    }
+  }
+
+  /** Pings a host whose heartbeat is late. Only "no responders" removes it before its lease expires. */
+  private async pingIfLate(name: string, received: ReceivedHeartbeat): Promise<void> {
+    const { bus, clock, subjects, limits, onChange } = this.options;
+    if (clock.monotonic() - received.at < LATE_HEARTBEATS * limits.heartbeatMs || this.pinging.has(name))
+      return;
+    this.pinging.add(name);
+    try {
+      for (let attempt = 0; attempt < PING_ATTEMPTS; attempt += 1) {
+        if (attempt > 0) await clock.sleep(limits.heartbeatMs / 2, this.stopping.signal);
+        if (await this.ping(bus, subjects.hostPresence(name))) return;
+      }
+    } finally {
+      this.pinging.delete(name);
+    }
+    if (this.stopping.signal.aborted || this.peers.get(name) !== received || !this.hasRecentHeartbeat) return;
+    this.peers.delete(name);
+    this.deadIncarnations.add(received.beat.incarnation);
+    if (this.deadIncarnations.size > MAX_DEAD_INCARNATIONS)
+      this.deadIncarnations.delete(this.deadIncarnations.values().next().value!);
+    onChange();
+  }
+
+  private async ping(bus: Bus, subject: string): Promise<boolean> {
+    try {
+      await bus.request(subject, EMPTY, { timeoutMs: this.options.limits.heartbeatMs });
+      return true;
+    } catch (error) {
+      return !hasCode(error, 'UNAVAILABLE') || bus.status !== 'connected';
+    }
+  }
+
+  private state(): HostHeartbeat['state'] {
+    if (!this.hasRecentHeartbeat) return 'deaf';
+    return this.leaving ? 'leaving' : 'serving';
+  }
+
+  private beat(state: HostHeartbeat['state']): void {
+    const { bus, clock, subjects, host, incarnation, reads, trace } = this.options;
+    this.number += 1;
+    const { number } = this;
+    const [holds, since] = [this.options.holds(), this.options.since()];
+    const sentAt = clock.monotonic();
+    const beat: HostHeartbeat = {
+      host,
+      incarnation,
+      since,
+      number,
+      sentAt,
+      state,
+      reads,
+      holds,
+      sessions: true,
+    };
+    try {
+      this.sent = { beat, data: encode(beat) };
+      bus.publish(subjects.hostBeat(host), this.sent.data);
+    } catch (error) {
+      trace.log('warn', 'failed to send a heartbeat', { host, message: String(error) });
+    }
+  }
+
+  /** Any client can publish on the subject, so invalid heartbeats are ignored. */
+  private onMessage(message: Message): void {
+    try {
+      const { sent } = this;
+      const isOwn = sent !== undefined && Buffer.compare(sent.data, message.data) === 0;
+      const beat = isOwn ? sent.beat : (decode(message.data) as HostHeartbeat);
+      const isBeat = typeof beat?.host === 'string' && Number.isFinite(beat.number) && beat.reads;
+      // A heartbeat counts only on its own host's subject.
+      if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.onHeartbeat(beat);
+    } catch (error) {
+      this.options.trace.log('error', 'ignoring an invalid heartbeat', { message: String(error) });
+    }
+  }
+
+  private onHeartbeat(beat: HostHeartbeat): void {
+    const { clock, host, incarnation, onChange } = this.options;
+    const now = clock.monotonic();
+    if (beat.host === host) {
+      if (beat.incarnation === incarnation) this.renew(Math.min(beat.sentAt, now));
+      else this.onDuplicateName(beat);
+      return;
+    }
+    if (!beat.sessions) this.hostWithoutSessionsAt = now;
+    const last = this.peers.get(beat.host)?.beat;
+    if (last?.incarnation === beat.incarnation && beat.number <= last.number) return;
+    this.deadIncarnations.delete(beat.incarnation);
+    if (beat.state === 'gone') this.peers.delete(beat.host);
+    else this.peers.set(beat.host, { beat, at: now });
+    if (last?.incarnation !== beat.incarnation || last.state !== beat.state) onChange();
+  }
+
+  private renew(sentAt: number): void {
+    const { clock, limits, onChange, onLeasesLapsed } = this.options;
+    const now = clock.monotonic();
+    if (sentAt <= this.renewedAt || now - sentAt >= limits.selfFenceMs) return;
+    const lapsed = !this.hasRecentHeartbeat;
+    if (lapsed) {
+      this.listeningSince = now;
+      this.deadIncarnations.clear();
+      onLeasesLapsed();
+    }
+    this.renewedAt = sentAt;
+    if (!lapsed) return;
+    // Announce the recovery at once, because the last heartbeat reported this host as self-fenced.
+    this.beat(this.state());
+    onChange();
+  }
+
+  private onDuplicateName(beat: HostHeartbeat): void {
+    const { host, incarnation, since, trace, onReplaced } = this.options;
+    if (beat.state === 'serving' && isNewerIncarnation(beat, { incarnation, since: since() })) onReplaced();
+    else if (!this.hasWarnedOfDuplicate && beat.state !== 'gone') {
+      this.hasWarnedOfDuplicate = true;
+      trace.log('warn', 'another host process is using, or recently used, the same name', { host });
+    }
+  }
+
+  /** Removes the hosts whose lease has expired. */
+  private sweep(): void {
+    const { clock, limits } = this.options;
+    const now = clock.monotonic();
+    for (const [name, { at }] of this.peers) {
+      if (now - Math.max(at, this.listeningSince) >= limits.leaseMs) this.peers.delete(name);
+    }
+  }
+}

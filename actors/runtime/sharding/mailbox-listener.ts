@@ -1,0 +1,71 @@
+// Subscribes to the mailbox subjects of the shards that a host holds: those for actors and hosts, and those under each
+// node's prefix. A node's identity is taken from the subject, which NATS lets no other node use, and never from the
+// headers. The listener only authorizes and delivers messages.
+import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
+import { parseMailboxSubject, type Subjects } from '../../../messaging/subjects.ts';
+import type { ActorMessage, ActorReply } from '../activation/mailbox.ts';
+import { decodeActorMessage, respond } from '../messages/message-codec.ts';
+import type { NodeRules } from '../../resources/definition/node-rules.ts';
+import { parseNumberHeader } from '../../resources/api/requests.ts';
+
+export interface MailboxListenerOptions {
+  readonly bus: Bus;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly subjects: Subjects;
+  /** The authorization rules for nodes. Without them, the node subjects are not subscribed. */
+  readonly rules: NodeRules | undefined;
+  readonly newId: () => string;
+  readonly deliver: (id: ActorId, actorMessage: ActorMessage) => void;
+}
+
+export class MailboxListener {
+  private readonly options: MailboxListenerOptions;
+
+  constructor(options: MailboxListenerOptions) {
+    this.options = options;
+  }
+
+  /** Subscribes to the mailboxes of a shard. */
+  listen(shard: number): Subscription {
+    const { bus, subjects, rules } = this.options;
+    const shardSubjects = [subjects.mailShard(shard)];
+    if (rules) shardSubjects.push(subjects.fromNodes.mailShard(shard));
+    const subscriptions = shardSubjects.map((subject) =>
+      bus.subscribe(subject, (message) => this.receive(message)),
+    );
+    return {
+      unsubscribe() {
+        for (const one of subscriptions) one.unsubscribe();
+      },
+      async drain() {
+        await Promise.all(subscriptions.map((one) => one.drain()));
+      },
+    };
+  }
+
+  private receive(message: Message): void {
+    const { clock, trace, rules, newId, deliver } = this.options;
+    const answer = (given: ActorReply) => respond(message, given, trace);
+    const refuse = (error: unknown) => answer({ ok: false, error: asTroupeError(error) });
+    try {
+      const { node, plural, namespace, name } = parseMailboxSubject(message.subject);
+      const id = { plural, namespace, name };
+      const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
+      const forward = () =>
+        deliver(
+          id,
+          node === undefined ? actorMessage : { ...actorMessage, from: `node/${node}`, user: undefined },
+        );
+      const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
+      const authorizing =
+        node === undefined ? undefined : rules!.authorizeEvent(node, id, actorMessage.event, epoch);
+      if (authorizing) authorizing.then(forward).catch(refuse);
+      else forward();
+    } catch (error) {
+      refuse(error);
+    }
+  }
+}

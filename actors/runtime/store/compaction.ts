@@ -1,0 +1,179 @@
+// Compacts the store while this host is the compactor: indexes the log and removes obsolete entries in bounded batches.
+//
+// A deleted object is removed in two steps: first its values, then, after a grace period, its tombstone. nats-server
+// makes removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every
+// step is idempotent and `Bucket.trim` never removes a current value, so two concurrent compactors are safe.
+
+import { isStoreFull } from '../../../messaging/buckets.ts';
+import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import type { Bucket, Clock, Store, World } from '../../../messaging/ports.ts';
+import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
+import type { KernelLimits } from '../limits.ts';
+import { advanceMark } from './compaction-mark.ts';
+import { HistoryIndex, isSecret, type LogWrite, type ObsoleteEntry } from './history-index.ts';
+import { outcomesAtRevision } from '../ledger/outcomes.ts';
+import { decodeTombstone } from './record.ts';
+import { releaseMarks } from './expired-marks.ts';
+import { DEFAULT_RETENTION, type Retention } from './retention.ts';
+
+const BATCH_ENTRIES = 1_000;
+const PARALLEL_KEYS = 16;
+/** Writes buffered between passes. Any more are read from the store. */
+const MAX_RECENT = 100_000;
+/** The fraction of the quota that history may use, after subtracting current objects and other streams. */
+const QUOTA_SHARE = 0.25;
+const QUOTA_CHECK_MS = 10_000;
+/**
+ * Expiry is delayed by a tenth of the maximum age, up to this limit, so that one compaction mark covers many entries.
+ */
+const MAX_SLACK_MS = 60_000;
+
+export class Compaction {
+  readonly index: HistoryIndex;
+  private readonly bucket: Bucket;
+  private readonly clock: Clock;
+  private readonly store: Store;
+  private readonly limits: KernelLimits;
+  private readonly stopping = new AbortController();
+  private readonly recent: LogWrite[] = [];
+  private recentBytes = 0;
+  private quota = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
+
+  constructor(
+    bucket: Bucket,
+    { clock, store }: Pick<World, 'clock' | 'store'>,
+    limits: KernelLimits,
+    secretsOnly: boolean,
+  ) {
+    this.bucket = bucket;
+    this.clock = clock;
+    this.store = store;
+    this.limits = limits;
+    this.index = new HistoryIndex(secretsOnly);
+  }
+
+  get hasQuota(): boolean {
+    return Number.isFinite(this.quota.bytes);
+  }
+
+  stop(): void {
+    this.stopping.abort();
+  }
+
+  /** Returns true if writes fill the quota so fast that the next pass should start now. */
+  observe(write: LogWrite): boolean {
+    if (this.recent.length < MAX_RECENT) this.recent.push(write);
+    this.recentBytes += write.sizeBytes ?? 0;
+    return this.recentBytes > this.quota.bytes / 4;
+  }
+
+  /**
+   * Indexes the log up to `revision` and removes one batch from each queue. Resolves to true if more may be due. The
+   * `urgent` queue has the entries that are removed regardless of retention.
+   */
+  async pass(revision: number, retention: Retention | undefined): Promise<boolean> {
+    const { index, limits } = this;
+    this.recentBytes = 0;
+    for (const write of this.recent.splice(0)) if (write.revision === index.revision + 1) index.add(write);
+    if (index.revision < revision) await this.scan();
+    const urgent = this.olderThan(index.urgent, limits.secretHistoryMs);
+    if (urgent.length > 0) await this.remove(urgent);
+    index.urgent.splice(0, urgent.length);
+    const removed = retention ? (await this.removeValues(retention)) + (await this.removeTombstones()) : 0;
+    return urgent.length + removed > 0;
+  }
+
+  private async scan(): Promise<void> {
+    const { bucket, clock, index } = this;
+    const fromRevision = Math.max(index.revision + 1, (await bucket.usage()).firstRevision);
+    const filter = index.secretsOnly ? 'secrets.>' : undefined;
+    for await (const event of bucket.watch({ fromRevision, filter, signal: this.stopping.signal })) {
+      if (event.type === 'current') {
+        index.revision = Math.max(index.revision, event.revision);
+        return;
+      }
+      const { key, revision, operation, value, createdAt } = event.entry;
+      const atMs = clock.monotonic() - Math.max(0, clock.now() - createdAt);
+      index.add({ key, revision, atMs, sizeBytes: operation === 'put' ? value.length : undefined });
+    }
+  }
+
+  private async removeValues(retention: Retention): Promise<number> {
+    const { maxAgeMs = Number.POSITIVE_INFINITY, maxBytes = DEFAULT_RETENTION.maxBytes } = retention;
+    const { bucket, clock, index } = this;
+    const quotaBytes = await this.quotaBytes();
+    const budget = Math.min(maxBytes, quotaBytes);
+    const isOver = index.historyBytes > budget;
+    if (!isOver && !this.isOverdue(index.history, maxAgeMs)) return 0;
+    const batch = index.expired(clock.monotonic() - maxAgeMs, isOver ? budget * 0.75 : budget, BATCH_ENTRIES);
+    const values = batch.filter(({ obsoletedBy, revision }) => obsoletedBy !== revision);
+    const last = batch.at(-1)!;
+    const compactedAt = Math.ceil(clock.now() - (clock.monotonic() - last.sinceMs));
+    const mark = { compactedRevision: last.obsoletedBy, compactedAt };
+    try {
+      await advanceMark(bucket, mark);
+    } catch (error) {
+      if (!isStoreFull(error) && index.historyBytes <= quotaBytes) throw error;
+      // An account that is over its quota rejects the mark too. Views stay correct, since no tombstone is removed here.
+      await this.remove(values);
+      await advanceMark(bucket, mark);
+    }
+    await this.remove(values);
+    index.compacted(batch.length, clock.monotonic());
+    return batch.length;
+  }
+
+  private async removeTombstones(): Promise<number> {
+    const { tombstones } = this.index;
+    if (!this.isOverdue(tombstones, this.limits.tombstoneGraceMs)) return 0;
+    const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs);
+    await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
+    await this.remove(batch, (key, revision) => this.isTombstoneNeeded(key, revision));
+    return tombstones.splice(0, batch.length).length;
+  }
+
+  /** A tombstone with outcomes stays until a newer one releases them. Senders write that, except for streams. */
+  private async isTombstoneNeeded(key: string, revision: number): Promise<boolean> {
+    if (!isCustomPlural(key.slice(0, key.indexOf('.')))) return false;
+    const entry = await this.bucket.getRevision(key, revision);
+    const table = entry && outcomesAtRevision(decodeTombstone(entry.value).outcomes, revision);
+    if (table?.marks) await releaseMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
+    return (table?.marks ?? table?.deliveries?.senders) !== undefined;
+  }
+
+  private async quotaBytes(): Promise<number> {
+    const atMs = this.clock.monotonic();
+    if (atMs - this.quota.atMs >= QUOTA_CHECK_MS) {
+      const { freeBytes = Number.POSITIVE_INFINITY } = await this.bucket.usage();
+      this.quota = { bytes: (freeBytes + this.index.historyBytes) * QUOTA_SHARE, atMs };
+    }
+    return this.quota.bytes;
+  }
+
+  private isOverdue([oldest]: readonly ObsoleteEntry[], ageMs: number): boolean {
+    const slackMs = Math.min(ageMs / 10, MAX_SLACK_MS);
+    return oldest !== undefined && this.clock.monotonic() - oldest.sinceMs > ageMs + slackMs;
+  }
+
+  private olderThan(queue: readonly ObsoleteEntry[], ageMs: number): ObsoleteEntry[] {
+    const untilMs = this.clock.monotonic() - ageMs;
+    const end = queue.findIndex(({ sinceMs }, at) => sinceMs > untilMs || at === BATCH_ENTRIES);
+    return queue.slice(0, end < 0 ? undefined : end);
+  }
+
+  private async remove(
+    batch: readonly ObsoleteEntry[],
+    isKept?: (key: string, revision: number) => Promise<boolean>,
+  ): Promise<void> {
+    const pending = new Map(batch.map(({ key, revision }) => [key, revision])).entries();
+    const work = async () => {
+      for (const [key, revision] of pending) {
+        this.stopping.signal.throwIfAborted();
+        if (isKept && (await isKept(key, revision))) continue;
+        await this.bucket.trim(key, revision, { erase: isSecret(key) });
+      }
+    };
+    const results = await Promise.allSettled(Array.from({ length: PARALLEL_KEYS }, work));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+}

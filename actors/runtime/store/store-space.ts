@@ -1,0 +1,213 @@
+// Lets a full object store recover. A write that does not fit first triggers removal of the history. A write that frees
+// space, such as a deletion, may then use the reserve, and other writes are rejected until the reserve is restored.
+import { isStoreFull, storeFull } from '../../../messaging/buckets.ts';
+import { keyOf } from '../../../messaging/identity.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { HostOptions } from '../../resources/host-options.ts';
+import type { KernelLimits } from '../limits.ts';
+import { Compaction } from './compaction.ts';
+import { MARK_KEY } from './compaction-mark.ts';
+import { decodeRecord } from './record.ts';
+import { holdReserve, isReleased, RESERVE_KEY, releaseReserve } from './reserve.ts';
+import { clusterId, retentionIn } from './retention.ts';
+import type { View } from './view.ts';
+
+/** How long a write waits for each step that frees space. The step keeps running after this timeout. */
+const WAIT_MS = 1_500;
+/** The index of the history is reused by writes that follow within this time. */
+const INDEX_MS = 60_000;
+/**
+ * nats-server cannot write again after its disk has been full, so writes are rejected below these amounts of free
+ * space. Deletions have the lower threshold.
+ */
+const MIN_DISK_BYTES = 2 * 2 ** 20;
+const MIN_DISK_BYTES_TO_DELETE = 2 ** 19;
+
+export interface StoreSpaceOptions
+  extends Pick<HostOptions, 'world' | 'cluster' | 'freeDiskBytes' | 'isStoreExternal'> {
+  readonly limits: KernelLimits;
+  readonly view: View;
+  readonly stopped: AbortSignal;
+}
+
+export interface ManagedBucket extends Bucket {
+  /** Creates, enlarges or restores the reserve of a bucket that has a quota or may get one. Errors: `UNAVAILABLE`. */
+  keepReserve(hasQuota: boolean): Promise<void>;
+}
+
+/** Wraps the object bucket, so that its writes follow the rules above when the store is full. */
+export function manageSpace(bucket: Bucket, options: StoreSpaceOptions): ManagedBucket {
+  return new StoreSpace(bucket, options).bucket;
+}
+
+class StoreSpace {
+  readonly bucket: ManagedBucket;
+  private readonly raw: Bucket;
+  private readonly options: StoreSpaceOptions;
+  private readonly queued = new Map<string, Promise<void>>();
+  private lastStep: Promise<void> = Promise.resolve();
+  private cachedCompaction: { readonly compaction: Compaction; readonly drop: () => void } | undefined;
+  /** The revision at which this host last found the reserve intact. */
+  private heldAt = 0;
+  private hadQuota = false;
+
+  constructor(raw: Bucket, options: StoreSpaceOptions) {
+    this.raw = raw;
+    this.options = options;
+    this.bucket = {
+      name: raw.name,
+      keepReserve: (hasQuota) => this.keepReserve(hasQuota),
+      get: (...args) => raw.get(...args),
+      getRevision: (...args) => raw.getRevision(...args),
+      history: (...args) => raw.history(...args),
+      trim: (...args) => raw.trim(...args),
+      usage: () => raw.usage(),
+      lastRevision: () => raw.lastRevision(),
+      createdAt: raw.createdAt?.bind(raw),
+      watch: (...args) => raw.watch(...args),
+      update: (...args) => this.write(args[0], args[1], () => raw.update(...args)),
+      put: (...args) => this.write(args[0], args[1], () => raw.put(...args)),
+      delete: (...args) => this.write(args[0], undefined, () => raw.delete(...args)),
+    };
+    options.stopped.addEventListener('abort', () => this.cachedCompaction?.drop());
+  }
+
+  private async keepReserve(hasQuota: boolean): Promise<void> {
+    if (!hasQuota && !this.options.isStoreExternal) return;
+    if (hasQuota !== this.hadQuota) this.heldAt = 0;
+    this.hadQuota = hasQuota;
+    const revision = this.options.view.get(RESERVE_KEY)?.revision;
+    if (revision === undefined || revision > this.heldAt) await this.restoreReserve(0);
+  }
+
+  /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */
+  private write(key: string, value: Uint8Array | undefined, send: () => Promise<number>): Promise<number> {
+    if (key === MARK_KEY) return send();
+    if (this.isReserveInUse || this.freeDiskBytes < diskBytesFor(value?.length ?? 0))
+      return this.writeWhenFull(key, value, send);
+    return send().catch((error) => {
+      if (!isStoreFull(error)) throw error;
+      return this.writeWhenFull(key, value, send);
+    });
+  }
+
+  private async writeWhenFull(
+    key: string,
+    value: Uint8Array | undefined,
+    send: () => Promise<number>,
+  ): Promise<number> {
+    const bytes = value?.length ?? 0;
+    if (value && !this.freesSpace(key, value)) {
+      await this.removeHistory();
+      this.checkDisk(diskBytesFor(bytes));
+      if (this.isReserveInUse) await this.restoreReserve(bytes);
+      if (!this.isReserveInUse) return send();
+      throw storeFull(
+        'only deletions are accepted. Delete objects, or raise the limit of the stream or account',
+      );
+    }
+    this.checkDisk(MIN_DISK_BYTES_TO_DELETE + bytes);
+    const release = () => this.step('release the reserve', () => releaseReserve(this.raw));
+    for (const makeSpace of [() => this.removeHistory(), release, () => this.removeHistory()]) {
+      try {
+        return await send();
+      } catch (error) {
+        if (!isStoreFull(error)) throw error;
+      }
+      await makeSpace();
+    }
+    return send();
+  }
+
+  /** True for a step of a graceful deletion, and for a value that is smaller than the one it replaces. */
+  private freesSpace(key: string, value: Uint8Array): boolean {
+    if (value.length < (this.options.view.get(key)?.sizeBytes ?? 0)) return true;
+    return decodeRecord(value, key).object.metadata.deletionTimestamp !== undefined;
+  }
+
+  private get isReserveInUse(): boolean {
+    const entry = this.options.view.get(RESERVE_KEY);
+    return entry !== undefined && entry.revision > this.heldAt && isReleased(entry.record);
+  }
+
+  private get freeDiskBytes(): number {
+    return this.options.freeDiskBytes?.() ?? Number.POSITIVE_INFINITY;
+  }
+
+  private checkDisk(neededBytes: number): void {
+    const { freeDiskBytes } = this;
+    if (freeDiskBytes >= neededBytes) return;
+    const free = `${(freeDiskBytes / 2 ** 20).toFixed(1)} MiB`;
+    throw storeFull(`the disk of the state directory has ${free} left. Free space on it, or delete objects`);
+  }
+
+  private restoreReserve(spareBytes: number): Promise<void> {
+    return this.step('restore the reserve', async () => {
+      this.heldAt = (await holdReserve(this.raw, spareBytes)) ?? this.heldAt;
+    });
+  }
+
+  /** A store without a retention policy keeps its history. */
+  private async removeHistory(): Promise<void> {
+    const { view, cluster } = this.options;
+    const hasPolicy = retentionIn(view.get(keyOf(clusterId(cluster)))?.record) !== undefined;
+    if (!hasPolicy || this.freeDiskBytes < MIN_DISK_BYTES_TO_DELETE) return;
+    await this.step('remove the history', async () => {
+      const { compaction } = this.cachedCompaction ?? this.startCompaction();
+      const revision = await this.raw.lastRevision();
+      while (await compaction.pass(revision, { maxBytes: 0 }));
+    });
+  }
+
+  private startCompaction(): { readonly compaction: Compaction } {
+    const { world, limits } = this.options;
+    const compaction = new Compaction(this.raw, world, limits, false);
+    const drop = () => {
+      timer.cancel();
+      unsubscribe();
+      compaction.stop();
+      this.cachedCompaction = undefined;
+    };
+    const timer = world.clock.after(INDEX_MS, drop);
+    // A server that crashed may have lost writes or removals.
+    const unsubscribe = world.bus.onStatus(drop);
+    this.cachedCompaction = { compaction, drop };
+    return this.cachedCompaction;
+  }
+
+  /**
+   * Runs a step that frees space. Steps run one at a time, and concurrent writes share a run that has not started yet.
+   * If a step fails, those writes find the store still full. Errors: `UNAVAILABLE` on timeout, so that the sender
+   * retries.
+   */
+  private async step(name: string, work: () => Promise<void>): Promise<void> {
+    const { world, stopped } = this.options;
+    let run = this.queued.get(name);
+    if (!run) {
+      run = this.lastStep
+        .then(() => {
+          this.queued.delete(name);
+          return stopped.aborted ? undefined : work();
+        })
+        .catch((error) => world.trace.log('warn', `cannot ${name}`, { message: String(error) }));
+      this.queued.set(name, run);
+      this.lastStep = run;
+    }
+    const done = new AbortController();
+    const isLate = await Promise.race([
+      run.then(() => false),
+      world.clock.sleep(WAIT_MS, done.signal).then(() => true),
+    ]);
+    done.abort();
+    if (isLate) throw new TroupeError('UNAVAILABLE', `the store is short of space: waiting to ${name}`);
+  }
+}
+
+/**
+ * The free disk space that a write needs. Large values are rejected first, because several may be in flight and a
+ * cluster needs its small writes to start.
+ */
+function diskBytesFor(valueBytes: number): number {
+  return MIN_DISK_BYTES + 8 * valueBytes;
+}

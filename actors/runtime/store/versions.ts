@@ -1,0 +1,104 @@
+// Record versions. Each kind's records have a version, starting at 1, and an upgrade converts to the next version and
+// back. A host reads every version up to its own, and writes the newest that all running hosts can read, so any host
+// can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
+// and it holds no shards while another host can read that version.
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { ReadableVersions } from '../sharding/host-membership.ts';
+import type { ActorRecord } from './record.ts';
+import type { View } from './view.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+
+/** The record version that the kind's machine uses. */
+export function newestVersion({ upgrades = [] }: ActorDefinition): number {
+  return 1 + upgrades.length;
+}
+
+export function versionOf({ actor }: ActorRecord): number {
+  return actor.version ?? 1;
+}
+
+/** Upgrades a stored record to the newest version. Errors: `UNAVAILABLE` if a newer Troupe wrote it. */
+export function upgradeRecord(record: ActorRecord, definition: ActorDefinition, key: string): ActorRecord {
+  const version = versionOf(record);
+  const newest = newestVersion(definition);
+  if (version > newest) {
+    throw new TroupeError(
+      'UNAVAILABLE',
+      `"${key}" is stored in version ${version} of its kind and this host ` +
+        `reads up to ${newest}: a newer host is required`,
+    );
+  }
+  const steps = (definition.upgrades ?? []).slice(version - 1);
+  return steps.reduce((older, { up }) => up(older), definition.packing?.unpack(record) ?? record);
+}
+
+/**
+ * Upgrades a record for display. A new host writes old versions until it knows its peers, and state names may differ.
+ */
+export function inNewestVersion(
+  record: ActorRecord,
+  definition: ActorDefinition | undefined,
+  key: string,
+): ActorRecord {
+  return definition && versionOf(record) <= newestVersion(definition)
+    ? upgradeRecord(record, definition, key)
+    : record;
+}
+
+/** Returns the stored form of a record in `version`, which is not the newest while some host cannot read that. */
+export function downgradeRecord(
+  record: ActorRecord,
+  definition: ActorDefinition,
+  version: number,
+): ActorRecord {
+  const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
+  const packed = steps.length === 0 ? definition.packing?.pack(record) : undefined;
+  const { object, actor } = packed ?? steps.reduce((newer, { down }) => down(newer), record);
+  const stored = version > 1 ? version : undefined;
+  return { object, actor: actor.version === stored ? actor : Object.assign({}, actor, { version: stored }) };
+}
+
+/** The record versions that these definitions can read, in the format of heartbeats. */
+export function readableVersions(definitions: readonly ActorDefinition[]): ReadableVersions {
+  const versions = definitions.map(
+    (definition) => [definition.kind.plural, newestVersion(definition)] as const,
+  );
+  return Object.fromEntries(versions.filter(([, version]) => version > 1));
+}
+
+/** The newest stored version of each kind. It never decreases while a host runs. */
+export class StoredVersions {
+  private readonly newest = new Map<string, number>();
+
+  /** Records the version of a stored record. Returns true if it is the newest so far. */
+  observe(plural: string, record: ActorRecord): boolean {
+    return this.raise(plural, versionOf(record));
+  }
+
+  /** Records the versions of all stored records of a kind. */
+  observeKind(view: View, plural: string): void {
+    for (const entry of view.all(plural)) {
+      this.observe(plural, entry.record);
+      entry.compact();
+    }
+    this.raise(plural, view.idle.summaryIfLarge(plural)?.version ?? 1);
+  }
+
+  private raise(plural: string, version: number): boolean {
+    if (version <= (this.newest.get(plural) ?? 1)) return false;
+    this.newest.set(plural, version);
+    return true;
+  }
+
+  /** The hosts that can read every stored version, or all hosts if none can. */
+  capableHosts(
+    hosts: readonly string[],
+    readsOf: (host: string) => ReadableVersions | undefined,
+  ): readonly string[] {
+    if (this.newest.size === 0) return hosts;
+    const capable = hosts.filter((host) =>
+      [...this.newest].every(([plural, version]) => (readsOf(host)?.[plural] ?? 1) >= version),
+    );
+    return capable.length > 0 ? capable : hosts;
+  }
+}
