@@ -34,12 +34,13 @@ const INITIAL_STATUS: Readonly<Record<string, (object: KubeObject) => object>> =
 };
 
 /** The stored states of the result and of `definition` are not interchangeable. */
-export function withoutController({ kind, admission, subresources }: ActorDefinition): ActorDefinition {
+export function withoutController(definition: ActorDefinition): ActorDefinition {
+  const { kind, admission, subresources, usage, streamTarget } = definition;
   const status = ({ context: { object } }: { context: { object: KubeObject } }) => ({
     ...INITIAL_STATUS[kind.kind]?.(object),
     ...object.status,
   });
   const passive =
     kind.kind === 'Job' ? defineKind({ schema: kind, machine: passiveJobMachine }) : passiveActor(kind);
-  return { ...passive, admission, subresources, status };
+  return { ...passive, admission, subresources, usage, streamTarget, status };
 }

@@ -12,6 +12,7 @@ import { auditNatsRequest } from './access/audit/nats-api.ts';
 import { grantFor } from './access/authorizer.ts';
 import { CertificateSigningRequest } from './access/certificates/actor.ts';
 import { FLOW_CONTROL_DEFINITIONS } from './access/flow-control.ts';
+import { nodeEpoch } from './access/node-authorizer/node-epoch.ts';
 import { nodeRules } from './access/node-authorizer/rules.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
 import { AccessService } from './access/service.ts';
@@ -194,6 +195,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const kernel = await Host.start(
     {
       nodeRules,
+      nodeEpoch,
       isAllowed: grantFor,
       observeRequest: options.world.audit && auditNatsRequest,
       sharedRule: collector.rule,

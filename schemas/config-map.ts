@@ -36,6 +36,7 @@ export const configMapKind: Kind<'configmaps'> = {
   kind: 'ConfigMap',
   apiVersion: 'v1',
   plural: 'configmaps',
+  hasLargeValues: true,
   singular: 'configmap',
   shortNames: ['cm'],
   namespaced: true,

@@ -32,6 +32,12 @@ export interface Kind<Plural extends string = string> {
   readonly statusMetadata?: readonly ('labels' | 'annotations')[];
   /** A create keeps the status that it is given. */
   readonly createsWithStatus?: true;
+  /** A deletion waits for `gracePeriodSeconds`, by default `spec.terminationGracePeriodSeconds`. */
+  readonly hasGracePeriod?: true;
+  /** Validation limits its values to 1 MiB, which JSON escapes can make six times as long, so it may be larger. */
+  readonly hasLargeValues?: true;
+  /** Its objects are the namespaces of other kinds' objects. */
+  readonly isNamespace?: true;
   /** Present when the kind has the scale subresource. */
   readonly scale?: ScalePaths;
   /** The served versions, the preferred one first. Each further version of a built-in kind sets `resource`. */

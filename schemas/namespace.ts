@@ -42,6 +42,7 @@ export const namespaceKind: Kind<'namespaces'> = {
   kind: 'Namespace',
   apiVersion: 'v1',
   plural: 'namespaces',
+  isNamespace: true,
   singular: 'namespace',
   shortNames: ['ns'],
   namespaced: false,

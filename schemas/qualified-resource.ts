@@ -1,4 +1,5 @@
 // How an error names an object: by its resource and API group, as Kubernetes does.
+import { TroupeError } from './errors.ts';
 import { groupOf, resourceOf } from './kind.ts';
 import { SERVED_KINDS } from './kinds.ts';
 
@@ -20,4 +21,8 @@ export function detailsOf({ plural, name }: Named): { name: string; group?: stri
   const [kind, ...parts] = builtIn ? [resourceOf(builtIn), groupOf(builtIn)] : plural.split('_');
   const group = parts.join('.');
   return { name, ...(group && { group }), kind: kind! };
+}
+
+export function notFound(id: Named): TroupeError {
+  return new TroupeError('NOT_FOUND', `${qualifiedName(id)} not found`, { details: detailsOf(id) });
 }

@@ -47,6 +47,7 @@ export const secretKind: Kind<'secrets'> = {
   kind: 'Secret',
   apiVersion: 'v1',
   plural: 'secrets',
+  hasLargeValues: true,
   singular: 'secret',
   shortNames: [],
   namespaced: true,

@@ -3,6 +3,7 @@
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
 import type { NodeClaim, NodeClaimAnswer, NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
+import { nodeUsage } from '../pod/usage.ts';
 import { type ActorDefinition, defineKind, readModel } from '../resources/index.ts';
 import { nodeEffects } from './effects.ts';
 import { NodeEvent } from './events.ts';
@@ -26,6 +27,7 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
       claimCidr: (params, scope) => nodeEffects.claimCidr({ ...params, podNetwork }, scope),
     },
     status: nodeStatus,
+    usage: nodeUsage,
     reply: (event, _before, after) => (event.type === 'node.claim' ? answerClaim(event, after) : undefined),
   });
 }

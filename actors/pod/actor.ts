@@ -17,7 +17,9 @@ import { podPacking } from './packing.ts';
 import { explainPlacement } from './placement-report.ts';
 import { checkPodConditions, NODE_CONDITIONS } from './readiness-gates.ts';
 import { podStatus } from './status.ts';
+import { resolveStreamTarget } from './stream-target.ts';
 import { enforceNewPodRules, POD_SUBRESOURCES } from './subresources.ts';
+import { podUsage } from './usage.ts';
 
 export const Pod = defineKind({
   schema: podKind,
@@ -46,6 +48,8 @@ export const Pod = defineKind({
       },
     },
   ],
+  usage: podUsage,
+  streamTarget: resolveStreamTarget,
   subresources: { ...POD_SUBRESOURCES, evict: { perform: evictPod }, why: { perform: explainPlacement } },
 });
 

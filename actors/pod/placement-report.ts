@@ -7,8 +7,9 @@
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { NodeVerdict, PlacementReport, SchedulingDecision } from '../../schemas/placement-report.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { notFound } from '../../schemas/qualified-resource.ts';
 import { timestamp } from '../../schemas/time.ts';
-import { type KindVerb, notFound } from '../resources/index.ts';
+import type { KindVerb } from '../resources/index.ts';
 import { type ActorRecord, decodeRecord, type View } from '../runtime/index.ts';
 import type { PodContext } from './context.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';

@@ -6,16 +6,10 @@
 
 import { assign, cancel, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
+import { withDeletionTimestamp } from '../../schemas/deletion.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import {
-  effect,
-  eventOf,
-  kernelEffect,
-  kernelEffects,
-  ownEffect,
-  withDeletionTimestamp,
-} from '../resources/index.ts';
+import { effect, eventOf, kernelEffect, kernelEffects, ownEffect } from '../resources/index.ts';
 import {
   contextAfterBinding,
   contextAfterConflict,

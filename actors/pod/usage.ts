@@ -3,12 +3,15 @@
 // warning.
 
 import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
-import type { ActorId } from '../../messaging/identity.ts';
 import type { Headers } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import type { ObjectOfPlural } from '../../schemas/kind-types.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import { nodeKind } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { podKind } from '../../schemas/pod/kind.ts';
+import { notFound } from '../../schemas/qualified-resource.ts';
 import { timestamp } from '../../schemas/time.ts';
 import {
   METRICS_VERSION,
@@ -18,36 +21,30 @@ import {
   type PodMetrics,
   usedAmounts,
 } from '../../schemas/usage.ts';
-import { notFound, parseListCriteria, selectEntries, type VerbHost } from '../resources/index.ts';
+import { type ActorDefinition, parseListCriteria, selectEntries, type VerbHost } from '../resources/index.ts';
 
 interface Usage {
   readonly list: MetricsList;
   readonly warnings: readonly string[];
 }
 
-/** Returns the usage of the named pod or node, or of all that a list with these options would return. */
-export async function usageReply(
-  host: VerbHost,
-  kind: Kind,
-  id: ActorId,
-  options: Record<string, unknown>,
-): Promise<{ value: MetricsList; headers: Headers }> {
-  const isPods = kind.plural === 'pods';
-  if (!isPods && kind.plural !== 'nodes')
-    throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
-  const { view } = host;
-  await view.freshness.confirm();
-  const select = <Plural extends 'pods' | 'nodes'>(plural: Plural) => {
-    const objects = selectEntries(view, plural, parseListCriteria(kind, id.namespace, options))
+export const podUsage = usageVerb(podKind, usageOfPods);
+export const nodeUsage = usageVerb(nodeKind, usageOfNodes);
+
+function usageVerb<Plural extends 'pods' | 'nodes'>(
+  kind: Kind<Plural>,
+  measure: (host: VerbHost, objects: ObjectOfPlural<Plural>[]) => Promise<Usage>,
+): ActorDefinition['usage'] {
+  return async (host, id, options) => {
+    await host.view.freshness.confirm();
+    const objects = selectEntries(host.view, kind.plural, parseListCriteria(kind, id.namespace, options))
       .map(({ record }) => record.object)
       .filter(({ metadata }) => id.name === '' || metadata.name === id.name);
     if (id.name !== '' && objects.length === 0) throw notFound(id);
-    return objects;
+    const { list, warnings } = await measure(host, objects);
+    const headers: Headers = warnings.length > 0 ? { [HEADER.warning]: JSON.stringify(warnings) } : {};
+    return { value: list, headers };
   };
-  const { list, warnings } = await (isPods
-    ? usageOfPods(host, select('pods'))
-    : usageOfNodes(host, select('nodes')));
-  return { value: list, headers: warnings.length > 0 ? { [HEADER.warning]: JSON.stringify(warnings) } : {} };
 }
 
 /** The usage of the running pods. A pod that its node has not measured yet is omitted. */

@@ -88,7 +88,7 @@ function decideOn(
     decideCorrection(message, loaded?.record) ??
     withClientStatus(stepped(), loaded?.record, outcome, context);
   if (decision.object && message.event.type !== 'object.delete') {
-    checkObjectSize(id, cache.current?.record.object, decision.object, bus.maxPayloadBytes);
+    checkObjectSize(definition.kind, id, cache.current?.record.object, decision.object, bus.maxPayloadBytes);
   }
   const record = decision.record && cache.versioned(decision.record);
   return record === decision.record ? decision : Object.assign({}, decision, { record });

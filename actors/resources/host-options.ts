@@ -33,6 +33,8 @@ export interface HostOptions {
   readonly door?: boolean;
   /** The authorization rules for nodes. Without them, messages from nodes are not served. */
   readonly nodeRules?: NodeRulesFactory;
+  /** @internal The epoch that requests to a node carry. */
+  readonly nodeEpoch?: (view: View, node: string) => number | undefined;
   /** @internal */
   readonly observeRequest?: RequestObserver;
   readonly sharedRule?: SharedRule;

@@ -145,6 +145,7 @@ export class Host implements ActivationHost, DeadlinesHost {
       deliver: (id, event, fields) => this.deliverResult(id, event, fields),
       owns: (id) => this.owns(id),
       registry: this.registry,
+      nodeEpoch: options.nodeEpoch,
       inspector: this.inspector,
     });
     const rules = options.nodeRules?.({ view, bucket: this.bucket });

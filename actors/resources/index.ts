@@ -28,13 +28,12 @@ export {
   DEFAULT_LIMITS,
   defineActor,
   type EffectScope,
-  type EventDetails,
   type KindVerb,
   type PerformEffect,
   type VerbHost,
   type WriteSubresource,
 } from './definition/definition.ts';
-export { type NodeApiRequest, type NodeRules, nodeEpoch } from './definition/node-rules.ts';
+export type { NodeApiRequest, NodeRules } from './definition/node-rules.ts';
 export type { Observe, ObserveScope, SharedRule } from './definition/observation.ts';
 export type {
   MappedWatch,
@@ -47,7 +46,7 @@ export type {
   SourceWatch,
   Watch,
 } from './definition/watch.ts';
-export type { InvolvedObject } from './events/event-correlator.ts';
+export type { EventDetails, InvolvedObject } from './events/event-correlator.ts';
 export { EventRecorder, type EventSink, type EventWrite } from './events/event-recorder.ts';
 export { MAX_EVENT_BATCH } from './events/node-events.ts';
 export { recordIn } from './history/changes.ts';
@@ -104,4 +103,4 @@ export { applyDocument, asApplied } from './verbs/merge.ts';
 export { withImpliedManager } from './verbs/ownership/update.ts';
 export { checkKindSize } from './verbs/sizes.ts';
 export { statusPartOf } from './verbs/status-writes.ts';
-export { checkDepth, notFound, PROPAGATION, withDeletionTimestamp } from './verbs/verbs.ts';
+export { checkDepth, PROPAGATION } from './verbs/verbs.ts';

@@ -1,7 +1,8 @@
 // Finalizers that protect a claim while a pod uses it, a volume while it is bound, and snapshot objects while the
 // snapshot exists in the storage backend. Pure.
+
+import { withDeletionTimestamp } from '../../schemas/deletion.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { withDeletionTimestamp } from '../resources/index.ts';
 
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
 export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';

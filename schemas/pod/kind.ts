@@ -27,6 +27,7 @@ export const podKind: Kind<'pods'> = {
   namespaced: true,
   categories: ['all'],
   columns: POD_COLUMNS,
+  hasGracePeriod: true,
   codec: meta(
     objectOf('Pod', 'v1', podSpec, podStatus),
     'Containers that run on one node and share one address.',

@@ -10,10 +10,11 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import { VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import { driverSecrets } from '../../../schemas/volume/secret-references.ts';
-import { type NodeApiRequest, type NodeRules, nodeEpoch } from '../../resources/index.ts';
+import type { NodeApiRequest, NodeRules } from '../../resources/index.ts';
 import type { View } from '../../runtime/index.ts';
 import { BoundPods } from './bound-pods.ts';
 import { forbidden, noRelationship, verbForbidden } from './errors.ts';
+import { nodeEpoch } from './node-epoch.ts';
 import { checkOwnNode } from './own-node.ts';
 import { checkToken } from './tokens.ts';
 

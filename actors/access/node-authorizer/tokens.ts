@@ -2,7 +2,8 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { claimNameOf } from '../../../schemas/pod/volume-claims.ts';
-import { type NodeApiRequest, notFound } from '../../resources/index.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
+import type { NodeApiRequest } from '../../resources/index.ts';
 import type { View } from '../../runtime/index.ts';
 import { PROVISIONAL_VOLUME, serviceAccountNameOf } from '../service-account/automount.ts';
 import { tokenSpecOf } from '../service-account/token-request.ts';

@@ -4,13 +4,14 @@ import { isDryRun } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import {
   type TokenRequest,
   type TokenRequestSpec,
   tokenRequestSpec,
 } from '../../../schemas/service-account.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { type KindVerb, notFound } from '../../resources/index.ts';
+import type { KindVerb } from '../../resources/index.ts';
 import { AUTOMOUNT_SECONDS, serviceAccountNameOf } from './automount.ts';
 import type { TokenHost } from './signing-key.ts';
 import { currentObject, ISSUER, nameAndUid, signToken, type TokenBinding } from './tokens.ts';

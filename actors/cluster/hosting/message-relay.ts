@@ -160,7 +160,7 @@ async function authorizeForeign(
   const options = verb ? apiOptionsOf(verb, message as Message) : {};
   for (const permission of permissionsFor(definition.kind, address, options))
     await authorize(host, user, permission);
-  checkKindSize(address, message.data.length);
+  checkKindSize(definition.kind, address, message.data.length);
   if (verb === 'create' || verb === 'apply') await checkCreation(host, definition, id);
   return definition.isHosted === true;
 }

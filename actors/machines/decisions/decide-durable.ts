@@ -2,8 +2,25 @@
 // event's name for history, and the fact about a change of state. Pure.
 
 import type { Clock } from '../../../messaging/ports.ts';
+import { withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { DELETE_SELF } from '../../resources/kinds/machine-types.ts';
+import type { VerbOutcome } from '../../resources/verbs/verbs.ts';
+import { type ActorMessage, isUserEvent, usernameOf } from '../../runtime/activation/mailbox.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import { isClockAhead, localDeadlines } from '../../runtime/timers/clock-skew.ts';
+import {
+  dueExpiry,
+  isExpiry,
+  isKernelTimer,
+  scheduledEvent,
+  withKernelTimers,
+} from '../lifecycle/kernel-timers.ts';
+import { isOutdated, releaseOf, UPGRADE, upgradeStep } from '../lifecycle/release.ts';
+import { timerEventType } from '../record/stored-machine.ts';
+import { isFinalState } from '../xstate/declarations.ts';
 import {
   DEADLINE,
   type DecideContext,
@@ -13,16 +30,6 @@ import {
   decisionFromStep,
   type LoadedRecord,
 } from './decide.ts';
-import { type ActorMessage, isUserEvent, usernameOf } from '../../runtime/activation/mailbox.ts';
-import { type VerbOutcome, withDeletionTimestamp } from '../../resources/verbs/verbs.ts';
-import { isFinalState } from '../xstate/declarations.ts';
-import { timerEventType } from '../record/stored-machine.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { DELETE_SELF } from '../../resources/kinds/machine-types.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
-import { isClockAhead, localDeadlines } from '../../runtime/timers/clock-skew.ts';
-import { dueExpiry, isExpiry, isKernelTimer, scheduledEvent, withKernelTimers } from '../lifecycle/kernel-timers.ts';
-import { isOutdated, releaseOf, UPGRADE, upgradeStep } from '../lifecycle/release.ts';
 
 /** `outcome` is the result of admission, for a write verb. */
 export function decideForUser(

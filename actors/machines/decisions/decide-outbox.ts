@@ -4,21 +4,17 @@ import type { AnyEventObject } from 'xstate';
 import { type ActorId, fromToken, idOfKey } from '../../../messaging/identity.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { fromStatus, type Status, TroupeError } from '../../../schemas/errors.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import {
-  DEADLINE,
-  type DecideContext,
-  type Decision,
-  type LoadedRecord,
-  REFUSED,
-} from './decide.ts';
-import { type ActorMessage, isUserEvent } from '../../runtime/activation/mailbox.ts';
-import { notFound, type VerbOutcome } from '../../resources/verbs/verbs.ts';
-import { decideForUser } from './decide-durable.ts';
-import { UPGRADE } from '../lifecycle/release.ts';
-import { REPORT, SEND } from '../xstate/protocol.ts';
 import type { OutboxFailed } from '../../resources/kinds/machine-types.ts';
+import type { VerbOutcome } from '../../resources/verbs/verbs.ts';
+import { type ActorMessage, isUserEvent } from '../../runtime/activation/mailbox.ts';
 import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
+import { UPGRADE } from '../lifecycle/release.ts';
+import { applyProgress, PROGRESS, type Progress } from '../outbox/progress.ts';
+import { deliveryStamp, isQuery, RELEASE } from '../outbox/replies.ts';
+import { isRunActive, slotsAfter, withMovedSlots, withSlots } from '../outbox/runs.ts';
+import { messageOf } from '../outbox/targets.ts';
 import {
   ACTOR_HEADROOM,
   callOf,
@@ -33,10 +29,9 @@ import {
   withCallsOf,
   withMessages,
 } from '../record/stored-outbox.ts';
-import { applyProgress, PROGRESS, type Progress } from '../outbox/progress.ts';
-import { deliveryStamp, isQuery, RELEASE } from '../outbox/replies.ts';
-import { isRunActive, slotsAfter, withMovedSlots, withSlots } from '../outbox/runs.ts';
-import { messageOf } from '../outbox/targets.ts';
+import { REPORT, SEND } from '../xstate/protocol.ts';
+import { DEADLINE, type DecideContext, type Decision, type LoadedRecord, REFUSED } from './decide.ts';
+import { decideForUser } from './decide-durable.ts';
 
 /** Kernel event: returns the object. */
 export const READ = 'actor.read';

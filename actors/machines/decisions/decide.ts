@@ -11,16 +11,23 @@ import type { Headers } from '../../../messaging/ports.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { CommitListener } from '../../resources/definition/admission.ts';
-import { VERBS, type Verb } from '../../resources/verbs/verb-request.ts';
-import { notFound, type VerbOutcome } from '../../resources/verbs/verbs.ts';
-import { RECONCILE } from '../../resources/definition/observation.ts';
 import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { type ActorRecord, type ActorState, fencesAfter, splitContext, stateOf } from '../../runtime/store/record.ts';
-import { isClockAhead, localDeadlines } from '../../runtime/timers/clock-skew.ts';
-import { type ActorMessage, usernameOf } from '../../runtime/activation/mailbox.ts';
+import { RECONCILE } from '../../resources/definition/observation.ts';
 import { resultHeaders } from '../../resources/verbs/result-headers.ts';
+import { VERBS, type Verb } from '../../resources/verbs/verb-request.ts';
+import type { VerbOutcome } from '../../resources/verbs/verbs.ts';
+import { type ActorMessage, usernameOf } from '../../runtime/activation/mailbox.ts';
+import {
+  type ActorRecord,
+  type ActorState,
+  fencesAfter,
+  splitContext,
+  stateOf,
+} from '../../runtime/store/record.ts';
+import { isClockAhead, localDeadlines } from '../../runtime/timers/clock-skew.ts';
 import type { Effect, State, Step, Steps } from '../xstate/step.ts';
 
 export interface LoadedRecord {

@@ -10,21 +10,21 @@ import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import { nodeEpoch } from '../../resources/definition/node-rules.ts';
-import type { EventRecorder } from '../../resources/events/event-recorder.ts';
-import { FactPublisher } from '../../runtime/facts/facts.ts';
-import { callsOf } from '../outbox/calls.ts';
+import { nodeEpoch } from '../../access/node-authorizer/node-epoch.ts';
 import type { EffectScope, EventDetails } from '../../resources/definition/definition.ts';
+import type { EventRecorder } from '../../resources/events/event-recorder.ts';
 import type { Registry } from '../../resources/registry/registry.ts';
 import { RENAMED_REQUEST_OPTIONS, withCurrentNames } from '../../resources/renamed.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
+import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+import { FactPublisher } from '../../runtime/facts/facts.ts';
 import type { ActorRequester } from '../../runtime/sharding/actor-requester.ts';
 import type { Router } from '../../runtime/sharding/router.ts';
 import type { ActorRecord } from '../../runtime/store/record.ts';
 import type { View } from '../../runtime/store/view.ts';
 import { effectSpan } from '../../runtime/telemetry/actor-spans.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import { CHILD_QUARANTINED, EFFECT_FAILED } from '../decisions/decide.ts';
-import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+import { callsOf } from '../outbox/calls.ts';
 import type { Effect } from '../xstate/step.ts';
 
 export interface EffectRunnerOptions {
@@ -43,6 +43,7 @@ export interface EffectRunnerOptions {
   /** False when this host may not act for the actor any more. */
   readonly owns: (id: ActorId) => boolean;
   readonly registry: Registry;
+  readonly nodeEpoch?: (view: View, node: string) => number | undefined;
   readonly inspector: ActivationHost['inspector'];
 }
 
@@ -146,7 +147,7 @@ export class EffectRunner {
       askNode: (node, verb, body, how) => {
         this.options.inspector.log?.add('request', key, `node/${node}`, verb);
         return this.options.router.askNode(node, verb, body, {
-          epoch: nodeEpoch(this.options.view, node),
+          epoch: this.options.nodeEpoch?.(this.options.view, node),
           ...sender,
           ...withCurrentNames(how ?? {}, RENAMED_REQUEST_OPTIONS),
         });

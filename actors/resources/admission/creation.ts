@@ -2,10 +2,10 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { forbidden } from './objects.ts';
-import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { decodeRecord } from '../../runtime/store/record.ts';
-import { notFound } from '../verbs/verbs.ts';
+import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
+import { forbidden } from './objects.ts';
 
 type CreationHost = Pick<VerbHost, 'view' | 'bucket' | 'registry'>;
 
@@ -31,8 +31,9 @@ async function exists({ view, bucket }: CreationHost, id: ActorId): Promise<bool
 async function checkNamespace(host: CreationHost, newObject: ActorId): Promise<void> {
   const { view, bucket } = host;
   const { namespace } = newObject;
-  const id = { plural: 'namespaces', namespace: '', name: namespace };
-  if (!host.registry.get('namespaces')) return;
+  const plural = host.registry.namespaceKind?.plural;
+  if (plural === undefined) return;
+  const id = { plural, namespace: '', name: namespace };
   const entry = view.get(keyOf(id)) ? undefined : await bucket.get(keyOf(id));
   const record =
     view.get(keyOf(id))?.record ?? (entry?.operation === 'put' && decodeRecord(entry.value, entry.key));

@@ -19,34 +19,33 @@ import { checkedOptions, isMutation } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { eventKind } from '../../../schemas/event.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
 import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
-import { resultHeaders } from '../verbs/result-headers.ts';
 import { admitAction } from '../admission/actions.ts';
-import { batchedRequests, handleNodeEvent } from '../events/node-events.ts';
-import { isPastRead, PastReads } from './past-reads.ts';
-import type { Inspector } from '../inspect/inspector.ts';
 import type { VerbHost } from '../definition/definition.ts';
+import type { NodeRules } from '../definition/node-rules.ts';
+import { batchedRequests, handleNodeEvent } from '../events/node-events.ts';
+import type { Inspector } from '../inspect/inspector.ts';
 import { discover, servedKind } from '../registry/discovery.ts';
-import { ApiTelemetry } from './api-telemetry.ts';
+import { resultHeaders } from '../verbs/result-headers.ts';
+import { checkKindSize } from '../verbs/sizes.ts';
+import { VERBS } from '../verbs/verb-request.ts';
+import { checkDepth } from '../verbs/verbs.ts';
 import { addressedKind } from './addressed-kind.ts';
+import { ApiTelemetry } from './api-telemetry.ts';
 import { verbsOf } from './kind-verbs.ts';
 import { asBatch, asList } from './list-reply.ts';
 import { matchesConverted, parseListCriteria } from './listing.ts';
-import type { NodeRules } from '../definition/node-rules.ts';
+import { isPastRead, PastReads } from './past-reads.ts';
 import { type ApiReply, ReadHandler } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { type GatedRequest, type Renewal, RequestGate, STREAM_VERBS } from './request-gate.ts';
 import type { RequestObserver } from './request-observer.ts';
 import { apiOptionsOf, messageIdOf, type Options, parseNumberHeader, writeIdentityOf } from './requests.ts';
-import { checkKindSize } from '../verbs/sizes.ts';
-import { resolveStreamTarget } from '../../pod/stream-target.ts';
-import { usageReply } from '../../pod/usage.ts';
-import { VERBS } from '../verbs/verb-request.ts';
-import { checkDepth } from '../verbs/verbs.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
 
@@ -226,7 +225,7 @@ export class ApiService {
         await this.stream(address, message, user);
         return undefined;
       case 'usage':
-        return usageReply(this.options.host, kind, address, options);
+        return this.usage(kind, address, options);
       default:
         if (this.kindVerbs.has(address.verb))
           return this.performKindVerb(address, message, options, user, traceparent);
@@ -253,7 +252,7 @@ export class ApiService {
       throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
     if (address.plural !== 'events') return undefined;
     checkedOptions('events', options);
-    checkKindSize(address, message.data.length);
+    checkKindSize(eventKind, address, message.data.length);
     const [first] = await Promise.all(requests.map((one) => handleNodeEvent(this.options.events, node, one)));
     return { value: batch ? { written: batch.length } : first };
   }
@@ -321,14 +320,23 @@ export class ApiService {
     return { value, headers: resultHeaders({ warnings }) };
   }
 
-  /** Forwards a stream request to the pod's node, which streams directly to the client. */
+  private usage(kind: Kind, address: ApiAddress, options: Options): Promise<ApiReply> {
+    const { host } = this.options;
+    const usage = host.registry.get(kind.plural)?.usage;
+    if (!usage) throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
+    return usage(host, address, options);
+  }
+
+  /** Forwards a stream request to the object's node, which streams directly to the client. */
   private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
     const { host } = this.options;
     const { verb, plural } = address;
-    if (plural !== 'pods')
-      throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only pods do`);
-    const pod = await this.reads.object({ ...address, plural });
-    const { node, body } = resolveStreamTarget(verb, pod, decode(message.data));
+    const streamTarget = host.registry.get(plural)?.streamTarget;
+    if (!streamTarget) {
+      const others = host.registry.all.flatMap((one) => (one.streamTarget ? one.kind.plural : []));
+      throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only ${others.join(', ')} do`);
+    }
+    const { node, body } = streamTarget(verb, await this.reads.object(address), decode(message.data));
     await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
     host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
   }

@@ -5,16 +5,16 @@ import type { Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { inVersion, type Kind, listKindOf } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { ITEM_BYTES } from './list-items.ts';
-import { type ListCriteria, matchesCriteria } from './listing.ts';
-import { encodeContinueToken, pageBytes, parseContinueToken } from './paging.ts';
-import { notFound } from '../verbs/verbs.ts';
-import type { VerbHost } from '../definition/definition.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { throwNoLeader } from '../../runtime/store/freshness.ts';
 import { type ActorRecord, presentRecord } from '../../runtime/store/record.ts';
+import type { VerbHost } from '../definition/definition.ts';
 import { changesOf, isOutcomeOnly, recordIn } from '../history/changes.ts';
 import { indexAt, type PastIndex } from '../history/past-index.ts';
 import { scan, tooOldError } from '../history/window.ts';
+import { ITEM_BYTES } from './list-items.ts';
+import { type ListCriteria, matchesCriteria } from './listing.ts';
+import { encodeContinueToken, pageBytes, parseContinueToken } from './paging.ts';
 
 /** Marks the continue token of a list with `asOf`. Other tokens have no dot. */
 const TOKEN_PREFIX = 'past.';

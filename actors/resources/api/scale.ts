@@ -8,12 +8,12 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { REPLICAS, type ScalePaths } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../../schemas/selector.ts';
-import type { KindVerb } from '../definition/definition.ts';
 import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
 import { decodeRecord, presentRecord } from '../../runtime/store/record.ts';
+import type { KindVerb } from '../definition/definition.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { notFound } from '../verbs/verbs.ts';
 
 interface ScaleBody {
   readonly kind?: string;

@@ -55,7 +55,7 @@ export async function handleWrite(
   if (!host.hasRecentHeartbeat)
     throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
   const { verb, plural, namespace } = address;
-  checkKindSize(address, message.data.length);
+  checkKindSize(definition.kind, address, message.data.length);
   const given = decode(message.data);
   checkDepth(given);
   // COMPAT(0.1.0): copies `dryRun` from the body to the options.

@@ -91,7 +91,10 @@ export interface VerbHost {
   readonly bucket: Bucket;
   readonly view: View;
   readonly router: Router;
-  readonly registry: { get(plural: string): ActorDefinition | undefined };
+  readonly registry: {
+ readonly all: readonly ActorDefinition[];
+ readonly namespaceKind: Kind | undefined;
+ get(plural: string): ActorDefinition | undefined };
   /** False after the host was paused or disconnected. */
   readonly hasRecentHeartbeat: boolean;
   /** @internal True during and shortly after an upgrade from a release without numbered writes. */
@@ -190,6 +193,14 @@ export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> 
   readonly admission?: Admission<Own> | readonly Admission[] | DeprecatedAdmission;
   /** By name. `status` and `scale` follow from the schema. */
   readonly subresources?: Readonly<Record<string, Subresource<Own>>> | DeprecatedSubresources;
+  /** @internal Serves the verb `usage`. An empty name selects what a list with these options would return. */
+  readonly usage?: (
+    host: VerbHost,
+    id: ActorId,
+    options: Record<string, unknown>,
+  ) => Promise<{ value: unknown; headers: Headers }>;
+  /** @internal Selects the node that serves `logs`, `exec`, `attach` or `portforward`. Errors: `BAD_REQUEST`. */
+  readonly streamTarget?: (verb: string, object: Own, request: unknown) => { node: string; body: object };
   /** Stores the kind's default objects. Awaited before each API request about the kind, including reads. */
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */

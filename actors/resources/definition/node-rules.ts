@@ -1,6 +1,6 @@
 // The port for node authorization. The kernel takes the node's name from the subject and checks the message against
 // these rules. They are implemented in actors/access/node-authorizer.
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { View } from '../../runtime/store/view.ts';
 
@@ -9,7 +9,7 @@ export interface NodeApiRequest extends ActorId {
   readonly verb: string;
   readonly options: Readonly<Record<string, unknown>>;
   readonly body: unknown;
-  /** The epoch that the node sent; see {@link nodeEpoch}. */
+  /** The epoch that the node sent. It increases each time an agent registers with the node's name. */
   readonly epoch?: number;
 }
 
@@ -31,10 +31,3 @@ export interface NodeRules {
 
 /** Creates the rules for one host, from its view and bucket. */
 export type NodeRulesFactory = (sources: { readonly view: View; readonly bucket: Bucket }) => NodeRules;
-
-/** The node's epoch, which increases each time a machine registers with its name. Undefined if none has. */
-export function nodeEpoch(view: View, node: string): number | undefined {
-  const key = keyOf({ plural: 'nodes', namespace: '', name: node });
-  const { epoch } = (view.get(key)?.record.actor.context ?? {}) as { epoch?: unknown };
-  return typeof epoch === 'number' ? epoch : undefined;
-}

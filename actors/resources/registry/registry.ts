@@ -1,13 +1,16 @@
 // The kinds that a host knows. The catalog, the dispatcher and the NATS API read it, and kinds can be added and
 // removed while the host runs.
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { admissionChain } from '../admission/chain.ts';
 import type { Admission, Operation } from '../definition/admission.ts';
-import { withCurrentHooks } from './convert-hooks.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
+import { withCurrentHooks } from './convert-hooks.ts';
 
 export class Registry {
+  /** The kind whose objects are the namespaces. Without one, a namespace needs no object. */
+  namespaceKind: Kind | undefined;
   private readonly definitions = new Map<string, ActorDefinition>();
   private readonly chains = new Map<string, readonly Admission[]>();
   private readonly listeners = new Set<(plural: string) => void>();
@@ -47,6 +50,7 @@ export class Registry {
     if (other !== kind) {
       throw new TroupeError('CONFLICT', `the kinds ${other} and ${kind} both have the plural "${plural}"`);
     }
+    if (definition.kind.isNamespace) this.namespaceKind = definition.kind;
     this.definitions.set(plural, withCurrentHooks(definition));
     this.chains.clear();
     for (const listener of this.listeners) listener(plural);

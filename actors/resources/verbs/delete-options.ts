@@ -1,9 +1,10 @@
 // Validates the values of a delete request's options.
+
+import { MAX_GRACE_SECONDS } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
 
 /** The longest grace period, in seconds, that still gives a valid date: 68 years. */
-export const MAX_GRACE_SECONDS = 2 ** 31 - 1;
 
 const POLICIES = ['Foreground', 'Background', 'Orphan'] as const;
 

@@ -3,18 +3,15 @@
 import { OWN_MAX_PAYLOAD_BYTES, payloadAdvice } from '../../../messaging/checks.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
 const MAX_OBJECT_BYTES = 1_048_576;
 const RESERVE_BYTES = 8 * 1024;
-/**
- * Kinds with a higher limit: validation limits their values to 1 MiB, which JSON escapes can make six times as long.
- */
-const CONFIG_PLURALS: readonly string[] = ['configmaps', 'secrets'];
 
 /** Errors: `TOO_LARGE` if the JSON exceeds the limit for this kind. */
-export function checkKindSize({ plural, name }: ActorId, bytes: number): void {
-  const limit = CONFIG_PLURALS.includes(plural) ? OWN_MAX_PAYLOAD_BYTES : MAX_OBJECT_BYTES;
+export function checkKindSize(kind: Kind, { plural, name }: ActorId, bytes: number): void {
+  const limit = kind.hasLargeValues ? OWN_MAX_PAYLOAD_BYTES : MAX_OBJECT_BYTES;
   if (bytes <= limit) return;
   const text = `${bytes} bytes exceed the object size limit of ${limit}`;
   throw new TroupeError('TOO_LARGE', `${plural} "${name}": ${text}`);
@@ -22,6 +19,7 @@ export function checkKindSize({ plural, name }: ActorId, bytes: number): void {
 
 /** Errors: `TOO_LARGE`. A change that does not enlarge the object always passes. */
 export function checkObjectSize(
+  kind: Kind,
   id: ActorId,
   before: KubeObject | undefined,
   after: KubeObject,
@@ -30,7 +28,7 @@ export function checkObjectSize(
   const bytes = bytesOf(after);
   const room = maxPayloadBytes - RESERVE_BYTES;
   if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
-  checkKindSize(id, bytes);
+  checkKindSize(kind, id, bytes);
   if (bytes <= room) return;
   const text = `${bytes} bytes exceed the NATS message limit of ${room}`;
   throw new TroupeError('TOO_LARGE', `${id.plural} "${id.name}": ${text}${payloadAdvice(maxPayloadBytes)}`);

@@ -2,20 +2,18 @@
 // computes the new object and the event for the actor's machine. Kubernetes' metadata rules are implemented here for
 // all kinds: uid, generation, timestamps, finalizers and resourceVersion.
 
-import type { ActorId } from '../../../messaging/identity.ts';
 import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import { withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { hasStatusSubresource } from '../../../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import type { Pod } from '../../../schemas/pod/kind.ts';
-import { detailsOf, qualifiedName } from '../../../schemas/qualified-resource.ts';
+import { detailsOf, notFound, qualifiedName } from '../../../schemas/qualified-resource.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH, validateUpdate } from '../../../schemas/validate.ts';
 import { subresourcesOf, type WriteSubresource } from '../definition/definition.ts';
-import { checkDeleteOptions, type DeleteOptions, MAX_GRACE_SECONDS } from './delete-options.ts';
+import { checkDeleteOptions, type DeleteOptions } from './delete-options.ts';
 import { applyDocument, asApplied, withLastApplied } from './merge.ts';
 import { checkManager, serverSideApply } from './ownership/apply.ts';
 import { isUnchanged, withManagedFields } from './ownership/managed-fields.ts';
@@ -213,7 +211,7 @@ function remove(options: DeleteOptions, context: VerbContext): VerbOutcome {
   const { object } = existing(context);
   checkDeletePreconditions(options.preconditions ?? {}, object, context);
   const { kind, isHosted } = context.definition;
-  const hasGracePeriod = kind.plural === 'pods' || isHosted;
+  const hasGracePeriod = kind.hasGracePeriod || isHosted;
   let terminating = withDeletionTimestamp(
     withPropagation(object, options.propagationPolicy),
     hasGracePeriod ? (options.gracePeriodSeconds ?? undefined) : 0,
@@ -238,33 +236,12 @@ function withPropagation(object: KubeObject, policy: DeleteOptions['propagationP
   };
 }
 
-/**
- * Sets the deletion timestamp. Returns the same object if it is already terminating and the grace period is not
- * shortened.
- */
-export function withDeletionTimestamp<T extends KubeObject>(
-  object: T,
-  graceSeconds: number | undefined,
-  nowMs: number,
-): T {
-  const specGrace = (object.spec as Pod['spec'])?.terminationGracePeriodSeconds;
-  const grace = graceSeconds ?? Math.min(specGrace ?? 0, MAX_GRACE_SECONDS);
-  const former = object.metadata.deletionGracePeriodSeconds;
-  if (object.metadata.deletionTimestamp !== undefined && grace >= (former ?? 0)) return object;
-  const deletionTimestamp = timestamp(nowMs + grace * 1_000);
-  const metadata = { ...object.metadata, deletionTimestamp, deletionGracePeriodSeconds: grace };
-  return { ...object, metadata };
-}
-
 function existing(context: VerbContext): { object: KubeObject; revision: number } {
   if (context.current) return context.current;
   throw notFound(context.id);
 }
 
 /** The NOT_FOUND error, with Kubernetes' message. */
-export function notFound(id: ActorId): TroupeError {
-  return new TroupeError('NOT_FOUND', `${qualifiedName(id)} not found`, { details: detailsOf(id) });
-}
 
 /** Rejects deeply nested documents, which bounds recursion over them. */
 export function checkDepth(body: unknown): void {

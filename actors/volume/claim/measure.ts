@@ -2,8 +2,10 @@
 // display and is not stored.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { type KindVerb, nodeEpoch, notFound } from '../../resources/index.ts';
+import { nodeEpoch } from '../../access/node-authorizer/node-epoch.ts';
+import type { KindVerb } from '../../resources/index.ts';
 import { storageTableOf } from '../table.ts';
 
 /** Timeout for the node's reply. It is short, since a user is waiting. */

@@ -3,8 +3,9 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { groupOf } from '../../../schemas/kind.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { entriesIn } from '../../admission/namespaced.ts';
-import { type EffectScope, notFound, readModel, replicasPatch, scaleOf } from '../../resources/index.ts';
+import { type EffectScope, readModel, replicasPatch, scaleOf } from '../../resources/index.ts';
 import type { AutoscalerEvent, Rescale } from './events.ts';
 import { readMetrics } from './metrics.ts';
 
