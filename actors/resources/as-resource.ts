@@ -2,19 +2,25 @@
 
 import type { ActorId } from '../../messaging/identity.ts';
 import type { World } from '../../messaging/ports.ts';
-import { admitOnce } from './admission/slow-results.ts';
-import { checkObjectSize } from './verbs/sizes.ts';
-import type { VerbOutcome } from './verbs/verbs.ts';
-import { recordIn } from './history/changes.ts';
-import { UPGRADE } from '../machines/lifecycle/release.ts';
+import {
+  type Decision,
+  decide,
+  decideVerb,
+  isVerb,
+  type LoadedRecord,
+} from '../machines/decisions/decide.ts';
 import { decideUserMessage, withOutbox } from '../machines/decisions/decide-outbox.ts';
+import { UPGRADE } from '../machines/lifecycle/release.ts';
 import { replyTo } from '../machines/outbox/replies.ts';
 import type { ActivationHost, ActiveActor, ActorKind } from '../runtime/activation/activation-host.ts';
 import type { CachedRecord } from '../runtime/activation/cached-record.ts';
-import { decideCorrection, withClientStatus } from './verbs/client-status.ts';
-import { type Decision, decide, decideVerb, isVerb, type LoadedRecord } from '../machines/decisions/decide.ts';
-import { createsActor, decideFirstMessage } from './admission/first-message.ts';
 import type { ActorMessage } from '../runtime/activation/mailbox.ts';
+import { createsActor, decideFirstMessage } from './admission/first-message.ts';
+import { admitOnce } from './admission/slow-results.ts';
+import { recordIn } from './history/changes.ts';
+import { decideCorrection, withClientStatus } from './verbs/client-status.ts';
+import { checkObjectSize } from './verbs/sizes.ts';
+import type { VerbOutcome } from './verbs/verbs.ts';
 
 /** Asynchronous if the message needs admission. Errors: `TOO_LARGE`, and those of admission and of the decision. */
 export function decideOnCached(

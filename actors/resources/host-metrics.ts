@@ -9,10 +9,10 @@ import {
   single,
 } from '../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
-import type { Host } from './host.ts';
 import type { ViewEntry } from '../runtime/store/view-entry.ts';
 import type { ActorCounts } from '../runtime/telemetry/actor-counts.ts';
 import { stateName } from '../runtime/telemetry/actor-spans.ts';
+import type { Host } from './host.ts';
 
 interface Summary {
   readonly state: string;

@@ -2,14 +2,14 @@
 import type { World } from '../../messaging/ports.ts';
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import type { UserInfo } from '../../schemas/access/user.ts';
-import type { ClusterNetworks } from './api/node-request-handler.ts';
-import type { NodeRulesFactory } from './definition/node-rules.ts';
-import type { RequestObserver } from './api/request-observer.ts';
-import type { SharedRule } from './definition/observation.ts';
 import type { LimitOverrides } from '../runtime/limits.ts';
-import type { ActorDefinition } from './definition/definition.ts';
-import type { Registry } from './registry/registry.ts';
 import type { View } from '../runtime/store/view.ts';
+import type { ClusterNetworks } from './api/node-request-handler.ts';
+import type { RequestObserver } from './api/request-observer.ts';
+import type { ActorDefinition } from './definition/definition.ts';
+import type { NodeRulesFactory } from './definition/node-rules.ts';
+import type { SharedRule } from './definition/observation.ts';
+import type { Registry } from './registry/registry.ts';
 
 export interface HostOptions {
   /** The cluster's address ranges, which are sent to nodes. */

@@ -1,7 +1,7 @@
 // Concurrent preemptors on several hosts evict exactly as many pods as they need, while the victims terminate slowly
 // and their Deployments replace them.
 import { type Cluster, startCluster } from '../../index.ts';
-import { MemoryNetwork } from '../../messaging/memory/index.ts';
+import { MemoryNetwork } from '../../messaging/memory/network.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 

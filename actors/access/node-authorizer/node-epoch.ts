@@ -1,7 +1,7 @@
 // The epoch of a node, which tells the agents that have used its name apart.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import { View } from '../../runtime/index.ts';
+import type { View } from '../../runtime/index.ts';
 
 /** The node's epoch, which increases each time a machine registers with its name. Undefined if none has. */
 export function nodeEpoch(view: View, node: string): number | undefined {

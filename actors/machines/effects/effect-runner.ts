@@ -10,7 +10,6 @@ import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import { nodeEpoch } from '../../access/node-authorizer/node-epoch.ts';
 import type { EffectScope, EventDetails } from '../../resources/definition/definition.ts';
 import type { EventRecorder } from '../../resources/events/event-recorder.ts';
 import type { Registry } from '../../resources/registry/registry.ts';

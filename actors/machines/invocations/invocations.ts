@@ -5,14 +5,14 @@
 
 import type { AnyEventObject } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
-import type { LoadedRecord } from '../decisions/decide.ts';
 import type { EffectScope } from '../../resources/definition/definition.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
-import { LiveActor } from './live-actor.ts';
-import type { ActorReader, Report, Runtime } from '../xstate/protocol.ts';
-import { Reports } from './reports.ts';
+import type { LoadedRecord } from '../decisions/decide.ts';
 import { invocationsOf, messageOf, type Ref } from '../record/stored-machine.ts';
+import type { ActorReader, Report, Runtime } from '../xstate/protocol.ts';
+import { LiveActor } from './live-actor.ts';
+import { Reports } from './reports.ts';
 
 interface Run {
   readonly id: string;

@@ -4,10 +4,10 @@
 import { type AnyEventObject, createActor } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
 import type { EffectScope } from '../../resources/definition/definition.ts';
+import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
 import type { XActor } from '../xstate/internals.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
 import type { ActorReader, Report } from '../xstate/protocol.ts';
-import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
 
 /** The ID of the machine that `withRetry` creates. */
 export const RETRY_MACHINE = 'troupe.retry';

@@ -2,11 +2,11 @@
 // that is deleted and created again.
 
 import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
-import type { LoadedRecord } from '../decisions/decide.ts';
-import type { Effect } from '../xstate/step.ts';
 import type { ActorRecord } from '../../runtime/store/record.ts';
-import { Invocations, wantedInvocations } from './invocations.ts';
+import type { LoadedRecord } from '../decisions/decide.ts';
 import { LOCAL, type Runtime } from '../xstate/protocol.ts';
+import type { Effect } from '../xstate/step.ts';
+import { Invocations, wantedInvocations } from './invocations.ts';
 
 export class MachineWork {
   private readonly activation: ActiveActor;

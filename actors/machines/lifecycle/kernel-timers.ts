@@ -4,10 +4,10 @@
 import type { AnyEventObject } from 'xstate';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { nextTime } from '../../../schemas/workload/schedule.ts';
-import { isFinalState } from '../xstate/declarations.ts';
 import type { ActorDefinition } from '../../resources/definition/definition.ts';
 import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
 import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
+import { isFinalState } from '../xstate/declarations.ts';
 
 const DELETE = 'troupe.expire.self';
 const IDLE = 'troupe.expire.idle';

@@ -6,18 +6,18 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { Step } from '../xstate/step.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { type ActorRecord, type ActorState, stateOf } from '../../runtime/store/record.ts';
+import { inNewestVersion } from '../../runtime/store/versions.ts';
+import { localDeadlines } from '../../runtime/timers/clock-skew.ts';
+import { ROOT } from '../record/stored-machine.ts';
+import { contextFields } from '../upgrades/initial-context.ts';
+import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { type Charts, nodesOf } from '../xstate/charts.ts';
 import { activeMachines, declarationsOf, timerKey } from '../xstate/declarations.ts';
-import { contextFields } from '../upgrades/initial-context.ts';
 import { isInvocation } from '../xstate/internals.ts';
+import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
-import { ROOT } from '../record/stored-machine.ts';
-import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { inNewestVersion } from '../../runtime/store/versions.ts';
-import { type ActorRecord, type ActorState, stateOf } from '../../runtime/store/record.ts';
-import { localDeadlines } from '../../runtime/timers/clock-skew.ts';
 import { withKernelTimers } from './kernel-timers.ts';
 
 /** Kernel event: the record was stored by another release of its kind. */

@@ -1,10 +1,10 @@
 // The calls that one effect or invocation makes to other actors through its actor's outbox.
 import { isReply } from '../../../messaging/reply.ts';
 import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
-import type { Effect } from '../xstate/step.ts';
 import type { ActorRecord } from '../../runtime/store/record.ts';
-import { checkMessagesFit } from '../record/stored-outbox.ts';
 import type { CallActor } from '../definition/outbox-protocol.ts';
+import { checkMessagesFit } from '../record/stored-outbox.ts';
+import type { Effect } from '../xstate/step.ts';
 import { digestOf, runOfEffect } from './runs.ts';
 import { eventMessage } from './targets.ts';
 

@@ -11,9 +11,9 @@ import { fromStatus } from '../../../schemas/errors.ts';
 import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import { type ActorRecord, decodeRecord } from '../../runtime/store/record.ts';
 import type { ActorCounts } from '../../runtime/telemetry/actor-counts.ts';
+import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
 import { callOf, isPending, laneOf, type Outgoing, type OutgoingMessage } from '../record/stored-outbox.ts';
 import { ProgressWriter } from './progress-writer.ts';
-import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
 import { isRunActive } from './runs.ts';
 import { type Receipt, Transport, type TransportHost } from './transport.ts';
 

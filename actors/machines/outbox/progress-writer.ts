@@ -7,9 +7,9 @@ import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
 import type { ActorReply } from '../../runtime/activation/mailbox.ts';
 import { actorMovedError } from '../../runtime/messages/retry-errors.ts';
+import type { NewCall } from '../definition/outbox-protocol.ts';
 import { type Call, callId, callLogOf, callOf, type Outgoing } from '../record/stored-outbox.ts';
 import { MAX_CALL_BYTES, PROGRESS, type Progress, type Update, type Verdict } from './progress.ts';
-import type { NewCall } from '../definition/outbox-protocol.ts';
 import type { Receipt, Transport } from './transport.ts';
 
 const MAX_BATCH = 100;

@@ -3,6 +3,7 @@
 import type { Status } from '../../../schemas/errors.ts';
 import type { DeliveryResult } from '../../runtime/ledger/deliveries.ts';
 import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { NewCall } from '../definition/outbox-protocol.ts';
 import {
   ACTOR_HEADROOM,
   bytesOf,
@@ -18,7 +19,6 @@ import {
   withoutMessage,
   withoutReceiver,
 } from '../record/stored-outbox.ts';
-import type { NewCall } from '../definition/outbox-protocol.ts';
 import { isRunActive } from './runs.ts';
 
 /** Kernel event: a batch of progress, from the actor's own host. */

@@ -5,11 +5,11 @@ import { isReply, type Reply } from '../../../messaging/reply.ts';
 import type { Stamp } from '../../../messaging/session.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { fromStatus, type Status, TroupeError } from '../../../schemas/errors.ts';
-import type { LoadedRecord } from '../decisions/decide.ts';
-import type { ActorMessage, ActorReply } from '../../runtime/activation/mailbox.ts';
 import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import type { ActorMessage, ActorReply } from '../../runtime/activation/mailbox.ts';
 import type { DeliveryChange, SenderEntry } from '../../runtime/ledger/deliveries.ts';
 import { type ActorRecord, presentRecord, stateOf } from '../../runtime/store/record.ts';
+import type { LoadedRecord } from '../decisions/decide.ts';
 import { bytesOf, type EventMessage } from '../record/stored-outbox.ts';
 
 /** Kernel event: the sender has committed the outcome of its last message, so the receiver may forget it. */

@@ -4,9 +4,9 @@
 // An entry effect has a slot, which names its state and its place there. The record maps each slot of an active state
 // to the commit that entered it, and the two together are the effect's run. The run of an invocation is its ref.
 import { sha256 } from '../../../messaging/system/digest.ts';
-import type { Effect } from '../xstate/step.ts';
 import type { ActorRecord } from '../../runtime/store/record.ts';
 import type { Outgoing } from '../record/stored-outbox.ts';
+import type { Effect } from '../xstate/step.ts';
 
 const INVOCATION = 'invocation.';
 

@@ -7,12 +7,12 @@ import { isFinal, staleStampRevision, wasApplied, withoutFinal } from '../../../
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import { storedRefusal } from '../../runtime/activation/repeated-requests.ts';
 import type { Host } from '../../resources/host.ts';
-import { deliveryOptions } from '../outbox/replies.ts';
-import { eventMessage } from '../outbox/targets.ts';
+import { storedRefusal } from '../../runtime/activation/repeated-requests.ts';
 import type { StreamOrigin } from '../../runtime/ledger/stream-marks.ts';
 import { type StreamSubscription, streamMessageOf } from '../definition/subscription.ts';
+import { deliveryOptions } from '../outbox/replies.ts';
+import { eventMessage } from '../outbox/targets.ts';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5_000;

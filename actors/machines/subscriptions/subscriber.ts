@@ -5,10 +5,10 @@ import type { Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { Host } from '../../resources/host.ts';
 import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { Reader } from './reader.ts';
+import type { Host } from '../../resources/host.ts';
 import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
+import { Reader } from './reader.ts';
 
 const OWNERSHIP_CHECK_MS = 500;
 const FIRST_RETRY_MS = 50;

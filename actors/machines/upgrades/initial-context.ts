@@ -2,8 +2,8 @@
 
 import type { AnyStateMachine } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
-import { UpgradeNeeded } from '../xstate/declarations.ts';
 import { messageOf } from '../record/stored-machine.ts';
+import { UpgradeNeeded } from '../xstate/declarations.ts';
 
 const UNKNOWN_TEXT = '<unknown to an upgrade>';
 const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';

@@ -1,7 +1,7 @@
 // The record upgrade for a machine whose states were renamed, moved, merged or split.
 
-import type { StoredChild, StoredSnapshot, StoredTimer } from '../record/stored-machine.ts';
 import { type ActorRecord, type RecordUpgrade, stateOf } from '../../runtime/store/record.ts';
+import type { StoredChild, StoredSnapshot, StoredTimer } from '../record/stored-machine.ts';
 
 /**
  * New state by former state, each as a path such as `shipping.packed`. A function chooses it from the context. The

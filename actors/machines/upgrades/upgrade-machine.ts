@@ -3,7 +3,13 @@
 
 import { type AnyStateNode, createActor } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
-import type { State, Step } from '../xstate/step.ts';
+import {
+  messageOf,
+  type Ref,
+  ROOT,
+  type StoredChild,
+  type StoredSnapshot,
+} from '../record/stored-machine.ts';
 import {
   type ActiveMachine,
   activeMachines,
@@ -13,12 +19,12 @@ import {
   timerKey,
   UpgradeNeeded,
 } from '../xstate/declarations.ts';
-import { newChildFields, newRootFields } from './initial-context.ts';
 import { isMachine } from '../xstate/internals.ts';
 import { isActive, type Member } from '../xstate/snapshots.ts';
+import type { State, Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
-import { messageOf, type Ref, ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
 import type { System } from '../xstate/system.ts';
+import { newChildFields, newRootFields } from './initial-context.ts';
 
 const AFTER = 'xstate.after.';
 

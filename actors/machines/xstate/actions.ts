@@ -2,12 +2,12 @@
 
 import type { AnyEventObject, ExecutableActionObject } from 'xstate';
 import { toToken } from '../../../messaging/identity.ts';
-import type { Effect } from './step.ts';
 import { effect, kernelEffects } from '../../resources/kinds/machine-types.ts';
+import type { Ref } from '../record/stored-machine.ts';
 import type { Marker } from './charts.ts';
 import { copyJson } from './json.ts';
 import { localEffect, type Runtime, SEND } from './protocol.ts';
-import type { Ref } from '../record/stored-machine.ts';
+import type { Effect } from './step.ts';
 
 /** True if the kernel or the kind's `effects` implement the action. */
 export function isEffect(name: string, body: unknown, effects: ReadonlySet<string>): boolean {

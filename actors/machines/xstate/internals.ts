@@ -2,8 +2,8 @@
 
 import type { AnyActorLogic, AnyActorScope, AnyEventObject, AnyStateMachine } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
-import type { REF } from './json.ts';
 import type { Ref } from '../record/stored-machine.ts';
+import type { REF } from './json.ts';
 
 export interface XActor {
   [REF]?: Ref;

@@ -1,9 +1,9 @@
 // What passes between the pure step of a user's machine and the code that runs after the commit.
 
 import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
-import type { Effect, State, Steps } from './step.ts';
-import type { Charts } from './charts.ts';
 import type { Ref } from '../record/stored-machine.ts';
+import type { Charts } from './charts.ts';
+import type { Effect, State, Steps } from './step.ts';
 
 /** The effect of a `sendTo` whose target is an actor of another object. Its parameters are `{ to, event }`. */
 export const SEND = 'troupe.send';

@@ -1,9 +1,9 @@
 // Turns the delayed events of one step into deadlines, and keeps their payloads.
 
 import type { AnyEventObject } from 'xstate';
+import { compact, type Ref, ROOT, type StoredTimer } from '../record/stored-machine.ts';
 import type { XActor } from './internals.ts';
 import { fromJson, refOf } from './json.ts';
-import { compact, type Ref, ROOT, type StoredTimer } from '../record/stored-machine.ts';
 
 const PREFIX = 'xstate.timer.';
 

@@ -2,10 +2,10 @@
 
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
+import { compact, type Ref, ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
 import type { Chart } from './charts.ts';
 import { isInvocation, isRunning, type XActor } from './internals.ts';
 import { fromJson, refOf, toJson, toJsonIfPossible } from './json.ts';
-import { compact, type Ref, ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
 
 /** An xstate actor with what is needed to store it. */
 export interface Member {

@@ -3,14 +3,14 @@
 import type { AnyEventObject, AnyStateNode } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { type Effect, entryActions, type State, type Step } from './step.ts';
 import { withSlots } from '../outbox/runs.ts';
+import { compact, invocationsOf, messageOf, ROOT, type StoredMachine } from '../record/stored-machine.ts';
 import { isEffect, stateKey } from './actions.ts';
 import { type Charts, nameOf } from './charts.ts';
 import { copyJson } from './json.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
-import { compact, invocationsOf, messageOf, ROOT, type StoredMachine } from '../record/stored-machine.ts';
+import { type Effect, entryActions, type State, type Step } from './step.ts';
 import { System, type SystemOptions } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */

@@ -6,7 +6,7 @@
 
 import { type AnyActorLogic, type AnyEventObject, createActor } from 'xstate';
 import type { Untyped } from '../../../schemas/any.ts';
-import type { State } from './step.ts';
+import { type Ref, ROOT, type StoredChild, type StoredMachine } from '../record/stored-machine.ts';
 import { Actions } from './actions.ts';
 import type { Charts } from './charts.ts';
 import { isInvocation, isMachine, isStopped, type XActor } from './internals.ts';
@@ -14,7 +14,7 @@ import { copyJson, fromJson, REF, refOf } from './json.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
 import { Scheduler } from './scheduler.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
-import { type Ref, ROOT, type StoredChild, type StoredMachine } from '../record/stored-machine.ts';
+import type { State } from './step.ts';
 
 /** The maximum number of events between machines in one step. Machines that exceed it are assumed to loop. */
 const MAX_EVENTS = 10_000;

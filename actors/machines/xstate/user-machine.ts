@@ -4,11 +4,11 @@ import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
 import type { AnyType, Untyped } from '../../../schemas/any.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
+import { effect } from '../../resources/kinds/machine-types.ts';
 import { isEffect } from './actions.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
 import { MachineStepper } from './stepper.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { effect } from '../../resources/kinds/machine-types.ts';
 
 /** With a `spec`, the machine's context includes `object`. Errors: `INVALID`. */
 export function prepareMachine(

@@ -6,9 +6,9 @@ import { isDryRun } from '../../../messaging/verb-options.ts';
 import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
+import type { AdmissionHost, AdmissionRequest, Operation } from '../definition/admission.ts';
 import type { Registry } from '../registry/registry.ts';
 import { type PendingRequest, runPhase } from './chain.ts';
-import type { AdmissionHost, AdmissionRequest, Operation } from '../definition/admission.ts';
 
 type Action = readonly [Operation, subresource: string, apiVersion: string, kind: string];
 

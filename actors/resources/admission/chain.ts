@@ -3,9 +3,9 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
-import { type ActorDefinition, admissionOf } from '../definition/definition.ts';
 import type { Admission, AdmissionHost, AdmissionRequest, Operation } from '../definition/admission.ts';
 import { WEBHOOK_ORDER } from '../definition/admission.ts';
+import { type ActorDefinition, admissionOf } from '../definition/definition.ts';
 
 const WRITES: readonly Operation[] = ['CREATE', 'UPDATE'];
 

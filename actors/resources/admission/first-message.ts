@@ -3,12 +3,12 @@
 
 import { fromToken, keyOf } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
-import { admitOnce } from './slow-results.ts';
-import { checkCreation } from './creation.ts';
-import type { VerbOutcome } from '../verbs/verbs.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import type { Decision, LoadedRecord } from '../../machines/decisions/decide.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import { type ActorMessage, isUserEvent } from '../../runtime/activation/mailbox.ts';
+import type { VerbOutcome } from '../verbs/verbs.ts';
+import { checkCreation } from './creation.ts';
+import { admitOnce } from './slow-results.ts';
 
 type Decide = (message: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome) => Decision;
 

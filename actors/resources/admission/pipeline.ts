@@ -10,15 +10,15 @@ import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import { type Decision, type LoadedRecord, verbOf } from '../../machines/decisions/decide.ts';
+import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
 import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+import { objectRevisionOf } from '../../runtime/store/record.ts';
+import type { CommitListener } from '../definition/admission.ts';
 import { withManagedFields } from '../verbs/ownership/managed-fields.ts';
 import { performVerb, type VerbOutcome } from '../verbs/verbs.ts';
-import { objectRevisionOf } from '../../runtime/store/record.ts';
 import { type PendingRequest, runMutation, runPhase } from './chain.ts';
 import { paced } from './pacing.ts';
-import type { CommitListener } from '../definition/admission.ts';
 
 type Actor = Pick<ActiveActor, 'id' | 'definition'>;
 type Step = (outcome: VerbOutcome) => Decision;

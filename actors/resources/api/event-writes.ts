@@ -6,19 +6,24 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
+import type { Decision } from '../../machines/decisions/decide.ts';
 import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
 import { commit } from '../../runtime/activation/commit.ts';
-import type { Decision } from '../../machines/decisions/decide.ts';
 import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
-import { resultHeaders } from '../verbs/result-headers.ts';
 import { commitFailedError } from '../../runtime/messages/retry-errors.ts';
-import { admit } from '../admission/pipeline.ts';
-import type { VerbOutcome } from '../verbs/verbs.ts';
-import { passiveActor } from '../kinds/passive.ts';
 import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
 import { plainRecord } from '../../runtime/store/plain-records.ts';
-import { decodeRecord, encodeRecord, encodeTombstone, withResourceVersion } from '../../runtime/store/record.ts';
+import {
+  decodeRecord,
+  encodeRecord,
+  encodeTombstone,
+  withResourceVersion,
+} from '../../runtime/store/record.ts';
+import { admit } from '../admission/pipeline.ts';
 import { revisionOffset } from '../events/event-reader.ts';
+import { passiveActor } from '../kinds/passive.ts';
+import { resultHeaders } from '../verbs/result-headers.ts';
+import type { VerbOutcome } from '../verbs/verbs.ts';
 
 /** Size limits, since the NATS server keeps the Events bucket in memory. */
 const MAX_EVENT_BYTES = 64 * 1024;

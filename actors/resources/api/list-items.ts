@@ -5,9 +5,9 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { LARGE_BYTES } from '../../flow-control/flow-control.ts';
 import type { Pace } from '../../flow-control/pacer.ts';
 import { presentRecord } from '../../runtime/store/record.ts';
-import { storedJson } from './stored-object.ts';
 import type { ViewEntry } from '../../runtime/store/view-entry.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
+import { storedJson } from './stored-object.ts';
 
 /** The bytes that a list adds to each object: its resourceVersion and a comma. */
 export const ITEM_BYTES = 48;

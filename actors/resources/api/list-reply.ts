@@ -1,8 +1,8 @@
 // Encodes a page of a list. A batch is the form that a gateway forwards without decoding it.
 import { encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
-import type { PageItem } from './list-items.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
+import type { PageItem } from './list-items.ts';
 import type { ApiReply } from './reads.ts';
 
 const HEADERS_BYTES = 4_096;

@@ -13,8 +13,8 @@ import { type FairQueue, tooMany } from '../../flow-control/fair-queue.ts';
 import { FlowControl, tenantOf } from '../../flow-control/flow-control.ts';
 import type { Pace } from '../../flow-control/pacer.ts';
 import { Ticket } from '../../flow-control/ticket.ts';
-import type { VerbHost } from '../definition/definition.ts';
 import type { HostMembership } from '../../runtime/sharding/host-membership.ts';
+import type { VerbHost } from '../definition/definition.ts';
 import { parseNumberHeader, READ_VERBS } from './requests.ts';
 import { WatchOutput } from './watch-output.ts';
 

@@ -6,13 +6,13 @@
 import { toToken } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind, listKindOf } from '../../../schemas/kind.ts';
-import { recordIn } from '../history/changes.ts';
-import type { VerbHost } from '../definition/definition.ts';
-import { changesSince, recentChanges } from '../history/view-history.ts';
-import { restoreOldValues } from '../history/old-values.ts';
 import { presentRecord } from '../../runtime/store/record.ts';
-import { readStorePage } from '../history/store-page.ts';
 import { ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { recordIn } from '../history/changes.ts';
+import { restoreOldValues } from '../history/old-values.ts';
+import { readStorePage } from '../history/store-page.ts';
+import { changesSince, recentChanges } from '../history/view-history.ts';
 import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
 import { encodeContinueToken, type PageRequest, STORE_POSITION } from './paging.ts';

@@ -5,10 +5,10 @@ import { asServed } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { presentRecord, withResourceVersion } from '../../runtime/store/record.ts';
-import { storedJson } from './stored-object.ts';
 import type { Change } from '../../runtime/store/view-entry.ts';
-import { type ListCriteria, matchesCriteria } from './listing.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
+import { type ListCriteria, matchesCriteria } from './listing.ts';
+import { storedJson } from './stored-object.ts';
 
 export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
 

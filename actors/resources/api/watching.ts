@@ -11,10 +11,10 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { changesSince } from '../history/view-history.ts';
 import { presentRecord } from '../../runtime/store/record.ts';
 import type { View } from '../../runtime/store/view.ts';
 import type { Change } from '../../runtime/store/view-entry.ts';
+import { changesSince } from '../history/view-history.ts';
 import { ConversionQueue } from './conversion-queue.ts';
 import { inNamespace, type ListCriteria, matchesConverted, selectEntries, selectedKey } from './listing.ts';
 import {

@@ -15,16 +15,16 @@ import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
 import { respond } from '../../runtime/messages/message-codec.ts';
-import { eventDefinition, writeEvent } from './event-writes.ts';
-import type { VerbHost } from '../definition/definition.ts';
-import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
 import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
+import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
 import { checkCreation } from '../admission/creation.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { checkKindSize } from '../verbs/sizes.ts';
+import { checkDepth } from '../verbs/verbs.ts';
+import { eventDefinition, writeEvent } from './event-writes.ts';
 import { resolveName } from './naming.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { messageIdOf, type Options, parseNumberHeader, writeIdentityOf } from './requests.ts';
-import { checkKindSize } from '../verbs/sizes.ts';
-import { checkDepth } from '../verbs/verbs.ts';
 
 /** Verbs that carry an event to the actor of a user's kind. `ask` fails when the current state does not handle it. */
 export const EVENT_VERBS: readonly string[] = ['send', 'ask'];

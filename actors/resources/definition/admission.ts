@@ -5,10 +5,10 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import type { AnyType, UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { EventRecorder } from '../events/event-recorder.ts';
 import type { KernelLimits } from '../../runtime/limits.ts';
 import type { Router } from '../../runtime/sharding/router.ts';
 import type { View } from '../../runtime/store/view.ts';
+import type { EventRecorder } from '../events/event-recorder.ts';
 
 export const WEBHOOK_ORDER = 100;
 

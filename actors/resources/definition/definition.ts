@@ -9,26 +9,26 @@ import type { AnyType, Untyped, UntypedObject } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { CheckStep, State } from '../../machines/xstate/step.ts';
-import type { Admission } from './admission.ts';
-import type { Observe } from './observation.ts';
-import type { Owns, Watch } from './watch.ts';
-import type { EventDetails } from '../events/event-correlator.ts';
 import type { LifecycleOptions } from '../../machines/definition/lifecycle-options.ts';
-import type { KernelLimits } from '../../runtime/limits.ts';
-import type { MachineSteps } from '../../machines/xstate/protocol.ts';
 import type { CallActor } from '../../machines/definition/outbox-protocol.ts';
-import type { DeprecatedRequestOptions } from '../renamed.ts';
+import type { StreamSubscription } from '../../machines/definition/subscription.ts';
+import type { MachineSteps } from '../../machines/xstate/protocol.ts';
+import type { CheckStep, State } from '../../machines/xstate/step.ts';
+import type { KernelLimits } from '../../runtime/limits.ts';
 import type { Router, Sender } from '../../runtime/sharding/router.ts';
 import type { ActorRecord, RecordPacking, RecordUpgrade } from '../../runtime/store/record.ts';
 import type { View } from '../../runtime/store/view.ts';
 import type { ViewEntry } from '../../runtime/store/view-entry.ts';
-import type { StreamSubscription } from '../../machines/definition/subscription.ts';
+import type { EventDetails } from '../events/event-correlator.ts';
+import type { DeprecatedRequestOptions } from '../renamed.ts';
+import type { Admission } from './admission.ts';
 import type {
   DeprecatedAdmission,
   DeprecatedSubresources,
   DeprecatedWriteHooks,
 } from './deprecated-hooks.ts';
+import type { Observe } from './observation.ts';
+import type { Owns, Watch } from './watch.ts';
 
 /** The context that every kernel machine has. Each kind adds its own fields. */
 export interface ActorContext {
@@ -92,9 +92,10 @@ export interface VerbHost {
   readonly view: View;
   readonly router: Router;
   readonly registry: {
- readonly all: readonly ActorDefinition[];
- readonly namespaceKind: Kind | undefined;
- get(plural: string): ActorDefinition | undefined };
+    readonly all: readonly ActorDefinition[];
+    readonly namespaceKind: Kind | undefined;
+    get(plural: string): ActorDefinition | undefined;
+  };
   /** False after the host was paused or disconnected. */
   readonly hasRecentHeartbeat: boolean;
   /** @internal True during and shortly after an upgrade from a release without numbered writes. */

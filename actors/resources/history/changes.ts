@@ -5,9 +5,9 @@
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
-import { inNewestVersion } from '../../runtime/store/versions.ts';
 import { type ActorRecord, decodeRecord, decodeTombstone } from '../../runtime/store/record.ts';
+import { inNewestVersion } from '../../runtime/store/versions.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
 import { boundedDiff, diffOf } from './diff.ts';
 
 /** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */

@@ -6,14 +6,14 @@
 
 import { FactLog } from '../../../messaging/fact-log.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { isOutcomeOnly, recordIn } from './changes.ts';
-import { storeStart } from './window.ts';
-import type { Host } from '../host.ts';
+import { cloudEvent, factName } from '../../runtime/facts/facts.ts';
+import { factSettingIn, factsIn } from '../../runtime/facts/stored-facts.ts';
 import { RecentCache } from '../../runtime/store/recent.ts';
 import type { ActorRecord, CommittedFact } from '../../runtime/store/record.ts';
 import { clusterId, type FactSetting } from '../../runtime/store/retention.ts';
-import { factSettingIn, factsIn } from '../../runtime/facts/stored-facts.ts';
-import { cloudEvent, factName } from '../../runtime/facts/facts.ts';
+import type { Host } from '../host.ts';
+import { isOutcomeOnly, recordIn } from './changes.ts';
+import { storeStart } from './window.ts';
 
 const CHECK_MS = 500;
 /** The objects whose last state is remembered for their deletion. That of others is read from their history. */

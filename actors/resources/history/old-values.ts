@@ -1,10 +1,10 @@
 // Reads the old values that the changes of a partial kind lack (idle-records.ts) from the store's history.
 import type { Bucket } from '../../../messaging/ports.ts';
-import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
 import type { PastChange } from '../../runtime/store/backlog.ts';
 import { throwNoLeader } from '../../runtime/store/freshness.ts';
 import type { View } from '../../runtime/store/view.ts';
 import { ViewEntry } from '../../runtime/store/view-entry.ts';
+import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
 
 const BATCH = 64;
 

@@ -12,12 +12,12 @@ import { parseInspect } from '../../../messaging/subjects.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
-import { recordIn } from '../history/changes.ts';
-import type { HostOptions } from '../host-options.ts';
-import { DEFAULT_LIMITS, type VerbHost } from '../definition/definition.ts';
 import { hasHost } from '../../runtime/sharding/shard-groups.ts';
 import { inNewestVersion } from '../../runtime/store/versions.ts';
 import { MessageLog, timerName } from '../../runtime/telemetry/message-log.ts';
+import { DEFAULT_LIMITS, type VerbHost } from '../definition/definition.ts';
+import { recordIn } from '../history/changes.ts';
+import type { HostOptions } from '../host-options.ts';
 import { statechartOf } from './statechart.ts';
 
 type Owner = NonNullable<ActorInspection['owner']>;

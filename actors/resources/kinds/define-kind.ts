@@ -8,10 +8,10 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
-import type { Observe } from '../definition/observation.ts';
-import { writeObjects } from '../reconcile/writes.ts';
 import type { MachineRecord } from '../../runtime/store/record.ts';
 import type { ActorDefinition, EffectScope } from '../definition/definition.ts';
+import type { Observe } from '../definition/observation.ts';
+import { writeObjects } from '../reconcile/writes.ts';
 import type { ActionOf, Unstamped } from './machine-types.ts';
 import { fromUserOptions } from './user-kind.ts';
 import type {

@@ -3,8 +3,8 @@
 import type { MachineContext, StateMachine } from 'xstate';
 import type { UntypedObject } from '../../../schemas/any.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
-import type { DependentsOutdated } from '../reconcile/writes.ts';
 import type { EventDetails } from '../definition/definition.ts';
+import type { DependentsOutdated } from '../reconcile/writes.ts';
 
 /** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
 export interface RelatedChanged {

@@ -2,8 +2,8 @@
 
 import { setup } from 'xstate';
 import type { Kind } from '../../../schemas/kind.ts';
-import { defineKind } from './define-kind.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
+import { defineKind } from './define-kind.ts';
 
 export const passiveMachine = setup({ types: { tags: {} as 'settled' } }).createMachine({
   id: 'passive',

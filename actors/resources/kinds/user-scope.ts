@@ -10,13 +10,13 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
-import type { Observe } from '../definition/observation.ts';
-import type { ReferenceWatch, SelectorWatch } from '../definition/watch.ts';
-import { createObject, deleteObject, type Write, writeObjects } from '../reconcile/writes.ts';
 import { targetOf } from '../../machines/outbox/targets.ts';
 import { objectRevisionOf, presentRecord } from '../../runtime/store/record.ts';
 import type { ViewEntry } from '../../runtime/store/view-entry.ts';
 import type { EffectScope } from '../definition/definition.ts';
+import type { Observe } from '../definition/observation.ts';
+import type { ReferenceWatch, SelectorWatch } from '../definition/watch.ts';
+import { createObject, deleteObject, type Write, writeObjects } from '../reconcile/writes.ts';
 
 /** The second argument of an effect. An effect can run more than once, so `uid` is a good idempotency key. */
 export interface UserScope<Own>

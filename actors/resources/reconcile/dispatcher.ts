@@ -12,16 +12,16 @@
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
-import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../../runtime/sharding/router.ts';
 import type { View } from '../../runtime/store/view.ts';
 import type { Change, ViewEntry } from '../../runtime/store/view-entry.ts';
-import { ReconcileTraces } from './reconcile-traces.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
 import { RECONCILE, type Reconciled, type SharedRule } from '../definition/observation.ts';
+import type { SourceHost } from '../definition/watch.ts';
+import type { Registry } from '../registry/registry.ts';
+import { ReconcileTraces } from './reconcile-traces.ts';
 import { POSTPONE_MS } from './reconciler.ts';
 import { ownerRelation, type Relation, watchRelation } from './relations.ts';
-import type { SourceHost } from '../definition/watch.ts';
 import { type Processed, WorkQueue } from './work-queue.ts';
 
 export interface DispatcherHost extends SourceHost {

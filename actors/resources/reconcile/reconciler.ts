@@ -2,15 +2,15 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { isVerb, type LoadedRecord } from '../../machines/decisions/decide.ts';
-import type { ActorMessage, ActorReply } from '../../runtime/activation/mailbox.ts';
 import type { Effect } from '../../machines/xstate/step.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { ActorMessage, ActorReply } from '../../runtime/activation/mailbox.ts';
 import { stateOf } from '../../runtime/store/record.ts';
 import type { View } from '../../runtime/store/view.ts';
 import type { EntryOf, ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
 import type { ObserveScope, SharedRule } from '../definition/observation.ts';
-import { controlledEntries, referencedKey, selectedEntries } from './relations.ts';
 import { schemaOf } from '../definition/watch.ts';
+import { controlledEntries, referencedKey, selectedEntries } from './relations.ts';
 import { WRITE_OBJECTS } from './writes.ts';
 
 /** Delay of a reconcile that cannot run yet, such as while the view reloads. */

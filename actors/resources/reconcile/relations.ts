@@ -7,7 +7,6 @@ import { controllerOf } from '../../../schemas/owner.ts';
 import { matches, type Selector } from '../../../schemas/selector.ts';
 import type { View } from '../../runtime/store/view.ts';
 import type { ViewEntry } from '../../runtime/store/view-entry.ts';
-import { summarize, ViewIndex } from './view-index.ts';
 import {
   type KindWatch,
   type ObjectName,
@@ -18,6 +17,7 @@ import {
   schemaOf,
   type Watch,
 } from '../definition/watch.ts';
+import { summarize, ViewIndex } from './view-index.ts';
 
 export interface Relation {
   /** The plural of the watched kind. */

@@ -6,9 +6,9 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { findObject } from '../admission/objects.ts';
 import type { Admission } from '../definition/admission.ts';
-import { RENAMED_HOOKS, withCurrentNames } from '../renamed.ts';
 import type { ActorDefinition, Subresource } from '../definition/definition.ts';
 import type { DeprecatedAdmission } from '../definition/deprecated-hooks.ts';
+import { RENAMED_HOOKS, withCurrentNames } from '../renamed.ts';
 
 /** Returns the definition itself if it has no deprecated hooks. */
 export function withCurrentHooks(given: ActorDefinition): ActorDefinition {

@@ -8,11 +8,11 @@ import { HEADER } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import type { VerbOutcome } from './verbs.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
 import { DEADLINE, type DecideContext, type Decision } from '../../machines/decisions/decide.ts';
 import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
+import type { VerbOutcome } from './verbs.ts';
 
 /** The ID of the deadline that applies the correction. */
 const CORRECTION = 'kernel.status';

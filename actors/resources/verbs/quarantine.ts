@@ -1,7 +1,7 @@
 // The record of a quarantined actor.
 import { timestamp } from '../../../schemas/time.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
 import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
+import type { ActorRecord } from '../../runtime/store/record.ts';
 
 /** Marks a record as quarantined. It keeps the state, and stores the reason in the actor and as a condition. */
 export function withQuarantine(

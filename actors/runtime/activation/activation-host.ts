@@ -6,19 +6,19 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { AdmissionHost } from '../../resources/definition/admission.ts';
-import type { SharedRule } from '../../resources/definition/observation.ts';
-import type { MessageLog } from '../telemetry/message-log.ts';
-import type { KernelLimits } from '../limits.ts';
 import type { ActorOutbox } from '../../machines/definition/outbox-protocol.ts';
+import type { Effect, Steps } from '../../machines/xstate/step.ts';
+import type { AdmissionHost } from '../../resources/definition/admission.ts';
 import type { ActorDefinition, ActorLimits, EffectScope } from '../../resources/definition/definition.ts';
+import type { SharedRule } from '../../resources/definition/observation.ts';
 import type { Registry } from '../../resources/registry/registry.ts';
+import type { KernelLimits } from '../limits.ts';
 import type { Router } from '../sharding/router.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
+import type { MessageLog } from '../telemetry/message-log.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
 import type { ActorMessage } from './mailbox.ts';
-import type { Effect, Steps } from '../../machines/xstate/step.ts';
 
 /** The state shared by all activations of one kind. */
 export interface ActorKind {

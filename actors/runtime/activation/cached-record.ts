@@ -5,10 +5,8 @@ import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
+import type { LoadedRecord } from '../../machines/decisions/decide.ts';
 import { type ActorDefinition, admissionOf } from '../../resources/definition/definition.ts';
-import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../store/versions.ts';
-import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
-import { throwNoLeader } from '../store/freshness.ts';
 import {
   type CurrentRequest,
   fromRequestIds,
@@ -17,6 +15,8 @@ import {
   pruneOutcomes,
   smallestOutcomes,
 } from '../ledger/outcomes.ts';
+import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
+import { throwNoLeader } from '../store/freshness.ts';
 import { withOutline } from '../store/outline.ts';
 import {
   type ActorRecord,
@@ -26,9 +26,9 @@ import {
   encodeTombstone,
   objectRevisionOf,
 } from '../store/record.ts';
+import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../store/versions.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { commit } from './commit.ts';
-import type { LoadedRecord } from '../../machines/decisions/decide.ts';
 import type { ActorMessage } from './mailbox.ts';
 
 /** The pause before a stale read is repeated. It doubles each time. */

@@ -6,12 +6,12 @@ import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { Stepper } from '../../machines/xstate/step.ts';
 import { type ActorDefinition, DEFAULT_LIMITS } from '../../resources/definition/definition.ts';
 import type { Registry } from '../../resources/registry/registry.ts';
 import { ActorCounts } from '../telemetry/actor-counts.ts';
 import { Activation } from './activation.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
-import { Stepper } from '../../machines/xstate/step.ts';
 
 /** The interval between checks for idle activations. */
 const SWEEP_MS = 15_000;

@@ -8,18 +8,18 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import { isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { Decision } from '../../machines/decisions/decide.ts';
 import { eventsDueBefore } from '../../machines/decisions/decide-durable.ts';
 import { LOCAL } from '../../machines/xstate/protocol.ts';
+import { decideOnCached } from '../../resources/as-resource.ts';
 import type { CurrentRequest, GroupedRequest } from '../ledger/outcomes.ts';
 import { streamStamp } from '../ledger/stream-marks.ts';
+import { LostCommit } from '../messages/retry-errors.ts';
 import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.ts';
 import type { CachedRecord } from './cached-record.ts';
-import type { Decision } from '../../machines/decisions/decide.ts';
-import { decideOnCached } from '../../resources/as-resource.ts';
 import type { Fences } from './fences.ts';
 import { type ActorMessage, isUserEvent, type Mailbox } from './mailbox.ts';
 import { awaitsOutcome, type RequestDeduplicator } from './request-deduplicator.ts';
-import { LostCommit } from '../messages/retry-errors.ts';
 
 /** A group is decided without a pause, so this also limits how long it keeps other actors waiting. */
 const MAX_MEMBERS = 128;

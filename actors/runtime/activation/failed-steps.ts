@@ -7,14 +7,14 @@
 import type { Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { DEADLINE } from '../../machines/decisions/decide.ts';
 import type { MachineWork } from '../../machines/invocations/machine-work.ts';
 import { REPORT } from '../../machines/xstate/protocol.ts';
 import { redactError } from '../../resources/definition/definition.ts';
+import { withQuarantine } from '../../resources/verbs/quarantine.ts';
 import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.ts';
 import type { CachedRecord } from './cached-record.ts';
-import { DEADLINE } from '../../machines/decisions/decide.ts';
 import type { ActorMessage } from './mailbox.ts';
-import { withQuarantine } from '../../resources/verbs/quarantine.ts';
 import { Supervision } from './supervision.ts';
 
 const FIRST_RETRY_MS = 1_000;

@@ -6,13 +6,13 @@ import { idOfKey } from '../../../messaging/identity.ts';
 import { appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
 import type { Reply } from '../../../messaging/reply.ts';
 import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
+import { REFUSED } from '../../machines/decisions/decide.ts';
 import { replyTo, wantsObject } from '../../machines/outbox/replies.ts';
 import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { inNewestVersion } from '../store/versions.ts';
 import type { CurrentRequest, Outcome } from '../ledger/outcomes.ts';
 import { type ActorRecord, decodeRecord, decodeTombstone, presentRecord, stateOf } from '../store/record.ts';
+import { inNewestVersion } from '../store/versions.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
-import { REFUSED } from '../../machines/decisions/decide.ts';
 import type { ActorMessage, ActorReply } from './mailbox.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */

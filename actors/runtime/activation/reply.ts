@@ -1,7 +1,7 @@
 // The reply to a message that was decided.
 
-import { withResourceVersion } from '../store/record.ts';
 import type { Decision, LoadedRecord } from '../../machines/decisions/decide.ts';
+import { withResourceVersion } from '../store/record.ts';
 import type { ActorReply } from './mailbox.ts';
 
 /** `current` is the record after the decision. A deletion leaves none, so its `revision` is passed. */

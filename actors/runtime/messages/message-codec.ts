@@ -8,6 +8,9 @@ import type { Message, Trace } from '../../../messaging/ports.ts';
 import { userOf } from '../../../messaging/user-header.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { DEADLINE, EFFECT_FAILED, isVerb, WAKE } from '../../machines/decisions/decide.ts';
+import { UPGRADE } from '../../machines/lifecycle/release.ts';
+import { PROGRESS } from '../../machines/outbox/progress.ts';
 import {
   messageIdOf,
   parseNumberHeader,
@@ -15,9 +18,6 @@ import {
   requestIdentityOf,
   senderOf,
 } from '../../resources/api/requests.ts';
-import { UPGRADE } from '../../machines/lifecycle/release.ts';
-import { PROGRESS } from '../../machines/outbox/progress.ts';
-import { DEADLINE, EFFECT_FAILED, isVerb, WAKE } from '../../machines/decisions/decide.ts';
 import type { ActorMessage, ActorReply } from '../activation/mailbox.ts';
 
 /** Events that only the kernel sends. They are rejected on the bus. */

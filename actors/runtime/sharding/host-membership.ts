@@ -15,8 +15,8 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import type { KernelLimits } from '../limits.ts';
 import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
+import type { KernelLimits } from '../limits.ts';
 import { type HostIncarnation, isNewerIncarnation } from './unique-name.ts';
 
 /** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */

@@ -3,12 +3,12 @@
 import { type ActorId, idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import type { Catalog } from '../activation/catalog.ts';
 import { WAKE } from '../../machines/decisions/decide.ts';
+import { needsUpgradeNow } from '../../machines/lifecycle/release.ts';
+import type { Catalog } from '../activation/catalog.ts';
 import type { ActorReply } from '../activation/mailbox.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { View } from '../store/view.ts';
-import { needsUpgradeNow } from '../../machines/lifecycle/release.ts';
 
 /** The number of actors that are upgraded concurrently. */
 const BATCH = 64;

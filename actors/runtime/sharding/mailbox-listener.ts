@@ -5,10 +5,10 @@ import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import { parseMailboxSubject, type Subjects } from '../../../messaging/subjects.ts';
+import { parseNumberHeader } from '../../resources/api/requests.ts';
+import type { NodeRules } from '../../resources/definition/node-rules.ts';
 import type { ActorMessage, ActorReply } from '../activation/mailbox.ts';
 import { decodeActorMessage, respond } from '../messages/message-codec.ts';
-import type { NodeRules } from '../../resources/definition/node-rules.ts';
-import { parseNumberHeader } from '../../resources/api/requests.ts';
 
 export interface MailboxListenerOptions {
   readonly bus: Bus;

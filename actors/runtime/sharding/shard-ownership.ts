@@ -4,12 +4,12 @@ import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identi
 import type { Subscription } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { WAKE } from '../../machines/decisions/decide.ts';
-import type { ActorMessage } from '../activation/mailbox.ts';
-import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
-import { needsUpgradeNow } from '../../machines/lifecycle/release.ts';
 import { wantedInvocations } from '../../machines/invocations/invocations.ts';
+import { needsUpgradeNow } from '../../machines/lifecycle/release.ts';
+import type { ActorMessage } from '../activation/mailbox.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
+import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
 
 export interface ShardOwnershipOptions extends UpgradeHost {
   readonly deadlines: Deadlines;

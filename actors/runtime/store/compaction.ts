@@ -8,12 +8,12 @@ import { isStoreFull } from '../../../messaging/buckets.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import type { Bucket, Clock, Store, World } from '../../../messaging/ports.ts';
 import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
+import { outcomesAtRevision } from '../ledger/outcomes.ts';
 import type { KernelLimits } from '../limits.ts';
 import { advanceMark } from './compaction-mark.ts';
-import { HistoryIndex, isSecret, type LogWrite, type ObsoleteEntry } from './history-index.ts';
-import { outcomesAtRevision } from '../ledger/outcomes.ts';
-import { decodeTombstone } from './record.ts';
 import { releaseMarks } from './expired-marks.ts';
+import { HistoryIndex, isSecret, type LogWrite, type ObsoleteEntry } from './history-index.ts';
+import { decodeTombstone } from './record.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 
 const BATCH_ENTRIES = 1_000;

@@ -8,9 +8,9 @@ import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { State } from '../../machines/xstate/step.ts';
 import type { StoredMachine } from '../../machines/record/stored-machine.ts';
 import type { Outgoing } from '../../machines/record/stored-outbox.ts';
+import type { State } from '../../machines/xstate/step.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
 
 export interface Quarantine {

@@ -3,10 +3,10 @@
 // can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
 // and it holds no shards while another host can read that version.
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { ActorDefinition } from '../../resources/definition/definition.ts';
 import type { ReadableVersions } from '../sharding/host-membership.ts';
 import type { ActorRecord } from './record.ts';
 import type { View } from './view.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
 
 /** The record version that the kind's machine uses. */
 export function newestVersion({ upgrades = [] }: ActorDefinition): number {

@@ -3,8 +3,8 @@
 import * as t from 'io-ts';
 import { assign, emit, fromPromise, setup } from 'xstate';
 import { startHost } from '../../../actors/host.ts';
+import { clientOf } from '../../../client/index.ts';
 import { defineKind, effect, refuse } from '../../../index.ts';
-import { clientOf } from '../../../messaging/client/index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { add, Journal, STREAMS } from '../../support/journal.ts';
