@@ -180,10 +180,8 @@ export function specFolders(files) {
   const specs = files.filter((path) => path.endsWith('.spec.ts')).map((path) => path.split('/'));
   const names = [...new Set(specs.filter((parts) => parts.length > 2).map((parts) => parts[1]))].sort();
   const node = names.filter((name) => !['system', 'exclusive', 'kernel', 'machine'].includes(name));
-  const long = specs.filter((parts) => parts[parts.length - 1].endsWith('.long.spec.ts'));
   return {
     node,
-    long: node.filter((name) => long.some((parts) => parts[1] === name)),
     conformance: names.filter((name) => name === 'conformance'),
     system: names.filter((name) => name === 'system'),
     exclusive: names.filter((name) => name === 'exclusive'),

@@ -2,6 +2,11 @@
 // cannot share modules or optimized code with the next one, and in which every use of a global is slow. This one
 // restores what Jest and specs change in the global scope, so that the next file does not see it.
 const { ModuleMocker } = require('jest-mock');
+const { keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
+
+/** Specs in these folders wait for the CPU and little else, so their timeout only has to catch a hang. */
+const CPU_BOUND = /[\\/]specs[\\/](unit|sim)[\\/]/;
+const HANG_MS = 300_000;
 
 /** Jest keeps the hooks, timeout and retries of a spec file under global symbols with names such as `EVENT_HANDLERS`. */
 const isJestState = (symbol) => /^[A-Z_]+$/.test(symbol.description ?? '');
@@ -10,6 +15,18 @@ module.exports = class WorkerEnvironment {
   global = globalThis;
   moduleMocker = new ModuleMocker(globalThis);
   #before = { console, exit: process.exit, env: { ...process.env } };
+  #path;
+
+  constructor(_config, { testPath }) {
+    this.#path = testPath;
+  }
+
+  handleTestEvent({ name }, state) {
+    const length = this.#before.env.TROUPE_SPEC_LENGTH;
+    if (name === 'setup' && CPU_BOUND.test(this.#path)) state.testTimeout = HANG_MS;
+    if (name === 'run_start' && length)
+      keepSpecs(state.rootDescribeBlock, length, this.#path.endsWith(LONG_SUFFIX));
+  }
 
   /** Jest only checks that there is one: jest-runtime.cjs does not use it. */
   getVmContext() {

@@ -1,7 +1,7 @@
 // Runs the two test suites. Each ends with the line `N passed, N failed`.
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
-//   the long simulations (`*.long.spec.ts`).
-// - `npm run test:system`: the long simulations, the real side of specs/conformance, specs/system two files at a time,
+//   the long specs (see long-specs.cjs).
+// - `npm run test:system`: the long specs, the real side of specs/conformance, specs/system two files at a time,
 //   and specs/exclusive one file at a time. specs/kernel runs in an emulated machine beside the last two.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { TOOLS } from './build.mjs';
 import { costTable, jestPart, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
+import { LONG_SUFFIX, LONG_TAG } from './long-specs.cjs';
 import { ensureNewerPrograms } from './newer-programs.mjs';
 import { print, step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
@@ -25,9 +26,7 @@ const CLUSTERS_AT_A_TIME = 2;
  * them.
  */
 const INCLUDE_KERNEL_SPECS = '--testPathIgnorePatterns=/node_modules/';
-/** A worker grows with each spec file, and simulations in a large one take several times longer. */
-const RESTART_LARGE_WORKERS = '--workerIdleMemoryLimit=600MB';
-const LONG_SPECS = '**/*.long.spec.ts';
+const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
@@ -37,8 +36,20 @@ export async function runNodeSuite(root, args) {
     await check(root, 'lint', [TOOLS.biome, 'check', '.']),
   ];
   const folders = specFolders(filesUnder(root, 'specs')).node;
-  const options = ['--testMatch=**/*.spec.ts', `--testMatch=!${LONG_SPECS}`, RESTART_LARGE_WORKERS];
-  return report(parts, [await jest(root, { folders, side: 'memory', options, args, endsAt })], args);
+  const options = ['--testMatch=**/*.spec.ts', `--testMatch=!${LONG_FILES}`];
+  const specs = await jest(root, { folders, side: 'memory', length: 'short', options, args, endsAt });
+  return report(parts, [specs], args);
+}
+
+/** Runs the long specs, and returns the result in a list that is empty if there are none. */
+async function longSpecs(root, args, endsAt) {
+  const all = filesUnder(root, 'specs');
+  const folders = specFolders(all).node.filter((name) => name !== 'conformance');
+  const files = all.filter((path) => path.endsWith('.spec.ts') && folders.includes(path.split('/')[1]));
+  const isLong = (path) =>
+    path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(LONG_TAG);
+  const options = files.filter(isLong).map((path) => `--testMatch=**/${path}`);
+  return options.length === 0 ? [] : [await jest(root, { folders, length: 'long', options, args, endsAt })];
 }
 
 /** Runs `npm run test:system` on a built tree and returns the exit code. `args` go to jest. */
@@ -47,7 +58,7 @@ export async function runSystemSuite(root, args) {
   if (process.getuid?.() !== 0) print('not root: most system specs need root and will fail');
   const why = await ensureNewerPrograms(root);
   const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
-  const { long, conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
+  const { conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
   const runs = [];
   const runFolders = async (folders, workers) => {
     // jest refuses --maxWorkers together with the user's --runInBand.
@@ -62,8 +73,7 @@ export async function runSystemSuite(root, args) {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
   };
   // These use all of the CPU, so beside real clusters they could cause timeouts.
-  if (long.length > 0)
-    runs.push(await jest(root, { folders: long, options: [`--testMatch=${LONG_SPECS}`], args, endsAt }));
+  runs.push(...(await longSpecs(root, args, endsAt)));
   await runFolders(conformance, CLUSTERS_AT_A_TIME);
   await Promise.all([clusters(), kernel()]);
   return report(checks, runs, args);
@@ -97,7 +107,7 @@ async function check(root, name, command) {
   return part(name, code === 0);
 }
 
-async function jest(root, { folders, side = 'real', options = [], args, endsAt, start = run }) {
+async function jest(root, { folders, side = 'real', length = '', options = [], args, endsAt, start = run }) {
   const name = folders.map((folder) => `specs/${folder}`).join(' ');
   const directory = mkdtempSync(join(tmpdir(), 'troupe-counts-'));
   const file = join(directory, 'counts.json');
@@ -110,7 +120,7 @@ async function jest(root, { folders, side = 'real', options = [], args, endsAt, 
     const { code, late } = await start(process.execPath, all, {
       cwd: root,
       boundMs: Math.max(MIN_TIMEOUT_MS, endsAt - performance.now()),
-      env: { TROUPE_SPEC_COUNTS: file, TROUPE_SPEC_SIDE: side },
+      env: { TROUPE_SPEC_COUNTS: file, TROUPE_SPEC_SIDE: side, TROUPE_SPEC_LENGTH: length },
     });
     const timeoutMessage = late ? 'jest did not end within its time' : undefined;
     const result = countsIn(file);

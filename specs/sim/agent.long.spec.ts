@@ -197,4 +197,4 @@ test(`the agent converges after faults in ${SEEDS} seeds`, async () => {
     }
     await faultRun.stop();
   }
-}, 120_000);
+});

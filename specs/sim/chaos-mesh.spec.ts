@@ -3,8 +3,6 @@ import { parseScenario, runSeed } from '../../lab/index.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import { app, PROBED } from './support/apps.ts';
 
-jest.setTimeout(60_000);
-
 const chaos = (kind: string, spec: object, namespace?: string): string =>
   toYaml({
     apiVersion: 'chaos-mesh.org/v1alpha1',

@@ -116,18 +116,14 @@ const CASES: Case[] = [
     'spec.jobTemplate.spec.activeDeadlineSeconds', /no later run has started/, true],
 ];
 
-test.each(CASES)(
-  '%s in %s (%#)',
-  async (id, name, manifests, path, message, fixed = undefined) => {
-    const report = await check(manifests, [name]);
-    expect(report.findings).toMatchObject([
-      { id, path, experiment: { name }, message: expect.stringMatching(message) },
-    ]);
-    expect(report.findings[0]!.patch?.fixed).toBe(fixed);
-    expect(JSON.stringify(report)).not.toContain('hunter22');
-  },
-  60_000,
-);
+test.each(CASES)('%s in %s (%#)', async (id, name, manifests, path, message, fixed = undefined) => {
+  const report = await check(manifests, [name]);
+  expect(report.findings).toMatchObject([
+    { id, path, experiment: { name }, message: expect.stringMatching(message) },
+  ]);
+  expect(report.findings[0]!.patch?.fixed).toBe(fixed);
+  expect(JSON.stringify(report)).not.toContain('hunter22');
+});
 
 test('every kind of cause has a case', () => {
   expect(new Set(CASES.map(([id]) => id))).toEqual(new Set(Object.keys(CAUSES)));
@@ -155,4 +151,4 @@ test('sound manifests have no finding, whatever nodes and devices they select', 
   expect(report).toMatchObject({ passed: true, findings: [], warnings: [] });
   expect(report.experiments.map(({ name }) => name)).toEqual(expect.arrayContaining(['zone-loss', 'memory']));
   expect(report.assumptions).toContain('The nodes have the devices that Deployment default/shop requests');
-}, 60_000);
+});

@@ -38,18 +38,14 @@ const swarmFor = (fault: keyof ProcessFaults): Partial<Swarm> => ({
   faultPhaseMs: 40_000,
 });
 
-test.each(FAULT_TYPES)(
-  'the cluster keeps every invariant and settles under %s faults',
-  async (fault) => {
-    const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-    for (const seed of seeds) {
-      const { broken, log, commits, removedPods } = await runSeed({ seed, swarm: swarmFor(fault) });
-      if (broken && only !== undefined) process.stdout.write(`${log.join('\n')}\n`);
-      if (broken) throw broken;
-      expect(log.length).toBeGreaterThan(0);
-      expect(commits).toBeGreaterThan(100);
-      expect(removedPods).toBeGreaterThanOrEqual(PODS);
-    }
-  },
-  120_000,
-);
+test.each(FAULT_TYPES)('the cluster keeps every invariant and settles under %s faults', async (fault) => {
+  const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
+  for (const seed of seeds) {
+    const { broken, log, commits, removedPods } = await runSeed({ seed, swarm: swarmFor(fault) });
+    if (broken && only !== undefined) process.stdout.write(`${log.join('\n')}\n`);
+    if (broken) throw broken;
+    expect(log.length).toBeGreaterThan(0);
+    expect(commits).toBeGreaterThan(100);
+    expect(removedPods).toBeGreaterThanOrEqual(PODS);
+  }
+});

@@ -18,8 +18,6 @@ const HOUR_MS = 3_600_000;
 /** A request can go to another host than without skipping, which changes its latency. */
 const TOLERANCE_MS = 10;
 
-jest.setTimeout(300_000);
-
 const probe = (periodSeconds: number, failureThreshold = 3) => ({
   httpGet: { port: 80 },
   periodSeconds,

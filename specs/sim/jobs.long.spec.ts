@@ -11,28 +11,24 @@ const PLANTED_SEEDS = 10;
 test('a Job stays within its limits at every revision and settles, in every seed', async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
   for (const seed of seeds) expect([seed, await new JobSimulation(seed).run()]).toEqual([seed, undefined]);
-}, 120_000);
+});
 
 test.each([
   ['running pods are treated as terminated', { state: 'failed', action: 'Ignore' }, /pods >/],
   ['a pod is counted as succeeded too early', { state: 'succeeded' }, /successes counted/],
-])(
-  'detects the planted bug: %s',
-  async (_what, wrong, expected) => {
-    const owner = Job as any;
-    const { observe } = owner;
-    owner.observe = function planted(...args: unknown[]) {
-      const observed = observe.apply(this, args);
-      return { ...observed, pods: observed.pods.map((pod: object) => ({ ...pod, ...wrong })) };
-    };
-    let found: string | undefined;
-    try {
-      for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
-        found = await new JobSimulation(seed).run();
-    } finally {
-      owner.observe = observe;
-    }
-    expect(found).toMatch(expected);
-  },
-  120_000,
-);
+])('detects the planted bug: %s', async (_what, wrong, expected) => {
+  const owner = Job as any;
+  const { observe } = owner;
+  owner.observe = function planted(...args: unknown[]) {
+    const observed = observe.apply(this, args);
+    return { ...observed, pods: observed.pods.map((pod: object) => ({ ...pod, ...wrong })) };
+  };
+  let found: string | undefined;
+  try {
+    for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
+      found = await new JobSimulation(seed).run();
+  } finally {
+    owner.observe = observe;
+  }
+  expect(found).toMatch(expected);
+});

@@ -40,9 +40,9 @@ async function runAll(): Promise<void> {
 }
 
 if (only !== undefined) {
-  test(`seed ${only} keeps every invariant`, () => replay(only), 60_000);
+  test(`seed ${only} keeps every invariant`, () => replay(only));
 } else {
-  test(`${SEEDS} seeds from ${FROM} keep every invariant`, runAll, 60_000 + 2_000 * SEEDS);
+  test(`${SEEDS} seeds from ${FROM} keep every invariant`, runAll, 60_000 + 10_000 * SEEDS);
 
   test(`${REPLAYED} seeds produce the same trace when run twice`, async () => {
     for (let seed = FROM; seed < FROM + REPLAYED; seed += 1) {
@@ -54,5 +54,5 @@ if (only !== undefined) {
       });
       expect(second.messages).toBeGreaterThan(100);
     }
-  }, 60_000);
+  });
 }

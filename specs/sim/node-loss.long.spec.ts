@@ -15,14 +15,10 @@ async function violationOf(mode: NodeLossMode, seed: number) {
   return faultRun.violation;
 }
 
-test.each(['loss', 'budget'] as const)(
-  'every seed keeps every invariant: %s',
-  async (mode) => {
-    const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-    for (const seed of seeds) expect([seed, await violationOf(mode, seed)]).toEqual([seed, undefined]);
-  },
-  120_000,
-);
+test.each(['loss', 'budget'] as const)('every seed keeps every invariant: %s', async (mode) => {
+  const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
+  for (const seed of seeds) expect([seed, await violationOf(mode, seed)]).toEqual([seed, undefined]);
+});
 
 interface PlantedBug {
   readonly name: string;
@@ -79,19 +75,15 @@ const PLANTED_BUGS: readonly PlantedBug[] = [
   },
 ];
 
-test.each(PLANTED_BUGS)(
-  'detects the planted bug: $name',
-  async ({ mode, expectedViolations, plant }) => {
-    const remove = plant();
-    let found: string | undefined;
-    try {
-      for (let seed = 0; seed < SEEDS && found === undefined; seed += 1) {
-        found = (await violationOf(mode, seed))?.invariant;
-      }
-    } finally {
-      remove();
+test.each(PLANTED_BUGS)('detects the planted bug: $name', async ({ mode, expectedViolations, plant }) => {
+  const remove = plant();
+  let found: string | undefined;
+  try {
+    for (let seed = 0; seed < SEEDS && found === undefined; seed += 1) {
+      found = (await violationOf(mode, seed))?.invariant;
     }
-    expect(expectedViolations).toContain(found);
-  },
-  120_000,
-);
+  } finally {
+    remove();
+  }
+  expect(expectedViolations).toContain(found);
+});

@@ -105,21 +105,17 @@ describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))('seed %i', (seed
       placed: 8,
       evicted: 8,
     },
-  ])(
-    'preemptors $what evict $evicted pods',
-    async ({ nodes, high, placed, evicted }) => {
-      await using cluster = await start(seed, nodes);
-      await fill(cluster, nodes * 4, '2');
-      const victims = victimsIn(cluster);
-      await cluster.create(high);
-      await cluster.advance('45s');
-      expect({ placed: (await running(cluster, 'high')).length, evicted: victims.size }).toEqual({
-        placed,
-        evicted,
-      });
-    },
-    60_000,
-  );
+  ])('preemptors $what evict $evicted pods', async ({ nodes, high, placed, evicted }) => {
+    await using cluster = await start(seed, nodes);
+    await fill(cluster, nodes * 4, '2');
+    const victims = victimsIn(cluster);
+    await cluster.create(high);
+    await cluster.advance('45s');
+    expect({ placed: (await running(cluster, 'high')).length, evicted: victims.size }).toEqual({
+      placed,
+      evicted,
+    });
+  });
 
   test('a pod that loses its nomination to a higher priority preempts elsewhere at once', async () => {
     await using cluster = await start(seed, 3, 10_000);
@@ -133,7 +129,7 @@ describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))('seed %i', (seed
     await cluster.advance('30s');
     expect([...(await running(cluster, 'mid')), ...(await running(cluster, 'high'))]).toHaveLength(2);
     expect(victims.size).toBe(8);
-  }, 60_000);
+  });
 
   test('a host crash during preemption causes no extra evictions', async () => {
     await using cluster = await start(seed, 6);
@@ -145,7 +141,7 @@ describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))('seed %i', (seed
     await cluster.advance('70s');
     expect(await running(cluster, 'high')).toHaveLength(8);
     expect(victims.size).toBe(16);
-  }, 60_000);
+  });
 });
 
 test('200 preemptors evict 200 pods', async () => {
@@ -156,4 +152,4 @@ test('200 preemptors evict 200 pods', async () => {
   await cluster.advance('40s');
   expect(await running(cluster, 'high')).toHaveLength(200);
   expect(victims.size).toBe(200);
-}, 300_000);
+});

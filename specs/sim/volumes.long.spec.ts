@@ -19,4 +19,4 @@ test('claims and volumes keep every invariant and settle under random faults', a
     expect(outcome.commits).toBeGreaterThan(20);
   }
   expect(broken.join('\n\n')).toBe('');
-}, 120_000);
+});

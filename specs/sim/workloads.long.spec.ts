@@ -12,29 +12,25 @@ test('a Deployment stays within its limits at every revision and settles, in eve
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
   for (const seed of seeds)
     expect([seed, await new RolloutSimulation(seed).run()]).toEqual([seed, undefined]);
-}, 120_000);
+});
 
 test.each([
   ['pods that are not yet deleted are not counted', 'most', (set: any) => set.wanted, /pods >/],
   ['pods count as available before they are', 'available', (set: any) => set.wanted, /ready </],
-])(
-  'detects the planted bug: %s',
-  async (_what, field, value, expected) => {
-    const owner = Deployment as any;
-    const { observe } = owner;
-    owner.observe = function planted(...args: unknown[]) {
-      const observed = observe.apply(this, args);
-      if (!observed?.sets) return observed;
-      return { ...observed, sets: observed.sets.map((set: any) => ({ ...set, [field]: value(set) })) };
-    };
-    let found: string | undefined;
-    try {
-      for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
-        found = await new RolloutSimulation(seed).run();
-    } finally {
-      owner.observe = observe;
-    }
-    expect(found).toMatch(expected);
-  },
-  120_000,
-);
+])('detects the planted bug: %s', async (_what, field, value, expected) => {
+  const owner = Deployment as any;
+  const { observe } = owner;
+  owner.observe = function planted(...args: unknown[]) {
+    const observed = observe.apply(this, args);
+    if (!observed?.sets) return observed;
+    return { ...observed, sets: observed.sets.map((set: any) => ({ ...set, [field]: value(set) })) };
+  };
+  let found: string | undefined;
+  try {
+    for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
+      found = await new RolloutSimulation(seed).run();
+  } finally {
+    owner.observe = observe;
+  }
+  expect(found).toMatch(expected);
+});

@@ -1,6 +1,7 @@
 // A gateway in front of an in-process cluster, and an HTTPS client that authenticates with a certificate.
 import type { IncomingMessage } from 'node:http';
 import { Agent, request as openRequest } from 'node:https';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Client } from '../../client/index.ts';
 import {
   type CertificateWithKey,
@@ -87,6 +88,13 @@ export async function gatewayOf(
     worker,
   });
   const agent = new Agent({ keepAlive: false });
+  // Parsing the certificates costs more than most requests.
+  const contexts = new Map<string | undefined, SecureContext>();
+  const tlsOptionsOf = (user: GatewayRequestOptions['as']) => {
+    const options = { ca: authority.certificate, cert: user?.certificate, key: user?.key };
+    if (!contexts.has(options.cert)) contexts.set(options.cert, createSecureContext(options));
+    return { ...options, secureContext: contexts.get(options.cert) };
+  };
   const open = (method: string, path: string, requestOptions: GatewayRequestOptions = {}) => {
     const { body, type = 'application/json', headers = {}, as = admin } = requestOptions;
     const content = body === undefined || typeof body === 'string' ? body : JSON.stringify(body);
@@ -96,9 +104,7 @@ export async function gatewayOf(
         {
           method,
           agent,
-          ca: authority.certificate,
-          cert: as?.certificate,
-          key: as?.key,
+          ...tlsOptionsOf(as),
           headers: { ...(content === undefined ? {} : headersOf(content, type)), ...headers },
         },
         resolve,

@@ -35,21 +35,17 @@ const key = readKeyFile(file('key', 'k'.repeat(32)));
 test.each([
   ['plain', undefined],
   ['encrypted', key],
-])(
-  'a backup (%s) is private, and any changed byte is refused',
-  async (name, used) => {
-    const path = file(name, '', 0o644);
-    await writeBackup(path, saved, used);
-    expect(fs.statSync(path).mode & 0o777).toBe(0o600);
-    expect(await readBackup(path, used)).toEqual(saved);
-    const bytes = fs.readFileSync(path);
-    for (let at = 0; at < bytes.length; at += 1) {
-      for (const bad of [bytes.subarray(0, at), Buffer.from(bytes).fill(bytes[at]! ^ 1, at, at + 1)])
-        await expect(readBackup(file('bad', bad), used)).rejects.toThrow(/checksum|not a Troupe backup/);
-    }
-  },
-  60_000,
-);
+])('a backup (%s) is private, and any changed byte is refused', async (name, used) => {
+  const path = file(name, '', 0o644);
+  await writeBackup(path, saved, used);
+  expect(fs.statSync(path).mode & 0o777).toBe(0o600);
+  expect(await readBackup(path, used)).toEqual(saved);
+  const bytes = fs.readFileSync(path);
+  for (let at = 0; at < bytes.length; at += 1) {
+    for (const bad of [bytes.subarray(0, at), Buffer.from(bytes).fill(bytes[at]! ^ 1, at, at + 1)])
+      await expect(readBackup(file('bad', bad), used)).rejects.toThrow(/checksum|not a Troupe backup/);
+  }
+});
 
 test('an encrypted backup needs its own key', async () => {
   const path = join(root, 'sealed');

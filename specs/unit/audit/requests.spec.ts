@@ -14,8 +14,6 @@ import { grantOf, rule } from '../../support/rbac.ts';
 import { until } from '../../support/real-cluster.ts';
 import { EXEC_PROGRAMS } from '../../support/simulated-programs.ts';
 
-jest.setTimeout(60_000);
-
 const IN = '/api/v1/namespaces/default';
 const VALUE = 'hunter2-value';
 const BASE64 = btoa(VALUE);

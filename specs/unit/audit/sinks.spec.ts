@@ -11,8 +11,6 @@ import type { Bus } from '../../../messaging/ports.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
 import { metric } from '../../support/telemetry.ts';
 
-jest.setTimeout(60_000);
-
 let directory: string;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-audit-'));

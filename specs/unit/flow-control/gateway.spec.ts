@@ -14,8 +14,6 @@ import { gatewayOf, type SpecGateway } from '../../support/gateway.ts';
 import { grantOf, rule } from '../../support/rbac.ts';
 import { until as poll } from '../../support/real-cluster.ts';
 
-jest.setTimeout(60_000);
-
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const as = (user: string, group = 'other') => ({
   headers: { 'Impersonate-User': user, 'Impersonate-Group': group },

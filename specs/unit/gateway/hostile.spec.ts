@@ -130,7 +130,7 @@ test('closes connections that send an incomplete request or none', async () => {
   } finally {
     await strict.close();
   }
-}, 40_000);
+});
 
 test('keeps serving after clients disconnect in the middle of a response', async () => {
   const disconnects = Array.from({ length: 20 }, async () => {

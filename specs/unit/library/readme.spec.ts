@@ -56,7 +56,7 @@ beforeAll(async () => {
     include: ['*.ts'],
   };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
-}, 120_000);
+});
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -72,21 +72,17 @@ test.each([
   ],
   ['docs/guides/volumes.md', ['web has data-8gi: {"storage":"8Gi"}']],
   ['docs/guides/pods.md', ['listening', 'uname ran', 'exit code 3']],
-])(
-  'the program in %s compiles, runs and prints the expected output',
-  async (document, expected) => {
-    const programs = programsOf(document);
-    // All are compiled. The later programs of the embedding guide run in system/embedded-api.spec.ts.
-    expect(programs).toHaveLength({ 'README.md': 2, 'docs/guides/embedding.md': 7 }[document] ?? 1);
-    const name = document.replace(/\W/g, '-');
-    for (const [index, text] of programs.entries()) writeFileSync(join(folder, `${name}-${index}.ts`), text);
-    await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
-    const { code } = transformSync(programs[0]!.replace("'troupe'", "'./troupe/index.js'"), {
-      jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
-    });
-    writeFileSync(join(folder, `${name}.mjs`), code);
-    const printed = await run(process.execPath, [`${name}.mjs`], folder);
-    for (const line of expected) expect(printed).toContain(line);
-  },
-  120_000,
-);
+])('the program in %s compiles, runs and prints the expected output', async (document, expected) => {
+  const programs = programsOf(document);
+  // All are compiled. The later programs of the embedding guide run in system/embedded-api.spec.ts.
+  expect(programs).toHaveLength({ 'README.md': 2, 'docs/guides/embedding.md': 7 }[document] ?? 1);
+  const name = document.replace(/\W/g, '-');
+  for (const [index, text] of programs.entries()) writeFileSync(join(folder, `${name}-${index}.ts`), text);
+  await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
+  const { code } = transformSync(programs[0]!.replace("'troupe'", "'./troupe/index.js'"), {
+    jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
+  });
+  writeFileSync(join(folder, `${name}.mjs`), code);
+  const printed = await run(process.execPath, [`${name}.mjs`], folder);
+  for (const line of expected) expect(printed).toContain(line);
+});

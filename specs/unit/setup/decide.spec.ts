@@ -172,7 +172,6 @@ describe('a test run', () => {
       'specs/unit/a/b.spec.ts',
       'specs/system/c.spec.ts',
       'specs/sim/d.spec.ts',
-      'specs/sim/i.long.spec.ts',
       'specs/exclusive/f.spec.ts',
       'specs/kernel/g.spec.ts',
       'specs/conformance/h.spec.ts',
@@ -181,7 +180,6 @@ describe('a test run', () => {
     expect(decide('specFolders', files)).toEqual({
       conformance: ['conformance'],
       node: ['conformance', 'sim', 'unit'],
-      long: ['sim'],
       system: ['system'],
       exclusive: ['exclusive'],
       emulated: ['kernel'],

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SETUP } from './in-node.ts';
+import { LONG_TAG, SETUP } from './in-node.ts';
 
 const LOCK = JSON.stringify({ packages: { 'node_modules/typescript': { version: '1.0.0' } } });
 const TSC = 'node_modules/typescript/bin/tsc';
@@ -137,10 +137,18 @@ test('`npm run test:system` runs the conformance specs on real adapters, and the
 });
 
 test('long specs run in test:system, and not in test', async () => {
-  const showPatterns = `console.log(process.argv.filter((word) => word.startsWith('--testMatch')).join(' '));`;
-  await write({ [JEST]: showPatterns + jestStub(PASSING, 0), 'specs/sim/d.long.spec.ts': '' });
-  expect(bootstrap('test').stdout).toContain('--testMatch=**/*.spec.ts --testMatch=!**/*.long.spec.ts\n');
-  expect(bootstrap('test:system').stdout).toContain('--testMatch=**/*.long.spec.ts\nreal sim ');
+  const show = `console.log(process.env.TROUPE_SPEC_LENGTH, ...process.argv.filter((word) => word.startsWith('--testMatch')));`;
+  await write({
+    [JEST]: show + jestStub(PASSING, 0),
+    'specs/sim/d.long.spec.ts': '',
+    'specs/unit/e.spec.ts': `test('e ${LONG_TAG}', () => {});`,
+  });
+  expect(bootstrap('test').stdout).toContain(
+    'short --testMatch=**/*.spec.ts --testMatch=!**/*.long.spec.ts\n',
+  );
+  expect(bootstrap('test:system').stdout).toContain(
+    'long --testMatch=**/specs/sim/d.long.spec.ts --testMatch=**/specs/unit/e.spec.ts\nreal sim,unit ',
+  );
 });
 
 test.each(['test', 'test:system'])(

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 export const SETUP = join(__dirname, '../../../setup');
+/** A spec file that spells the tag out is expected to have a long spec. */
+export const LONG_TAG = '[long]';
 
 const CALL = `
 const [url, name, args] = JSON.parse(process.argv[1]);

@@ -106,28 +106,24 @@ test.each([
     refuse: (cluster: Cluster) => brokenWebhook(cluster, rulesFor('pods')),
     allow: removeWebhook,
   },
-])(
-  'pods that are refused with "$cause" are retried with a back-off',
-  async ({ cause, refuse, allow }) => {
-    await using cluster = await start(cause.includes('webhook'));
-    await refuse(cluster);
-    for (const workload of podWorkloads()) await cluster.create(workload);
-    await cluster.advance('500ms');
-    const first = (await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')) as {
-      lastTransitionTime: string;
-    };
-    await expectBackOff(cluster, 5);
-    expect(await reporters(cluster, 'FailedCreate', cause)).toEqual(POD_CREATORS);
-    expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toMatchObject({
-      lastTransitionTime: first.lastTransitionTime,
-    });
-    await allow(cluster);
-    await cluster.advance('30s');
-    expect(await count(cluster, 'pods')).toBe(11);
-    expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toBeUndefined();
-  },
-  60_000,
-);
+])('pods that are refused with "$cause" are retried with a back-off', async ({ cause, refuse, allow }) => {
+  await using cluster = await start(cause.includes('webhook'));
+  await refuse(cluster);
+  for (const workload of podWorkloads()) await cluster.create(workload);
+  await cluster.advance('500ms');
+  const first = (await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')) as {
+    lastTransitionTime: string;
+  };
+  await expectBackOff(cluster, 5);
+  expect(await reporters(cluster, 'FailedCreate', cause)).toEqual(POD_CREATORS);
+  expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toMatchObject({
+    lastTransitionTime: first.lastTransitionTime,
+  });
+  await allow(cluster);
+  await cluster.advance('30s');
+  expect(await count(cluster, 'pods')).toBe(11);
+  expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toBeUndefined();
+});
 
 test('a quota that admits some of the pods does not reset the back-off', async () => {
   await using cluster = await start();
@@ -135,7 +131,7 @@ test('a quota that admits some of the pods does not reset the back-off', async (
   await cluster.create(replicaSet(20));
   await expectBackOff(cluster, 1);
   expect(await count(cluster, 'pods')).toBe(4);
-}, 60_000);
+});
 
 test('invalid pods are retried with a back-off, and at once when the template is corrected', async () => {
   await using cluster = await start();
@@ -150,7 +146,7 @@ test('invalid pods are retried with a back-off, and at once when the template is
     await cluster.patch(kind, metadata.name, { spec });
   await cluster.advance('3s');
   expect(await count(cluster, 'pods')).toBe(8);
-}, 60_000);
+});
 
 test('workloads in a terminating namespace back off without recording Events', async () => {
   await using cluster = await start(true);
@@ -165,7 +161,7 @@ test('workloads in a terminating namespace back off without recording Events', a
   await expectBackOff(cluster, 5);
   const { items } = await cluster.list('events', { namespace: 'old', fieldSelector: 'reason=FailedCreate' });
   expect(items).toEqual([]);
-}, 60_000);
+});
 
 test.each([
   {
@@ -199,7 +195,6 @@ test.each([
       expect.stringMatching(/^tick-/),
     ]);
   },
-  60_000,
 );
 
 test('treats a webhook denial with code 500 as a webhook error, unlike other internal errors', () => {

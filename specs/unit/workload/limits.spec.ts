@@ -72,7 +72,6 @@ test.each([
     // One batch of 500 can complete during each message between the patch and the workload's next count.
     expect(peak).toBeLessThan(10 * 500);
   },
-  180_000,
 );
 
 test('all workloads on a host share one limit on requests in flight', async () => {

@@ -172,7 +172,7 @@ const property = fc.asyncProperty(placing, async (game) => expectRulesHold(await
 
 test('never overcommits a node, and respects anti-affinity and maxSkew', async () => {
   await fc.assert(property, { numRuns: RUNS, seed: 1 });
-}, 60_000);
+});
 
 test('the property fails if pods skip the conflict check after binding', async () => {
   const { get } = PlacedPods.prototype;
@@ -182,7 +182,7 @@ test('the property fails if pods skip the conflict check after binding', async (
   } finally {
     PlacedPods.prototype.get = get;
   }
-}, 60_000);
+});
 
 test('the property fails if nodes grant offers without checking capacity', async () => {
   const reservations = Reservations.prototype as unknown as { refusalReasons: () => readonly string[] };
@@ -193,4 +193,4 @@ test('the property fails if nodes grant offers without checking capacity', async
   } finally {
     reservations.refusalReasons = refusalReasons;
   }
-}, 60_000);
+});

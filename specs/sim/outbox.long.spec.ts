@@ -5,10 +5,6 @@ import { simulateOutbox } from './support/outbox-simulation.ts';
 const { SEED, SEEDS = 2 } = process.env;
 const seeds = SEED ? [Number(SEED)] : Array.from({ length: Number(SEEDS) }, (_, seed) => seed);
 
-test.each(seeds)(
-  'seed %d',
-  async (seed) => {
-    expect(await simulateOutbox(seed, seed % 10 === 0 ? 200 : 20)).toEqual([]);
-  },
-  120_000,
-);
+test.each(seeds)('seed %d', async (seed) => {
+  expect(await simulateOutbox(seed, seed % 10 === 0 ? 200 : 20)).toEqual([]);
+});

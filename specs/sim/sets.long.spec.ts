@@ -13,14 +13,10 @@ const PLANTED_SEEDS = 10;
 test.each([
   ['DaemonSet', DaemonSetSimulation],
   ['StatefulSet', StatefulSetSimulation],
-])(
-  'a %s stays within its limits at every revision and settles, in every seed',
-  async (_kind, FaultRun) => {
-    const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
-    for (const seed of seeds) expect([seed, await new FaultRun(seed).run()]).toEqual([seed, undefined]);
-  },
-  120_000,
-);
+])('a %s stays within its limits at every revision and settles, in every seed', async (_kind, FaultRun) => {
+  const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
+  for (const seed of seeds) expect([seed, await new FaultRun(seed).run()]).toEqual([seed, undefined]);
+});
 
 type Pods = readonly { readonly leaving: boolean }[];
 const withoutTerminating = (pods: Pods) => pods.filter(({ leaving }) => !leaving);
@@ -35,21 +31,17 @@ test.each([
   ],
   ['DaemonSet: pods count as ready before they are', DaemonSetSimulation, markedReady, /no pod is ready on/],
   ['StatefulSet: pods count as ready before they are', StatefulSetSimulation, markedReady, /are not ready/],
-])(
-  'detects the planted bug: %s',
-  async (_what, FaultRun, planted, expected) => {
-    const owner: any = FaultRun === DaemonSetSimulation ? daemon : stateful;
-    const { plan } = owner;
-    owner.plan = (before: any, observed: any, at: number) =>
-      plan(before, { ...observed, pods: planted(observed.pods) }, at);
-    let found: string | undefined;
-    try {
-      for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
-        found = await new FaultRun(seed).run();
-    } finally {
-      owner.plan = plan;
-    }
-    expect(found).toMatch(expected);
-  },
-  120_000,
-);
+])('detects the planted bug: %s', async (_what, FaultRun, planted, expected) => {
+  const owner: any = FaultRun === DaemonSetSimulation ? daemon : stateful;
+  const { plan } = owner;
+  owner.plan = (before: any, observed: any, at: number) =>
+    plan(before, { ...observed, pods: planted(observed.pods) }, at);
+  let found: string | undefined;
+  try {
+    for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
+      found = await new FaultRun(seed).run();
+  } finally {
+    owner.plan = plan;
+  }
+  expect(found).toMatch(expected);
+});

@@ -120,7 +120,6 @@ test.each(Object.keys(RULE_CHECKS))(
       });
     }
   },
-  120_000,
 );
 
 test.each(Object.keys(RULE_CHECKS))(
@@ -139,7 +138,6 @@ test.each(Object.keys(RULE_CHECKS))(
     expect(seed).toBeLessThan(SEARCHED_SEEDS);
     expect(await holds(seed)).toBe(true);
   },
-  120_000,
 );
 
 test('no node is overcommitted when there are more pods than fit', async () => {
@@ -147,7 +145,7 @@ test('no node is overcommitted when there are more pods than fit', async () => {
     const { broken } = await scheduleConcurrently(seed, podsWithRule(40, 'none', '400m'));
     expect({ seed, broken }).toEqual({ seed, broken: [] });
   }
-}, 120_000);
+});
 
 test('planted bug: a node that reserves without checking its capacity is found to be overcommitted', async () => {
   const model = AgentModel.prototype as unknown as { free: () => number };
@@ -162,4 +160,4 @@ test('planted bug: a node that reserves without checking its capacity is found t
   } finally {
     model.free = free;
   }
-}, 120_000);
+});

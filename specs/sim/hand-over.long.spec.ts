@@ -10,4 +10,4 @@ test(`graceful shard handovers keep every invariant in ${SEEDS} seeds`, async ()
     const { broken } = await runSeed({ seed, swarm: ROLLING_RESTARTS });
     if (broken) throw broken;
   }
-}, 120_000);
+});

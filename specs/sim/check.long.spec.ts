@@ -8,8 +8,6 @@ import { checkSarif } from '../../lab/reports/check-sarif.ts';
 import { app, object, service } from './support/apps.ts';
 import { check, checkConfig } from './support/check.ts';
 
-jest.setTimeout(60_000);
-
 const SHOP = readFileSync('examples/check/shop.yaml', 'utf8');
 const lineOf = (text: string): number => SHOP.split('\n').findIndex((line) => line.includes(text)) + 1;
 

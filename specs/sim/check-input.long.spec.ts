@@ -14,8 +14,6 @@ import { toYaml } from '../../schemas/manifest.ts';
 import { app, CLAIM, DISK, MOUNTED, object, template, workload } from './support/apps.ts';
 import { check } from './support/check.ts';
 
-jest.setTimeout(300_000);
-
 const root = mkdtempSync(join(tmpdir(), 'troupe-input-'));
 afterAll(() => rmSync(root, { recursive: true }));
 

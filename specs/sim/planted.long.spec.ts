@@ -20,5 +20,4 @@ test.each(PLANTED_BUGS)(
     expect(expectedViolations).toContain(invariant);
     expect((await runSeed({ seed, swarm })).broken).toBeUndefined();
   },
-  180_000,
 );

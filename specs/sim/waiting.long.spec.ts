@@ -112,7 +112,7 @@ test('freed capacity goes to the waiting pod with the highest priority', async (
       broken: [],
     });
   }
-}, 120_000);
+});
 
 test('freed capacity is used even when messages and watches are delayed', async () => {
   const rates = { ...NO_FAULTS.rates, delayed: 0.2, doubled: 0.1, lost: 0.05, lateWatch: 0.3 };
@@ -120,7 +120,7 @@ test('freed capacity is used even when messages and watches are delayed', async 
     const { idleRounds, broken } = await runWaitingPods(seed, { rates }, LATE_MS);
     expect({ seed, idleRounds, broken }).toEqual({ seed, idleRounds: 0, broken: [] });
   }
-}, 120_000);
+});
 
 async function foundWithin(seeds: number, isFound: (outcome: Outcome) => boolean): Promise<boolean> {
   for (let seed = 0; seed < seeds; seed += 1) if (isFound(await runWaitingPods(seed))) return true;
@@ -136,7 +136,7 @@ test('planted bug: detects a change that requeues no waiting pod', async () => {
   } finally {
     queue.schedulePass = schedulePass;
   }
-}, 120_000);
+});
 
 test('planted bug: detects requeueing in name order instead of priority order', async () => {
   const pods = QueuedPods.prototype;
@@ -149,4 +149,4 @@ test('planted bug: detects requeueing in name order instead of priority order', 
   } finally {
     pods.queue = queue;
   }
-}, 120_000);
+});
