@@ -2,7 +2,6 @@
 // throws on failure, and never accesses the process directly.
 
 import type { Command } from 'commander';
-import type { AnyType } from '../schemas/any.ts';
 import type { Session } from './session.ts';
 
 /** Runs the command with parsed arguments. Resolves to the exit code; undefined means 0. */
@@ -12,10 +11,10 @@ export type Action<Options> = (
   options: Options,
 ) => Promise<number> | Promise<void>;
 
-export interface CommandDefinition<Options = AnyType> {
+export interface CommandDefinition<Options = object> {
   /** Adds arguments, options and examples. */
   readonly declare: (command: Command) => void;
-  readonly run: Action<Options>;
+  run(...args: Parameters<Action<Options>>): ReturnType<Action<Options>>;
   /** The exit code for errors, given the command's arguments. Default: 1. */
   readonly errorExitCode?: (args: readonly string[]) => number;
 }

@@ -9,7 +9,7 @@ import { Session } from '../messaging/session.ts';
 import { ABORTED, sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
-import type { AnyType, UntypedObject } from '../schemas/any.ts';
+import type { UntypedObject } from '../schemas/any.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
@@ -301,16 +301,21 @@ export class Client implements AsyncDisposable {
 
   /** A typed handle on a kind: a built-in one by its plural, one from `defineKind`, or a custom resource by name. */
   resource<K extends keyof Kinds>(kind: K, options?: ResourceOptions): Resource<Kinds[K], RefOf<K>>;
+  // Untyped: `T` falls back to its constraint for a definition without types, whose objects programs read freely.
   resource<T extends UntypedObject, E>(
     kind: TypedKind<T, E>,
     options?: ResourceOptions,
   ): Resource<T, ActorRef<T, E>>;
   resource<T extends object = KubeObject>(kind: string, options?: ResourceOptions): CustomResource<T>;
-  resource(kind: string | TypedKind<AnyType, AnyType>, options?: ResourceOptions): unknown {
+  resource(
+    kind: string | TypedKind<KubeObject<unknown, unknown>, unknown>,
+    options?: ResourceOptions,
+  ): unknown {
     return new Resource(this, kind, options);
   }
 
   /** A typed handle on the actor with this ID, of a kind from `defineKind`. It need not exist. */
+  // Untyped: as for `resource`.
   actor<T extends UntypedObject, E, R>({ kind }: TypedKind<T, E, R>, id: ActorAddress): ActorRef<T, E, R> {
     return new ActorRef(this, kind, resolveActor(kind, id));
   }

@@ -3,9 +3,8 @@
 import { HEADER } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { isReply } from '../messaging/reply.ts';
-import type { UntypedObject } from '../schemas/any.ts';
 import type { Kind } from '../schemas/kind.ts';
-import type { ObjectMeta } from '../schemas/object.ts';
+import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
 import type { RawClient } from './raw-client.ts';
 import type { RequestIdOption } from './types.ts';
@@ -25,7 +24,11 @@ export type ReplyTo<Replies, Type, Otherwise> = Type extends keyof Replies
   : Otherwise;
 
 /** Events are applied in the order of the calls. Writes fail with `NO_HOST` while no service hosts the kind. */
-export class ActorRef<Own extends UntypedObject, Event, Replies = unknown> extends ObjectRef<Own> {
+export class ActorRef<
+  Own extends KubeObject<unknown, unknown>,
+  Event,
+  Replies = unknown,
+> extends ObjectRef<Own> {
   readonly #rawClient: RawClient;
   readonly #kind: Kind;
 
@@ -70,7 +73,7 @@ export class ActorRef<Own extends UntypedObject, Event, Replies = unknown> exten
 }
 
 /** A Standard Schema may fill in defaults, so `defineKind` adds its input type to the object's, without a value. */
-type SpecInputOf<Own extends UntypedObject> = Own['~specInput'] extends
+type SpecInputOf<Own extends KubeObject<unknown, unknown>> = Own['~specInput'] extends
   | { readonly type: infer Input }
   | undefined
   ? unknown extends Input

@@ -2,7 +2,6 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
-import type { UntypedObject } from '../schemas/any.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import type { Client } from './client.ts';
@@ -15,7 +14,7 @@ import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOption
 export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
 
 /** A handle on a named object, which need not exist. */
-export class ObjectRef<T extends UntypedObject> {
+export class ObjectRef<T extends KubeObject<unknown, unknown>> {
   protected readonly id: ActorId;
   readonly #client: ObjectSource;
   readonly #kindName: string;
@@ -128,7 +127,7 @@ export class ObjectRef<T extends UntypedObject> {
 
   /** Summarizes the object's state in one line, for a timeout error. */
   protected summary(object: T): string {
-    const { conditions, ...fields } = object.status ?? {};
+    const { conditions, ...fields } = (object as KubeObject).status ?? {};
     const { deletionTimestamp, finalizers = [] } = object.metadata;
     const states = (Array.isArray(conditions) ? conditions : []).map(
       (one) => `${one?.type}=${one?.status}${one?.reason ? ` (${one.reason})` : ''}`,
@@ -142,14 +141,14 @@ export class ObjectRef<T extends UntypedObject> {
   #describeWait(object: T | undefined, synced: boolean, expected: string): string {
     const absent = synced ? `there is no such ${this.#singular}` : 'no response from the cluster';
     const actual = object ? this.summary(object) : absent;
-    const phase = object ? object.status?.phase : 'none';
+    const phase = object ? (object as KubeObject).status?.phase : 'none';
     const name = (object?.metadata ?? this.id).namespace ? this.path : this.id.name;
     return `${this.#singular} ${name}: ${phase ? `phase ${phase}; ` : ''}expected ${expected}; actual: ${actual}`;
   }
 }
 
 /** A bookmark carries no object of the kind, so typed watches omit it. */
-export async function* withoutBookmarks<T extends UntypedObject>(
+export async function* withoutBookmarks<T extends KubeObject<unknown, unknown>>(
   events: AsyncIterable<WatchEvent>,
 ): AsyncIterable<WatchEvent<T>> {
   for await (const event of events) if (event.type !== 'BOOKMARK') yield event as WatchEvent<T>;

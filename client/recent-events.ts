@@ -1,8 +1,8 @@
 // The Events that explain why a wait timed out.
-import type { UntypedObject } from '../schemas/any.ts';
 import type { Event } from '../schemas/event.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { orThrow } from '../schemas/or-throw.ts';
+import type { LabelSelector } from '../schemas/references.ts';
 import { formatSelector, selectorOf } from '../schemas/selector.ts';
 import type { Client } from './client.ts';
 import { CLIENT_LIMITS } from './limits.ts';
@@ -11,9 +11,10 @@ import type { ListOptions } from './types.ts';
 /** Lines for an error message: the object's Events, and the warnings of the pods that it selects. Never rejects. */
 export async function recentEvents(
   client: Pick<Client, 'watch' | 'clock'>,
-  { metadata, spec }: UntypedObject,
+  { metadata, spec: given }: KubeObject<unknown, unknown>,
 ): Promise<string> {
   const { namespace, uid } = metadata;
+  const spec = given as { readonly template?: unknown; readonly selector?: LabelSelector } | undefined;
   const deadline = new AbortController();
   const timer = client.clock.after(CLIENT_LIMITS.eventsMs, () => deadline.abort());
   // Unlike a list, a watch stops at once when it is aborted.

@@ -2,7 +2,6 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
-import type { AnyType, UntypedObject } from '../schemas/any.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { findKind } from '../schemas/kinds.ts';
 import type { KubeObject } from '../schemas/object.ts';
@@ -11,7 +10,7 @@ import { ActorRef, type TypedKind } from './handle.ts';
 import type { Kinds, Manifest, Patch } from './kind-types.ts';
 import { ObjectRef, withoutBookmarks } from './object-ref.ts';
 import { PodRef } from './pod.ts';
-import { Rollout } from './rollout/rollout.ts';
+import { Rollout, type Workload } from './rollout/rollout.ts';
 import { type KindName, parseObjectId, qualifiedKindName } from './target.ts';
 import type {
   DeleteOptions,
@@ -35,7 +34,7 @@ export interface ResourceOptions {
 }
 
 /** An object whose kind may have the scale subresource. */
-export class ScalableRef<T extends UntypedObject> extends ObjectRef<T> {
+export class ScalableRef<T extends KubeObject<unknown, unknown>> extends ObjectRef<T> {
   /** Sets the number of replicas, or reads it without `replicas`. It does not wait for the pods. */
   readonly scale: (replicas?: number, options?: ScaleOptions) => Promise<Scale>;
 
@@ -46,7 +45,7 @@ export class ScalableRef<T extends UntypedObject> extends ObjectRef<T> {
   }
 }
 
-type SetRollout<K extends keyof Kinds> = { readonly rollout: Omit<Rollout<Kinds[K]>, 'pause' | 'resume'> };
+type SetRollout<K extends 'statefulsets' | 'daemonsets'> = { readonly rollout: Omit<Rollout<Kinds[K]>, 'pause' | 'resume'> };
 
 interface Refs {
   pods: PodRef;
@@ -76,7 +75,7 @@ export type CustomResource<T> = Resource<Stored<T>, ScalableRef<Stored<T>>>;
  * await web.scale(3);
  * await web.rollout.untilComplete({ withinMs: 30_000 });
  */
-export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = ObjectRef<T>> {
+export class Resource<T extends KubeObject<unknown, unknown>, Ref = ObjectRef<T>> {
   readonly #client: Client;
   readonly #kindArgument: string | TypedKind<T, unknown>;
   readonly #kind: KindName;
@@ -130,14 +129,14 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
     return this.#ref(name).delete(options);
   }
 
-  #ref(name: string): ObjectRef<AnyType> {
+  #ref(name: string): ObjectRef<T> {
     const id = parseObjectId(this.#kind, this.#path(name));
     if (typeof this.#kindArgument !== 'string')
       return new ActorRef(this.#client, this.#kindArgument.kind, id);
-    if (id.plural === 'pods') return new PodRef(this.#client, id);
-    const ref = new ScalableRef(this.#client, this.#kind, id);
+    if (id.plural === 'pods') return new PodRef(this.#client, id) as unknown as ObjectRef<T>;
+    const ref = new ScalableRef<T>(this.#client, this.#kind, id);
     return WITH_ROLLOUT.includes(id.plural)
-      ? Object.assign(ref, { rollout: new Rollout(this.#client, ref) })
+      ? Object.assign(ref, { rollout: new Rollout(this.#client, ref as unknown as ObjectRef<Workload>) })
       : ref;
   }
 

@@ -178,7 +178,7 @@ export interface ExecOptions extends StreamOptions {
 }
 
 /** The result of a list request. */
-export interface ObjectList<T extends KubeObject = KubeObject> {
+export interface ObjectList<T extends KubeObject<unknown, unknown> = KubeObject> {
   readonly apiVersion: string;
   readonly kind: string;
   /** `resourceVersion`: the revision of the store this list shows. */
@@ -187,7 +187,7 @@ export interface ObjectList<T extends KubeObject = KubeObject> {
 }
 
 /** A watch event. A BOOKMARK carries only the revision that the watch has reached. */
-export interface WatchEvent<T extends KubeObject = KubeObject> {
+export interface WatchEvent<T extends KubeObject<unknown, unknown> = KubeObject> {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
   readonly object: T;
 }

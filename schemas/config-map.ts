@@ -32,7 +32,7 @@ const configMap = struct(
   },
 );
 
-export const configMapKind: Kind<'configmaps'> = {
+export const configMapKind: Kind<'configmaps', ConfigMap> = {
   kind: 'ConfigMap',
   apiVersion: 'v1',
   plural: 'configmaps',

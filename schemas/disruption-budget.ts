@@ -53,7 +53,7 @@ export type BudgetSpec = t.TypeOf<typeof budgetSpec>;
 export type BudgetStatus = t.TypeOf<typeof budgetStatus>;
 export type DisruptionBudget = KubeObject<BudgetSpec, BudgetStatus>;
 
-export const disruptionBudgetKind: Kind<'poddisruptionbudgets'> = {
+export const disruptionBudgetKind: Kind<'poddisruptionbudgets', DisruptionBudget> = {
   kind: 'PodDisruptionBudget',
   apiVersion: 'policy/v1',
   plural: 'poddisruptionbudgets',

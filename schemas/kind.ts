@@ -1,5 +1,4 @@
 // The description of a kind of object. A kind is data: to add one, write such a value and list it in kinds.ts.
-import type { AnyType } from './any.ts';
 import type { Column } from './columns/column.ts';
 import type { JsonSchema } from './custom/json-schema.ts';
 import type { PrinterColumn } from './custom/printer-columns.ts';
@@ -7,7 +6,9 @@ import type { Findings } from './findings.ts';
 import type { KubeObject } from './object.ts';
 import type { Shape } from './shape.ts';
 
-export interface Kind<Plural extends string = string> {
+/** `Own` is the type of the objects that the hooks receive. */
+// biome-ignore lint/suspicious/noExplicitAny: a program's own `Kind` may read any field in its hooks.
+export interface Kind<Plural extends string = string, Own = any> {
   readonly kind: string;
   readonly apiVersion: string;
   /** Names the kind in keys and subjects. For a custom kind it includes the group: `orders_example_dev`. */
@@ -21,9 +22,9 @@ export interface Kind<Plural extends string = string> {
   readonly namespaced: boolean;
   /** `all` puts the kind into `get all`. */
   readonly categories: readonly string[];
-  readonly codec: Shape<AnyType>;
+  readonly codec: Shape<Own>;
   /** The columns of `get`. Default: `printerColumns`, or name and age. */
-  readonly columns?: readonly Column[];
+  readonly columns?: readonly Column<Own>[];
   readonly printerColumns?: readonly PrinterColumn[];
   /** Default: a subresource. `inline`: an ordinary field, written with the rest of the object. */
   // COMPAT(0.2.0): `writable` is the same as the default.
@@ -43,7 +44,7 @@ export interface Kind<Plural extends string = string> {
   /** The served versions, the preferred one first. Each further version of a built-in kind sets `resource`. */
   readonly versions?: readonly Kind[];
   /** Converts an object of another version to this one. Default: only `apiVersion` changes. */
-  readonly convert?: (object: AnyType) => KubeObject;
+  readonly convert?: (object: Own) => KubeObject;
   /** Set by a host when a webhook converts the versions. `convert` then returns its object unchanged. */
   readonly convertAll?: ConvertAll;
   /** Applies the current schema of this version to a stored object. Returns the same object if nothing changes. */
@@ -64,17 +65,17 @@ export interface Kind<Plural extends string = string> {
   /** A user's kind whose IDs never start with a namespace: `a/b` is one ID. */
   readonly hasOpaqueIds?: true;
   /** Sets defaults in place, in the caller's decoded copy. */
-  readonly defaults?: (object: AnyType) => AnyType;
+  readonly defaults?: (object: Own) => Own;
   /** Reports values that are not allowed. Runs on decoded objects with defaults. An update passes `stored`. */
-  readonly rules?: (object: AnyType, findings: Findings, stored?: KubeObject) => void;
+  readonly rules?: (object: Own, findings: Findings, stored?: KubeObject) => void;
   /** Paths whose values never appear in errors, dead letters or Events. */
   readonly confidential?: readonly string[];
   /** Returns the object in a form that is safe to log; the input may be unvalidated. For confidential kinds. */
   readonly redact?: (object: KubeObject) => KubeObject;
   /** Carries over or drops fields of the stored object before an update is decoded. `wanted` is unvalidated. */
-  readonly prepareUpdate?: (before: AnyType, wanted: AnyType) => KubeObject;
+  readonly prepareUpdate?: (before: Own, wanted: Own) => KubeObject;
   /** Reports changes that are not allowed. */
-  readonly updateRules?: (before: AnyType, after: AnyType, findings: Findings) => void;
+  readonly updateRules?: (before: Own, after: Own, findings: Findings) => void;
 }
 
 export type ConvertAll = (objects: readonly KubeObject[]) => Promise<KubeObject[]>;

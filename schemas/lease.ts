@@ -24,7 +24,7 @@ const leaseSpec = struct(
 
 export type Lease = KubeObject<t.TypeOf<typeof leaseSpec>>;
 
-export const leaseKind: Kind<'leases'> = {
+export const leaseKind: Kind<'leases', Lease> = {
   kind: 'Lease',
   apiVersion: 'coordination.k8s.io/v1',
   plural: 'leases',

@@ -40,7 +40,7 @@ const ORDER = [
   ['default', 'default', 'default', 'max', 'max'],
 ] as const;
 
-export const limitRangeKind: Kind<'limitranges'> = {
+export const limitRangeKind: Kind<'limitranges', LimitRange> = {
   kind: 'LimitRange',
   apiVersion: 'v1',
   plural: 'limitranges',

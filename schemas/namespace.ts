@@ -38,7 +38,7 @@ export const NAME_LABEL = 'kubernetes.io/metadata.name';
 /** The finalizer that keeps a namespace until its objects are deleted. */
 export const CONTENT_FINALIZER = 'kubernetes';
 
-export const namespaceKind: Kind<'namespaces'> = {
+export const namespaceKind: Kind<'namespaces', Namespace> = {
   kind: 'Namespace',
   apiVersion: 'v1',
   plural: 'namespaces',

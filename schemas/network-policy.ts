@@ -62,7 +62,7 @@ export type PolicyPort = t.TypeOf<typeof port>;
 export type PolicyPeer = t.TypeOf<typeof peer>;
 export type NetworkPolicy = KubeObject<t.TypeOf<typeof policySpec>, never>;
 
-export const networkPolicyKind: Kind<'networkpolicies'> = {
+export const networkPolicyKind: Kind<'networkpolicies', NetworkPolicy> = {
   kind: 'NetworkPolicy',
   apiVersion: 'networking.k8s.io/v1',
   plural: 'networkpolicies',

@@ -111,7 +111,7 @@ export type NodeStatus = t.TypeOf<typeof nodeStatus>;
 export type NodeCondition = t.TypeOf<typeof nodeCondition>;
 export type Node = KubeObject<NodeSpec, NodeStatus>;
 
-export const nodeKind: Kind<'nodes'> = {
+export const nodeKind: Kind<'nodes', Node> = {
   kind: 'Node',
   apiVersion: 'v1',
   plural: 'nodes',

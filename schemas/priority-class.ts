@@ -53,7 +53,7 @@ const priorityClass = struct(
   },
 );
 
-export const priorityClassKind: Kind<'priorityclasses'> = {
+export const priorityClassKind: Kind<'priorityclasses', PriorityClass> = {
   kind: 'PriorityClass',
   apiVersion: PRIORITY_API_VERSION,
   plural: 'priorityclasses',

@@ -79,7 +79,7 @@ function usageColumn(header: string, isLimit: boolean): Column {
   return { header, cell };
 }
 
-export const resourceQuotaKind: Kind<'resourcequotas'> = {
+export const resourceQuotaKind: Kind<'resourcequotas', ResourceQuota> = {
   kind: 'ResourceQuota',
   apiVersion: 'v1',
   plural: 'resourcequotas',

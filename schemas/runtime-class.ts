@@ -38,7 +38,7 @@ export interface RuntimeClass extends KubeObject {
   readonly scheduling?: t.TypeOf<typeof scheduling>;
 }
 
-export const runtimeClassKind: Kind<'runtimeclasses'> = {
+export const runtimeClassKind: Kind<'runtimeclasses', RuntimeClass> = {
   kind: 'RuntimeClass',
   apiVersion: 'node.k8s.io/v1',
   plural: 'runtimeclasses',

@@ -43,7 +43,7 @@ const secret = struct(
   },
 );
 
-export const secretKind: Kind<'secrets'> = {
+export const secretKind: Kind<'secrets', Secret> = {
   kind: 'Secret',
   apiVersion: 'v1',
   plural: 'secrets',

@@ -3,7 +3,6 @@
 // never throws.
 
 import * as E from 'fp-ts/lib/Either.js';
-import type { Untyped } from './any.ts';
 import { TroupeError } from './errors.ts';
 import { causesText, Findings } from './findings.ts';
 import { labelValueErrors, qualifiedNameErrors } from './names.ts';
@@ -167,7 +166,9 @@ export function labelSelectorIn({
   spec,
 }: {
   kind?: string;
-  spec?: Record<string, Untyped>;
+  spec?: { readonly selector?: unknown };
 }): LabelSelector | undefined {
-  return kind === 'ReplicationController' ? { matchLabels: spec?.selector } : spec?.selector;
+  return (kind === 'ReplicationController' ? { matchLabels: spec?.selector } : spec?.selector) as
+    | LabelSelector
+    | undefined;
 }

@@ -36,7 +36,7 @@ const serviceAccount = struct(
   },
 );
 
-export const serviceAccountKind: Kind<'serviceaccounts'> = {
+export const serviceAccountKind: Kind<'serviceaccounts', ServiceAccount> = {
   kind: 'ServiceAccount',
   apiVersion: 'v1',
   plural: 'serviceaccounts',

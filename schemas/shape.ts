@@ -4,7 +4,6 @@
 // modifies its input. Each shape is a full io-ts Type, so it can be used inside any other codec.
 
 import * as t from 'io-ts';
-import type { AnyType } from './any.ts';
 import { child, Findings } from './findings.ts';
 import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
 
@@ -48,7 +47,11 @@ export class Shape<A> extends t.Type<A, A, unknown> {
   }
 }
 
-export type AnyShape = Shape<AnyType>;
+/** A shape of any type. `Shape<unknown>` would not match the others, because a codec also takes its type as input. */
+export interface AnyShape
+  extends t.Mixed,
+    Pick<Shape<unknown>, '_tag' | 'read' | 'zero' | 'defaultsToZero'> {}
+
 export type Fields = Readonly<Record<string, AnyShape>>;
 type Flat<T> = { [K in keyof T]: T[K] };
 type StructOf<R extends Fields, O extends Fields> = Flat<

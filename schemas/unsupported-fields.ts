@@ -1,11 +1,10 @@
 // Fields that the API stores but Troupe does not honour. Decoding one that is set adds a warning to the response.
 // specs/unit/schemas/unsupported-fields.spec.ts fails for a field that is neither listed here nor read anywhere.
-import type { AnyType } from './any.ts';
 
 export interface Unsupported {
   readonly warning: string;
   /** Whether this decoded value uses the unsupported feature. */
-  readonly isUsed: (value: AnyType) => boolean;
+  readonly isUsed: (value: unknown) => boolean;
 }
 
 const isSet = (value: unknown): boolean =>
@@ -75,7 +74,7 @@ export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string,
   ValidatingAdmissionPolicyBindingSpec: {
     validationActions: unsupported(
       'the audit log has no admission annotations, so Audit has no effect',
-      (actions: string[]) => actions.includes('Audit'),
+      (actions) => (actions as string[]).includes('Audit'),
     ),
   },
   NodeSpec: { configSource: IGNORED, externalID: IGNORED },

@@ -1,11 +1,10 @@
 // Connects the `authorizer` variable of policies and match conditions to the RBAC objects in the host's view.
 import { isAdministrator } from '../../schemas/access/user.ts';
-import type { Untyped } from '../../schemas/any.ts';
 import type { Check } from '../../schemas/custom/cel/authorizer.ts';
 import { grantFor, type PolicyHost } from '../access/authorizer.ts';
+import type { ReviewAttributes } from './webhooks/review.ts';
 
-/** `review` is the request of an AdmissionReview. */
-export function authorizerFor({ view }: PolicyHost, review: Untyped): Check {
+export function authorizerFor({ view }: PolicyHost, review: ReviewAttributes): Check {
   const { userInfo, requestResource, requestSubResource, namespace, name } = review;
   const { group, resource } = requestResource;
   return {

@@ -1,6 +1,5 @@
 // Rejects a workload that has more replicas than the cluster allows. An existing workload over the limit can still be
 // updated, scaled down and deleted.
-import type { Untyped } from '../../schemas/any.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { Admission } from '../resources/index.ts';
@@ -9,7 +8,9 @@ import type { Admission } from '../resources/index.ts';
 export function limitReplicas(path = 'spec.replicas'): Admission {
   const steps = path.split('.');
   const countIn = (object: unknown): number =>
-    steps.reduce((value: Untyped, step) => value?.[step], object) ?? 0;
+    (steps.reduce((value, step) => (value as Record<string, unknown> | undefined)?.[step], object) as
+      | number
+      | undefined) ?? 0;
   return {
     validate({ kind, oldObject: before, object: after }, { limits: { maxReplicas } }) {
       const count = countIn(after);

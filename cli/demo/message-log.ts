@@ -4,7 +4,9 @@
 import { decode, HEADER } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Message } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
-import type { Untyped } from '../../schemas/any.ts';
+import type { ObjectMeta } from '../../schemas/object.ts';
+import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import type { PodStatus } from '../../schemas/pod/pod-status.ts';
 
 export interface MessageSummary {
   readonly atMs: number;
@@ -90,7 +92,15 @@ export function summarizeMessage(message: Message, pod: Pod): Omit<MessageSummar
   }
 }
 
-type Body = Record<string, Untyped>;
+/** The fields that the log shows, of the requests to nodes and the events for actors. */
+interface Body {
+  readonly type?: string;
+  readonly name?: string;
+  readonly pod?: { readonly metadata?: ObjectMeta; readonly spec?: PodSpec };
+  readonly graceSeconds?: number;
+  readonly status?: PodStatus;
+  readonly gone?: boolean;
+}
 
 function bodyOf(message: Message): Body {
   try {
@@ -118,7 +128,7 @@ function nodeRequestText(verb: string, body: Body): string {
     case 'offer':
       return 'reserve resources';
     case 'run':
-      return `run: ${(body.pod?.spec?.containers ?? []).map(({ image }: Body) => image).join(', ')}`;
+      return `run: ${(body.pod?.spec?.containers ?? []).map(({ image }) => image).join(', ')}`;
     case 'stop':
       return `terminate within ${body.graceSeconds} s`;
     default:
@@ -129,7 +139,7 @@ function nodeRequestText(verb: string, body: Body): string {
 function actorMessageText(body: Body): string {
   if (body.type !== 'node.reported') return String(body.type ?? 'a message');
   const { phase, podIP, containerStatuses = [] } = body.status ?? {};
-  const reasons = containerStatuses.map(({ state }: Body) => state?.waiting?.reason).filter(Boolean);
+  const reasons = containerStatuses.map(({ state }) => state?.waiting?.reason).filter(Boolean);
   const details = [body.gone ? 'removed' : phase, podIP, ...reasons].filter(Boolean);
   return `it is ${details.join(', ')}`;
 }

@@ -1,5 +1,6 @@
 // The operations of `kubectl rollout` on a Deployment, StatefulSet or DaemonSet.
-import type { UntypedObject } from '../../schemas/any.ts';
+
+import type { KubeObject } from '../../schemas/object.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import { RESTARTED } from '../../schemas/workload/well-known-keys.ts';
 import type { Client } from '../client.ts';
@@ -12,7 +13,9 @@ import { rolloutProgress } from './progress.ts';
 import { findRollbackTarget, listRevisions } from './revisions.ts';
 import { rolledBack } from './undo.ts';
 
-export class Rollout<T extends UntypedObject> {
+export type Workload = KubeObject<{ readonly template?: PodTemplate; readonly paused?: boolean }>;
+
+export class Rollout<T extends Workload> {
   readonly #client: Client;
   readonly #workload: ObjectRef<T>;
 
@@ -41,7 +44,7 @@ export class Rollout<T extends UntypedObject> {
   async restart(): Promise<T> {
     const { spec } = await this.#unpaused();
     // The template must change even if the clock has not moved since the last restart.
-    const lastMs = Date.parse(spec.template.metadata?.annotations?.[RESTARTED]) || 0;
+    const lastMs = Date.parse(spec!.template!.metadata?.annotations?.[RESTARTED] as string) || 0;
     const time = new Date(Math.max(this.#client.clock.now(), lastMs + 1)).toISOString();
     return this.#patchSpec({ template: { metadata: { annotations: { [RESTARTED]: time } } } });
   }
@@ -70,7 +73,7 @@ export class Rollout<T extends UntypedObject> {
 
   async #unpaused(): Promise<T> {
     const workload = await this.#workload.get();
-    if (!workload.spec.paused) return workload;
+    if (!workload.spec!.paused) return workload;
     throw new RolloutError(`deployment "${workload.metadata.name}" is paused: resume its rollout first`);
   }
 }

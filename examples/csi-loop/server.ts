@@ -1,10 +1,10 @@
 // Serves gRPC on a Unix socket. Each handler returns a response or throws, and errors become gRPC status codes.
 import { rmSync } from 'node:fs';
 import { Server, ServerCredentials, type ServiceDefinition, status } from '@grpc/grpc-js';
+import type { Wire } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
-// biome-ignore lint/suspicious/noExplicitAny: gRPC messages take their shape from the .proto file at run time.
-export type Message = Record<string, any>;
+export type Message = Wire;
 export type RpcHandlers = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;
 
 /** `services`: pairs of a gRPC service definition and its handlers. */

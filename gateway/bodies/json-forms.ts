@@ -1,8 +1,12 @@
 // Converts the protobuf messages that have a special JSON form, such as Time, Quantity and IntOrString.
-import type { Untyped } from '../../schemas/any.ts';
 import { preciseTimestamp, timestamp } from '../../schemas/time.ts';
 
-type Values = Readonly<Record<string, Untyped>>;
+/** The decoded fields of a message. Those of a time are numbers. */
+interface Values {
+  readonly seconds?: number;
+  readonly nanos?: number;
+  readonly [field: string]: unknown;
+}
 
 /** The range of RFC 3339, in Unix seconds: from the start of year 1 to the start of year 10000. */
 const YEARS = { from: -62_135_596_800, to: 253_402_300_800 };

@@ -2,7 +2,6 @@
 // kubectl reads it only before it reports an unknown kind, and fails without it.
 
 import type { Discovery } from '../../client/discovery.ts';
-import type { Untyped } from '../../schemas/any.ts';
 import { fieldSchema, type JsonSchema, PRESERVE } from '../../schemas/custom/json-schema.ts';
 import { type Kind, type KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
@@ -88,8 +87,20 @@ function toV2Schema(schema: JsonSchema): JsonSchema {
   };
 }
 
+/** The keywords of v3 that v2 lacks. Every value of the document is tested for them. */
+interface V3Node {
+  readonly oneOf?: unknown;
+  readonly allOf?: unknown;
+  readonly in?: string;
+  readonly schema?: object;
+  readonly content?: Readonly<Record<string, object>>;
+  readonly requestBody?: object;
+  /** Present with `requestBody`. */
+  readonly parameters: readonly object[];
+}
+
 /** Rewrites one node that has a different syntax in v2. */
-function toV2Node(node: Untyped): unknown {
+function toV2Node(node: V3Node | null | undefined): unknown {
   if (Array.isArray(node?.oneOf)) return { ...node, oneOf: undefined, type: 'string' };
   if (Array.isArray(node?.allOf)) return { ...node, allOf: undefined, ...node.allOf[0] };
   if (node?.in === 'query' || node?.in === 'path') return { ...node, schema: undefined, ...node.schema };

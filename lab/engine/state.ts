@@ -3,7 +3,7 @@
 import type { TypedKind } from '../../client/handle.ts';
 import type { Kinds } from '../../client/kind-types.ts';
 import { kindNamed } from '../../client/target.ts';
-import type { AnyType, UntypedObject } from '../../schemas/any.ts';
+import type { UntypedObject } from '../../schemas/any.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -20,7 +20,7 @@ export interface StateFilter {
   readonly selector?: string;
 }
 
-type KindRef = string | TypedKind<AnyType, AnyType>;
+type KindRef = string | TypedKind<unknown, unknown>;
 
 /** The cluster at one instant. Do not change the objects. Names are `namespace/name`, or `name` in `default`. */
 export class ClusterState {
@@ -43,7 +43,8 @@ export class ClusterState {
   }
 
   list<K extends keyof Kinds>(kind: K, filter?: StateFilter): Kinds[K][];
-  list<T>(kind: TypedKind<T, AnyType>, filter?: StateFilter): T[];
+  list<T>(kind: TypedKind<T, unknown>, filter?: StateFilter): T[];
+  // Untyped: an invariant may read any field of a kind that it names by a string.
   list<T = UntypedObject>(kind: string, filter?: StateFilter): T[];
   list(kind: KindRef, { namespace, selector = '' }: StateFilter = {}): unknown[] {
     const labels = orThrow(parseSelector(selector));
@@ -56,7 +57,8 @@ export class ClusterState {
   }
 
   get<K extends keyof Kinds>(kind: K, name: string): Kinds[K] | undefined;
-  get<T>(kind: TypedKind<T, AnyType>, name: string): T | undefined;
+  get<T>(kind: TypedKind<T, unknown>, name: string): T | undefined;
+  // Untyped: as for `list`.
   get<T = UntypedObject>(kind: string, name: string): T | undefined;
   get(kind: KindRef, name: string): unknown {
     return this.#stored(kind, name)?.object;

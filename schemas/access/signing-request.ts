@@ -55,7 +55,7 @@ const requestStatus = struct(
 
 export type SigningRequest = KubeObject<t.TypeOf<typeof requestSpec>, t.TypeOf<typeof requestStatus>>;
 
-export const signingRequestKind: Kind<'certificatesigningrequests'> = {
+export const signingRequestKind: Kind<'certificatesigningrequests', SigningRequest> = {
   kind: 'CertificateSigningRequest',
   apiVersion: API_VERSION,
   plural: 'certificatesigningrequests',

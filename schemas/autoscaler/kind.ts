@@ -18,7 +18,10 @@ import { toV2, versionOne } from './v1.ts';
 
 const SHOWN_METRICS = 2;
 
-const column = (header: string, cell: (object: HorizontalPodAutoscaler) => unknown): Column => ({
+const column = (
+  header: string,
+  cell: (object: HorizontalPodAutoscaler) => unknown,
+): Column<HorizontalPodAutoscaler> => ({
   header,
   cell: (object) => String(cell(object)),
 });

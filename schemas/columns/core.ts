@@ -21,6 +21,7 @@ import {
   sliceAddresses,
   slicePorts,
 } from './services.ts';
+import type { Endpoints } from '../service/endpoints.ts';
 
 const NONE = '<none>';
 export const POD_COLUMNS: readonly Column[] = [
@@ -135,7 +136,7 @@ export const SERVICE_COLUMNS: readonly Column[] = [
   { header: 'Selector', wide: true, cell: serviceSelectorText },
 ];
 
-export const ENDPOINTS_COLUMNS: readonly Column[] = [
+export const ENDPOINTS_COLUMNS: readonly Column<Endpoints>[] = [
   name,
   { header: 'Endpoints', cell: (object) => endpointsText(object) },
   age,

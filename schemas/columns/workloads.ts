@@ -26,7 +26,7 @@ const TEMPLATE: readonly Column[] = [
   {
     header: 'Containers',
     wide: true,
-    cell: (object) =>
+    cell: (object: Parameters<typeof containersOf>[0]) =>
       containersOf(object)
         .map(({ name }) => name)
         .join(),
@@ -34,7 +34,7 @@ const TEMPLATE: readonly Column[] = [
   {
     header: 'Images',
     wide: true,
-    cell: (object) =>
+    cell: (object: Parameters<typeof containersOf>[0]) =>
       containersOf(object)
         .map(({ image = '' }) => image)
         .join(),

@@ -1,7 +1,6 @@
 // Compiles and runs CEL expressions, and charges both to the running budget.
 
 import type { CelEnv, CelValue } from '@bufbuild/cel';
-import type { Untyped } from '../any.ts';
 import { isPlainObject } from '../shape.ts';
 import { charge, VALUE_COST, withoutCharge } from './budget.ts';
 import { addressFunctions } from './cel/addresses.ts';
@@ -22,7 +21,7 @@ import { opaqueTypes, optional } from './cel/opaque.ts';
 import { optionalFunctions } from './cel/optionals.ts';
 import { quantityFunctions } from './cel/quantities.ts';
 import { stringFunctions } from './cel/strings.ts';
-import { call, constant, type Expr, expansionOf, withOptionalsMarked } from './cel/syntax.ts';
+import { call, constant, type Expr, expansionOf, type Loop, withOptionalsMarked } from './cel/syntax.ts';
 import { urlFunctions } from './cel/urls.ts';
 import { versionFunctions } from './cel/versions.ts';
 import { fieldSchema, type JsonSchema, PRESERVE, RESOURCE_FIELDS } from './json-schema.ts';
@@ -220,7 +219,7 @@ class Analysis {
     return name === '@optional' ? first : undefined;
   }
 
-  private loop(loop: Untyped, scope: Scope): void {
+  private loop(loop: Loop, scope: Scope): void {
     const items = this.visit(loop.iterRange, scope)?.items;
     const isBinding = loop.accuVar !== '@result';
     if (isBinding) this.visit(loop.accuInit, scope);

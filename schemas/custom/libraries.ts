@@ -1,7 +1,12 @@
 // The libraries that validate custom resources, loaded on first use.
 import { createRequire } from 'node:module';
 import type { Ajv, Options } from 'ajv';
-import type { Untyped } from '../any.ts';
+
+/** The operation codes of a compiled pattern. */
+interface Re2Instructions
+  extends Record<'MATCH' | 'ALT' | 'ALT_MATCH' | 'NOP' | 'CAPTURE' | 'EMPTY_WIDTH', number> {
+  isRuneOp(op: number): boolean;
+}
 
 export interface Libraries {
   readonly cel: typeof import('@bufbuild/cel');
@@ -13,7 +18,10 @@ export interface Libraries {
   /** The number of instructions that a pattern would compile to. Throws for bad syntax. */
   readonly programSize: (pattern: string) => number;
   /** The kinds of instructions, and the test for the assertions that hold between two characters. */
-  readonly re2Machine: { readonly Inst: Untyped; emptyOpContext(before: number, after: number): number };
+  readonly re2Machine: {
+    readonly Inst: Re2Instructions;
+    emptyOpContext(before: number, after: number): number;
+  };
   readonly newAjv: (matches: (pattern: string, text: string) => boolean) => Ajv;
 }
 

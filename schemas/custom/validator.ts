@@ -2,7 +2,6 @@
 // at a time, compiled on first use: compiling a whole operator's schema at once would block the host for seconds.
 
 import type { Ajv, ValidateFunction } from 'ajv';
-import type { Untyped } from '../any.ts';
 import { child, type Findings } from '../findings.ts';
 import { isPlainObject } from '../shape.ts';
 import { CostError, charge, VALUE_COST, withoutCharge } from './budget.ts';
@@ -203,9 +202,13 @@ function chargeKeywords(value: unknown, schema: JsonSchema, isBranch = false): v
   }
 }
 
-function identityOf(item: Untyped, list: JsonSchema): string {
+function identityOf(item: unknown, list: JsonSchema): string {
   const keys = list['x-kubernetes-list-map-keys'];
-  const identity = JSON.stringify(keys ? Object.fromEntries(keys.map((key) => [key, item?.[key]])) : item);
+  const identity = JSON.stringify(
+    keys
+      ? Object.fromEntries(keys.map((key) => [key, (item as Record<string, unknown> | null)?.[key]]))
+      : item,
+  );
   charge(VALUE_COST * (1 + (keys?.length ?? 0)) + (identity?.length ?? 0) / 2);
   return identity;
 }

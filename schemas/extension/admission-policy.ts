@@ -104,7 +104,7 @@ export type AdmissionPolicyBinding = KubeObject<t.TypeOf<typeof bindingSpec>>;
 
 const SHARED = { apiVersion: API_VERSION, shortNames: [], namespaced: false, categories: ['api-extensions'] };
 
-export const admissionPolicyKind: Kind<'validatingadmissionpolicies'> = {
+export const admissionPolicyKind: Kind<'validatingadmissionpolicies', AdmissionPolicy> = {
   ...SHARED,
   kind: 'ValidatingAdmissionPolicy',
   plural: 'validatingadmissionpolicies',
@@ -112,8 +112,8 @@ export const admissionPolicyKind: Kind<'validatingadmissionpolicies'> = {
   statusMetadata: [],
   columns: [
     name,
-    { header: 'Validations', cell: ({ spec }) => String(spec.validations?.length ?? 0) },
-    { header: 'ParamKind', cell: ({ spec }) => spec.paramKind?.kind ?? '<unset>' },
+    { header: 'Validations', cell: ({ spec }) => String(spec!.validations?.length ?? 0) },
+    { header: 'ParamKind', cell: ({ spec }) => spec!.paramKind?.kind ?? '<unset>' },
     age,
   ],
   codec: meta(
@@ -128,7 +128,7 @@ export const admissionPolicyKind: Kind<'validatingadmissionpolicies'> = {
   rules: checkPolicy,
 };
 
-export const admissionPolicyBindingKind: Kind<'validatingadmissionpolicybindings'> = {
+export const admissionPolicyBindingKind: Kind<'validatingadmissionpolicybindings', AdmissionPolicyBinding> = {
   ...SHARED,
   kind: 'ValidatingAdmissionPolicyBinding',
   plural: 'validatingadmissionpolicybindings',
@@ -136,10 +136,10 @@ export const admissionPolicyBindingKind: Kind<'validatingadmissionpolicybindings
   status: 'none',
   columns: [
     name,
-    { header: 'PolicyName', cell: ({ spec }) => spec.policyName },
+    { header: 'PolicyName', cell: ({ spec }) => spec!.policyName },
     {
       header: 'ParamRef',
-      cell: ({ spec }) => spec.paramRef?.name ?? (spec.paramRef ? '<selector>' : '<unset>'),
+      cell: ({ spec }) => spec!.paramRef?.name ?? (spec!.paramRef ? '<selector>' : '<unset>'),
     },
     age,
   ],

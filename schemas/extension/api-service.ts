@@ -44,7 +44,7 @@ const MAX_PRIORITY = [
   ['versionPriority', 1_000],
 ] as const;
 
-export const apiServiceKind: Kind<'apiservices'> = {
+export const apiServiceKind: Kind<'apiservices', APIService> = {
   kind: 'APIService',
   apiVersion: 'apiregistration.k8s.io/v1',
   plural: 'apiservices',

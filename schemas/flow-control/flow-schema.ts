@@ -23,7 +23,7 @@ import {
 const VERBS = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'proxy', 'update', 'watch'];
 const SUBJECT_FIELDS = { ServiceAccount: 'serviceAccount', User: 'user', Group: 'group' } as const;
 
-export const flowSchemaKind: Kind<'flowschemas'> = {
+export const flowSchemaKind: Kind<'flowschemas', FlowSchema> = {
   kind: 'FlowSchema',
   apiVersion: FLOW_CONTROL_API_VERSION,
   plural: 'flowschemas',

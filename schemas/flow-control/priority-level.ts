@@ -24,7 +24,7 @@ const queuingColumn = (header: string, field: keyof Queuing) => ({
   cell: ({ spec }: PriorityLevel) => String(spec!.limited?.limitResponse.queuing?.[field] ?? '<none>'),
 });
 
-export const priorityLevelKind: Kind<'prioritylevelconfigurations'> = {
+export const priorityLevelKind: Kind<'prioritylevelconfigurations', PriorityLevel> = {
   kind: 'PriorityLevelConfiguration',
   apiVersion: FLOW_CONTROL_API_VERSION,
   plural: 'prioritylevelconfigurations',

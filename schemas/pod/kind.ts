@@ -18,7 +18,7 @@ export function podSpecOf({ spec }: Pick<Pod, 'spec'>): PodSpec {
   return spec ?? { containers: [] };
 }
 
-export const podKind: Kind<'pods'> = {
+export const podKind: Kind<'pods', Pod> = {
   kind: 'Pod',
   apiVersion: 'v1',
   plural: 'pods',

@@ -95,7 +95,7 @@ const endpointSlice = struct(
   { ports: meta(list(slicePort), { description: 'Ports exposed by every endpoint.', listType: 'atomic' }) },
 );
 
-export const endpointSliceKind: Kind<'endpointslices'> = {
+export const endpointSliceKind: Kind<'endpointslices', EndpointSlice> = {
   kind: 'EndpointSlice',
   apiVersion: 'discovery.k8s.io/v1',
   plural: 'endpointslices',

@@ -69,7 +69,7 @@ const endpoints = struct(
   },
 );
 
-export const endpointsKind: Kind<'endpoints'> = {
+export const endpointsKind: Kind<'endpoints', Endpoints> = {
   kind: 'Endpoints',
   apiVersion: 'v1',
   plural: 'endpoints',

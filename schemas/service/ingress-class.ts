@@ -20,7 +20,7 @@ const classSpec = struct(
 
 export type IngressClass = KubeObject<t.TypeOf<typeof classSpec>>;
 
-export const ingressClassKind: Kind<'ingressclasses'> = {
+export const ingressClassKind: Kind<'ingressclasses', IngressClass> = {
   kind: 'IngressClass',
   apiVersion: 'networking.k8s.io/v1',
   plural: 'ingressclasses',

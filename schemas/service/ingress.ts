@@ -62,7 +62,7 @@ export type Ingress = KubeObject<t.TypeOf<typeof ingressSpec>, t.TypeOf<typeof i
 const SHOWN_HOSTS = 3;
 const NOT_DNS = 'must be a DNS name, not an IP address';
 
-export const ingressKind: Kind<'ingresses'> = {
+export const ingressKind: Kind<'ingresses', Ingress> = {
   kind: 'Ingress',
   apiVersion: 'networking.k8s.io/v1',
   plural: 'ingresses',

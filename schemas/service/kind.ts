@@ -13,7 +13,7 @@ import { checkServiceUpdate } from './update-rules.ts';
 
 export type Service = KubeObject<ServiceSpec, ServiceStatus>;
 
-export const serviceKind: Kind<'services'> = {
+export const serviceKind: Kind<'services', Service> = {
   kind: 'Service',
   apiVersion: 'v1',
   plural: 'services',

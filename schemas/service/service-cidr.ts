@@ -45,7 +45,7 @@ const addressSpec = struct(
 export type ServiceCIDR = KubeObject<t.TypeOf<typeof cidrSpec>, t.TypeOf<typeof cidrStatus>>;
 export type IPAddress = KubeObject<t.TypeOf<typeof addressSpec>>;
 
-export const serviceCidrKind: Kind<'servicecidrs'> = {
+export const serviceCidrKind: Kind<'servicecidrs', ServiceCIDR> = {
   kind: 'ServiceCIDR',
   apiVersion: API_VERSION,
   plural: 'servicecidrs',
@@ -75,7 +75,7 @@ export const serviceCidrKind: Kind<'servicecidrs'> = {
   },
 };
 
-export const ipAddressKind: Kind<'ipaddresses'> = {
+export const ipAddressKind: Kind<'ipaddresses', IPAddress> = {
   kind: 'IPAddress',
   apiVersion: API_VERSION,
   plural: 'ipaddresses',

@@ -41,7 +41,7 @@ export const claimStatus = struct(
 export type ClaimStatus = t.TypeOf<typeof claimStatus>;
 export type VolumeClaim = KubeObject<ClaimSpec, ClaimStatus>;
 
-export const claimKind: Kind<'persistentvolumeclaims'> = {
+export const claimKind: Kind<'persistentvolumeclaims', VolumeClaim> = {
   kind: 'PersistentVolumeClaim',
   apiVersion: 'v1',
   plural: 'persistentvolumeclaims',

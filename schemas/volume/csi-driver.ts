@@ -51,7 +51,7 @@ const driverSpec = struct(
 export type CsiDriverSpec = t.TypeOf<typeof driverSpec>;
 export type CsiDriverObject = KubeObject<CsiDriverSpec>;
 
-export const csiDriverKind: Kind<'csidrivers'> = {
+export const csiDriverKind: Kind<'csidrivers', CsiDriverObject> = {
   kind: 'CSIDriver',
   apiVersion: STORAGE_API,
   plural: 'csidrivers',

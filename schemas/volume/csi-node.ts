@@ -45,7 +45,7 @@ const nodeSpec = struct(
 export type CsiNodeDriver = t.TypeOf<typeof nodeDriver>;
 export type CsiNode = KubeObject<t.TypeOf<typeof nodeSpec>>;
 
-export const csiNodeKind: Kind<'csinodes'> = {
+export const csiNodeKind: Kind<'csinodes', CsiNode> = {
   kind: 'CSINode',
   apiVersion: STORAGE_API,
   plural: 'csinodes',

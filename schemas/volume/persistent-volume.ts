@@ -93,7 +93,7 @@ export type VolumeSpec = t.TypeOf<typeof volumeSpec>;
 export type VolumeStatus = t.TypeOf<typeof volumeStatus>;
 export type PersistentVolume = KubeObject<VolumeSpec, VolumeStatus>;
 
-export const volumeKind: Kind<'persistentvolumes'> = {
+export const volumeKind: Kind<'persistentvolumes', PersistentVolume> = {
   kind: 'PersistentVolume',
   apiVersion: 'v1',
   plural: 'persistentvolumes',

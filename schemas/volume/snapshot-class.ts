@@ -17,7 +17,7 @@ export interface SnapshotClass extends KubeObject {
 /** The annotation that marks the class for snapshots that specify none. Each driver has its own default. */
 const DEFAULT_CLASS = 'snapshot.storage.kubernetes.io/is-default-class';
 
-export const snapshotClassKind: Kind<'volumesnapshotclasses'> = {
+export const snapshotClassKind: Kind<'volumesnapshotclasses', SnapshotClass> = {
   kind: 'VolumeSnapshotClass',
   apiVersion: SNAPSHOT_API,
   plural: 'volumesnapshotclasses',

@@ -58,7 +58,7 @@ export type ContentSpec = t.TypeOf<typeof contentSpec>;
 export type ContentStatus = t.TypeOf<typeof contentStatus>;
 export type SnapshotContent = KubeObject<ContentSpec, ContentStatus>;
 
-export const snapshotContentKind: Kind<'volumesnapshotcontents'> = {
+export const snapshotContentKind: Kind<'volumesnapshotcontents', SnapshotContent> = {
   kind: 'VolumeSnapshotContent',
   apiVersion: SNAPSHOT_API,
   plural: 'volumesnapshotcontents',

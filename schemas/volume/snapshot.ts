@@ -56,7 +56,7 @@ export type SnapshotSpec = t.TypeOf<typeof snapshotSpec>;
 export type SnapshotStatus = t.TypeOf<typeof snapshotStatus>;
 export type VolumeSnapshot = KubeObject<SnapshotSpec, SnapshotStatus>;
 
-export const snapshotKind: Kind<'volumesnapshots'> = {
+export const snapshotKind: Kind<'volumesnapshots', VolumeSnapshot> = {
   kind: 'VolumeSnapshot',
   apiVersion: SNAPSHOT_API,
   plural: 'volumesnapshots',

@@ -34,7 +34,7 @@ const storageCapacity = struct(
   },
 );
 
-export const storageCapacityKind: Kind<'csistoragecapacities'> = {
+export const storageCapacityKind: Kind<'csistoragecapacities', StorageCapacity> = {
   kind: 'CSIStorageCapacity',
   apiVersion: STORAGE_API,
   plural: 'csistoragecapacities',

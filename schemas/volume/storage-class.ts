@@ -67,7 +67,7 @@ const storageClass = struct(
   },
 );
 
-export const storageClassKind: Kind<'storageclasses'> = {
+export const storageClassKind: Kind<'storageclasses', StorageClass> = {
   kind: 'StorageClass',
   apiVersion: STORAGE_API,
   plural: 'storageclasses',

@@ -57,7 +57,7 @@ const attachmentStatus = struct(
 
 export type VolumeAttachment = KubeObject<t.TypeOf<typeof attachmentSpec>, t.TypeOf<typeof attachmentStatus>>;
 
-export const volumeAttachmentKind: Kind<'volumeattachments'> = {
+export const volumeAttachmentKind: Kind<'volumeattachments', VolumeAttachment> = {
   kind: 'VolumeAttachment',
   apiVersion: STORAGE_API,
   plural: 'volumeattachments',

@@ -23,7 +23,7 @@ const controllerRevision = struct(
 
 export type ControllerRevision = KubeObject & t.TypeOf<typeof controllerRevision>;
 
-export const controllerRevisionKind: Kind<'controllerrevisions'> = {
+export const controllerRevisionKind: Kind<'controllerrevisions', ControllerRevision> = {
   kind: 'ControllerRevision',
   apiVersion: 'apps/v1',
   plural: 'controllerrevisions',

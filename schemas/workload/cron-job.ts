@@ -56,7 +56,7 @@ export type CronJobSpec = t.TypeOf<typeof cronJobSpec>;
 export type CronJobStatus = t.TypeOf<typeof cronJobStatus>;
 export type CronJob = KubeObject<CronJobSpec, CronJobStatus>;
 
-export const cronJobKind: Kind<'cronjobs'> = {
+export const cronJobKind: Kind<'cronjobs', CronJob> = {
   kind: 'CronJob',
   apiVersion: 'batch/v1',
   plural: 'cronjobs',

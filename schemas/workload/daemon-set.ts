@@ -88,7 +88,7 @@ export type DaemonSetSpec = t.TypeOf<typeof daemonSetSpec>;
 export type DaemonSetStatus = t.TypeOf<typeof daemonSetStatus>;
 export type DaemonSet = KubeObject<DaemonSetSpec, DaemonSetStatus>;
 
-export const daemonSetKind: Kind<'daemonsets'> = {
+export const daemonSetKind: Kind<'daemonsets', DaemonSet> = {
   kind: 'DaemonSet',
   apiVersion: 'apps/v1',
   plural: 'daemonsets',

@@ -90,7 +90,7 @@ export type DeploymentSpec = t.TypeOf<typeof deploymentSpec>;
 export type DeploymentStatus = t.TypeOf<typeof deploymentStatus>;
 export type Deployment = KubeObject<DeploymentSpec, DeploymentStatus>;
 
-export const deploymentKind: Kind<'deployments'> = {
+export const deploymentKind: Kind<'deployments', Deployment> = {
   kind: 'Deployment',
   apiVersion: 'apps/v1',
   plural: 'deployments',

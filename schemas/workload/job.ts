@@ -47,7 +47,7 @@ const jobStatus = struct(
 export type JobStatus = t.TypeOf<typeof jobStatus>;
 export type Job = KubeObject<JobSpec, JobStatus>;
 
-export const jobKind: Kind<'jobs'> = {
+export const jobKind: Kind<'jobs', Job> = {
   kind: 'Job',
   apiVersion: 'batch/v1',
   plural: 'jobs',

@@ -40,7 +40,7 @@ export type ReplicaSetSpec = t.TypeOf<typeof replicaSetSpec>;
 export type ReplicaSetStatus = t.TypeOf<typeof replicaSetStatus>;
 export type ReplicaSet = KubeObject<ReplicaSetSpec, ReplicaSetStatus>;
 
-export const replicaSetKind: Kind<'replicasets'> = {
+export const replicaSetKind: Kind<'replicasets', ReplicaSet> = {
   kind: 'ReplicaSet',
   apiVersion: 'apps/v1',
   plural: 'replicasets',

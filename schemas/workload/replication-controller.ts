@@ -31,7 +31,7 @@ export type ReplicationController = KubeObject<
 
 const isEmpty = (labels: object = {}) => Object.keys(labels).length === 0;
 
-export const replicationControllerKind: Kind<'replicationcontrollers'> = {
+export const replicationControllerKind: Kind<'replicationcontrollers', ReplicationController> = {
   kind: 'ReplicationController',
   apiVersion: 'v1',
   plural: 'replicationcontrollers',

@@ -113,7 +113,7 @@ export type StatefulSetSpec = t.TypeOf<typeof statefulSetSpec>;
 export type StatefulSetStatus = t.TypeOf<typeof statefulSetStatus>;
 export type StatefulSet = KubeObject<StatefulSetSpec, StatefulSetStatus>;
 
-export const statefulSetKind: Kind<'statefulsets'> = {
+export const statefulSetKind: Kind<'statefulsets', StatefulSet> = {
   kind: 'StatefulSet',
   apiVersion: 'apps/v1',
   plural: 'statefulsets',

@@ -15,7 +15,7 @@ const each =
   ({ template }: PodTemplateObject) =>
     template.spec.containers.map((container) => container[field]).join();
 
-export const podTemplateKind: Kind<'podtemplates'> = {
+export const podTemplateKind: Kind<'podtemplates', PodTemplateObject> = {
   kind: 'PodTemplate',
   apiVersion: 'v1',
   plural: 'podtemplates',

@@ -2,7 +2,6 @@
 // Audit violations are recorded as Kubernetes Events.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
@@ -31,9 +30,15 @@ import { plural } from './subject.ts';
 /** Limit on the existing pods that are checked when a namespace's level changes. */
 const MAX_CHECKED_PODS = 3_000;
 
-const inSpec = ({ spec }: KubeObject<Untyped>) => spec?.template;
-const TEMPLATES: Readonly<Record<string, (object: KubeObject<Untyped>) => PodOrTemplate | undefined>> = {
-  pods: (pod) => pod,
+/** The places in a workload's spec that can hold a pod template. */
+interface WorkloadSpec {
+  readonly template?: PodOrTemplate;
+  readonly jobTemplate?: { readonly spec?: WorkloadSpec };
+}
+
+const inSpec = ({ spec }: KubeObject<WorkloadSpec>) => spec?.template;
+const TEMPLATES: Readonly<Record<string, (object: KubeObject<WorkloadSpec>) => PodOrTemplate | undefined>> = {
+  pods: (pod) => pod as PodOrTemplate,
   podtemplates: ({ template }) => template as PodOrTemplate,
   cronjobs: ({ spec }) => spec?.jobTemplate?.spec?.template,
   daemonsets: inSpec,

@@ -1,8 +1,8 @@
 // Computes the quota usage of one object, and of all stored objects in a namespace.
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
-import type { UntypedObject } from '../../../schemas/any.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
@@ -56,11 +56,11 @@ export const kindsLimitedBy = summarize(({ record }: ViewEntry<ResourceQuota>) =
 );
 export const usageIn = summarize(({ key, record }) => usageOf(idOfKey(key).plural, record.object));
 
-export function usageOf(plural: string, object: UntypedObject): Usage {
+export function usageOf(plural: string, object: KubeObject<unknown, unknown>): Usage {
   const counts = { [plural]: '1', [COUNT_NAMES.get(plural) ?? `count/${fromToken(plural)}`]: '1' };
-  if (plural === 'pods') return podUsage(object, counts);
-  if (plural === 'persistentvolumeclaims') return claimUsage(object, counts);
-  return { amounts: plural === 'services' ? { ...counts, ...serviceAmounts(object) } : counts };
+  if (plural === 'pods') return podUsage(object as Pod, counts);
+  if (plural === 'persistentvolumeclaims') return claimUsage(object as VolumeClaim, counts);
+  return { amounts: plural === 'services' ? { ...counts, ...serviceAmounts(object as Service) } : counts };
 }
 
 function podUsage({ metadata, spec: given, status }: Pod, amounts: Record<string, string>): Usage {

@@ -7,7 +7,6 @@ import { keyOf } from '../../../messaging/identity.ts';
 import { openStream, STREAM_CHANNELS } from '../../../messaging/stream/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import type { ConnectionPool, HttpTarget, HttpText } from '../../../messaging/system/http.ts';
-import type { Untyped } from '../../../schemas/any.ts';
 import { type ClientConfig, HTTPS_PORT } from '../../../schemas/extension/client-config.ts';
 import type { Node } from '../../../schemas/node.ts';
 import { type Backend, backendsOf, noBackend, noEndpoints } from '../../../schemas/service/backends.ts';
@@ -82,13 +81,20 @@ export async function callServer(
   }
 }
 
-/** Sends an AdmissionReview or a ConversionReview, and returns its `response`. */
-export async function sendReview(
+/** What a webhook sends. Nothing in it is validated. */
+interface Review<Response> {
+  readonly apiVersion?: unknown;
+  readonly kind?: unknown;
+  readonly response?: Response & { readonly uid?: unknown };
+}
+
+/** Sends an AdmissionReview or a ConversionReview, and returns its `response`. The caller checks its fields. */
+export async function sendReview<Response extends object>(
   config: ClientConfig,
   { request, ...type }: { apiVersion: string; kind: string; request: object },
   timeoutSeconds: number,
   caller: ExtensionCaller,
-): Promise<Record<string, Untyped>> {
+): Promise<Response> {
   const uid = caller.world.random.uuid();
   const { status, text } = await callServer(
     config,
@@ -96,7 +102,7 @@ export async function sendReview(
     caller,
   );
   if (status < 200 || status > 299) throw new Error(`the server responded with status ${status}`);
-  const { response, apiVersion, kind } = parseJsonQuietly(text, 'the response') ?? {};
+  const { response, apiVersion, kind } = (parseJsonQuietly(text, 'the response') ?? {}) as Review<Response>;
   if (!response) throw new Error('webhook response was absent');
   if (!type.apiVersion.endsWith('/v1')) return response;
   if (apiVersion !== type.apiVersion || kind !== type.kind)
@@ -106,7 +112,7 @@ export async function sendReview(
 }
 
 /** Hides the parser's own error, because it quotes the text, which can contain a Secret. */
-export function parseJsonQuietly(text: string, what: string): Untyped {
+export function parseJsonQuietly(text: string, what: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

@@ -7,6 +7,16 @@ import { converted, groupOf, type Kind, resourceOf, versionOf } from '../../../s
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { AdmissionRequest } from '../../resources/index.ts';
 
+/** The request of an AdmissionReview, with the types of the fields that authorization reads. */
+export interface ReviewAttributes {
+  readonly userInfo: UserInfo;
+  readonly requestResource: { readonly group: string; readonly resource: string };
+  readonly requestSubResource?: string;
+  readonly namespace?: string;
+  readonly name: string;
+  readonly [field: string]: unknown;
+}
+
 const OPTIONS = { CREATE: 'CreateOptions', UPDATE: 'UpdateOptions', DELETE: 'DeleteOptions' } as const;
 /**
  * The error codes that a denial may return. Controllers would misread others, such as 404, as the state of the object.
@@ -15,10 +25,7 @@ const DENIALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'INTERNAL', 'TOO_
 const MAX_MESSAGE = 4_096;
 
 /** Builds the review request. `kind` is the API version that the webhook receives. */
-export async function buildReviewRequest(
-  request: AdmissionRequest,
-  kind: Kind,
-): Promise<Record<string, unknown>> {
+export async function buildReviewRequest(request: AdmissionRequest, kind: Kind): Promise<ReviewAttributes> {
   const { id, operation, subresource, object, oldObject, resourceVersion, dryRun } = request;
   // The object of a subresource can be of another kind, such as Scale.
   const isOwn = object.kind === kind.kind;

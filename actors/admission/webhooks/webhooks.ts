@@ -1,6 +1,5 @@
 // The two kinds of admission webhook configuration, and the plugins that call their webhooks.
 
-import type { Untyped } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { REVIEW_VERSIONS } from '../../../schemas/extension/client-config.ts';
 import {
@@ -30,6 +29,11 @@ import { authorizerFor } from '../authorizer-variable.ts';
 import { matchedVersion, matchesConditions, matchesSelectors } from '../matching.ts';
 import { parseJsonQuietly, sendReview, simulatedBackendReason } from './call.ts';
 import { buildReviewRequest, webhookDenial } from './review.ts';
+
+interface AdmissionResponse {
+  readonly status?: Record<string, unknown>;
+  readonly [field: string]: unknown;
+}
 
 const webhooksIn = summarize(({ record }: ViewEntry<WebhookConfiguration>) => record.object.webhooks ?? []);
 
@@ -160,7 +164,7 @@ async function invoke(
   // `failurePolicy` applies when a condition fails to evaluate, but not when the host is overloaded.
   const evaluate = () => matchesConditions(hook, review, authorizerFor(host, review));
   const matched = await paced(host.world, hook, evaluate, request.user && tenantOf(request.user));
-  let response: Record<string, Untyped>;
+  let response: AdmissionResponse;
   let patch: unknown[];
   try {
     if (typeof matched === 'string') throw new Error(matched);

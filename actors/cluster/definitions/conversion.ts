@@ -10,6 +10,11 @@ import { orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
 import { type ExtensionCaller, sendReview, simulatedBackendReason } from '../../admission/webhooks/call.ts';
 
+interface ConversionResponse {
+  readonly result?: { readonly status?: string; readonly message?: string };
+  readonly convertedObjects?: readonly KubeObject[];
+}
+
 /** Shorter than a client's timeout per attempt, so that a failed read reports the webhook as the cause. */
 const TIMEOUT_SECONDS = 4;
 
@@ -51,7 +56,7 @@ async function convert(
   const version = webhook.conversionReviewVersions.find((one) => REVIEW_VERSIONS.includes(one));
   const request = { desiredAPIVersion: kind.apiVersion, objects };
   const review = { apiVersion: `apiextensions.k8s.io/${version}`, kind: 'ConversionReview', request };
-  const { result, convertedObjects } = await sendReview(
+  const { result, convertedObjects } = await sendReview<ConversionResponse>(
     webhook.clientConfig,
     review,
     TIMEOUT_SECONDS,

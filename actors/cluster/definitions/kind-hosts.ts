@@ -5,10 +5,10 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import type { UntypedObject } from '../../../schemas/any.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { RoleBinding } from '../../access/roles.ts';
 import { ADMISSION_POLICIES } from '../../admission/policies/policies.ts';
 import { ResourceQuota } from '../../admission/quota/actor.ts';
@@ -86,7 +86,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   try {
     await ownView?.start();
     // No kind is published or started unless all can continue their stored actors.
-    const crds = new Map<ActorDefinition, UntypedObject>();
+    const crds = new Map<ActorDefinition, KubeObject>();
     for (const one of definitions) crds.set(one, await checkRelease(one, { world, cluster, view }));
     for (const one of subscribers) await checkSubscriptions(consumers(), cluster, one);
     for (const [definition, crd] of crds) {
@@ -135,7 +135,7 @@ function wakeLateArrivals(host: Host): void {
 
 /** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */
 async function publish(
-  body: UntypedObject,
+  body: KubeObject,
   { world, cluster }: Pick<HostOptions, 'world' | 'cluster'>,
   shards: number,
 ): Promise<void> {

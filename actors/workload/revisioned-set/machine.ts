@@ -5,7 +5,6 @@
 // `pods.unmade` lists those that could not be created.
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
-import type { AnyType } from '../../../schemas/any.ts';
 import { renameStates } from '../../machines/index.ts';
 import {
   derivedStates,
@@ -23,7 +22,7 @@ import type { ControllerEvent, PodsObserved } from './events.ts';
 import { type ControllerContext, type ControllerPlan, needsControllerUpdate } from './plan.ts';
 
 /** The behaviour that differs between the two kinds. */
-export interface ControllerStrategy<C extends ControllerContext = AnyType> {
+export interface ControllerStrategy<C extends ControllerContext = ControllerContext> {
   readonly id: string;
   readonly initial: Omit<ControllerContext, 'object'>;
   plan(before: C, observed: PodsObserved, at: number): ControllerPlan<C>;

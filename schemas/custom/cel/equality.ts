@@ -1,6 +1,5 @@
 // Equality and order of CEL values. A list of type set or map equals a list with the same items in any order.
-import type { CelList, CelValue } from '@bufbuild/cel';
-import type { Untyped } from '../../any.ts';
+import type { CelList, CelMap, CelValue } from '@bufbuild/cel';
 import { charge, VALUE_COST } from '../budget.ts';
 import { libraries } from '../libraries.ts';
 import { contentOf, optional } from './opaque.ts';
@@ -18,7 +17,8 @@ export function unorderedList(items: readonly unknown[], keys: readonly string[]
 export function mergedList(left: CelList, right: CelList): CelList | undefined {
   const keys = keyFields.get(left);
   if (!keys) return undefined;
-  const identityOf = (item: Untyped) => keys.map((key) => keyOf(item.get(key) ?? null)).join() || keyOf(item);
+  const identityOf = (item: CelValue) =>
+    keys.map((key) => keyOf((item as CelMap).get(key) ?? null)).join() || keyOf(item);
   return unorderedList(
     [...new Map([...left, ...right].map((item) => [identityOf(item), item])).values()],
     keys,
@@ -68,9 +68,15 @@ export function equals(left: CelValue, right: CelValue | undefined): boolean {
   return keyOf(left) === keyOf(right);
 }
 
+/** A duration or a timestamp. */
+export interface CelTime {
+  readonly message: { readonly seconds: bigint; readonly nanos: number };
+}
+
 /** Of a duration or a timestamp. */
-export function nanosOf(value: Untyped): bigint {
-  return value.message.seconds * 1_000_000_000n + BigInt(value.message.nanos);
+export function nanosOf(value: unknown): bigint {
+  const { seconds, nanos } = (value as CelTime).message;
+  return seconds * 1_000_000_000n + BigInt(nanos);
 }
 
 export const order = <T>(left: T, right: T): number => (left < right ? -1 : left > right ? 1 : 0);

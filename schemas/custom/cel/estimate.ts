@@ -1,9 +1,8 @@
 // Estimates the worst-case cost of a rule from its schema, in the units of Kubernetes. A size or type that is not known
 // here counts as nothing, so the estimate is never above that of Kubernetes.
-import type { Untyped } from '../../any.ts';
 import { fieldSchema, type JsonSchema } from '../json-schema.ts';
 import { elementSchema, isTime, maxSize } from './sizes.ts';
-import { type Expr, markedOperand } from './syntax.ts';
+import { type Expr, type Loop, type MapEntry, markedOperand } from './syntax.ts';
 
 interface Value {
   readonly size: number;
@@ -102,7 +101,7 @@ function estimate(expr: Expr, scope: Scope): Estimate {
     return { cost: LIST_COST + total(each(value.elements)), size: value.elements.length, type: 'array' };
   }
   if (kind === 'structExpr') {
-    const values = each(value.entries.map((entry: Untyped) => entry.value));
+    const values = each(value.entries.map((entry: MapEntry) => entry.value));
     return { cost: MAP_COST + total(values), size: values.length };
   }
   const literal = value.constantKind.value;
@@ -127,7 +126,7 @@ function estimateCall(call: { function: string; target?: Expr; args: Expr[] }, s
   return { ...UNKNOWN, ...result, cost: (result?.cost ?? 1) + total(operands) };
 }
 
-function estimateLoop(loop: Untyped, scope: Scope): Estimate {
+function estimateLoop(loop: Loop, scope: Scope): Estimate {
   const [range, initial] = [estimate(loop.iterRange, scope), estimate(loop.accuInit, scope)];
   const item = range.type === 'array' ? elementOf(range) : UNKNOWN;
   const inner = new Map(scope).set(loop.iterVar, item).set(loop.accuVar, UNKNOWN);

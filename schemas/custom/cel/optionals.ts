@@ -1,9 +1,8 @@
 // Optional values, and the selection of fields and items, which gives an optional if its operand is one.
 import type { CelFunc, CelList, CelValue } from '@bufbuild/cel';
-import type { Untyped } from '../../any.ts';
 import { charge } from '../budget.ts';
 import { libraries } from '../libraries.ts';
-import { keyOf } from './equality.ts';
+import { type CelTime, keyOf } from './equality.ts';
 import { func, method, optional } from './opaque.ts';
 
 const ZERO_KEYS = /^(0|0"|false|null|bytes\(\)|google.protobuf.(Duration\(0|Timestamp\(-6213559680{11})\))$/;
@@ -17,7 +16,7 @@ function lookUp(container: CelValue, key: CelValue): CelValue | undefined {
     return container.get(Number(at));
   // COMPAT(0.2.0): rules could read the protobuf fields of a duration or timestamp.
   if ((key === 'seconds' || key === 'nanos') && /Duration|Timestamp/.test(celType(container).name))
-    return BigInt((container as Untyped).message[key]);
+    return BigInt((container as unknown as CelTime).message[key]);
   if (typeof key === 'string' && !isCelList(container)) return undefined;
   throw new Error(`no such overload: ${celType(container).name}[${celType(key).name}]`);
 }

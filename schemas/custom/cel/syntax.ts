@@ -1,9 +1,22 @@
 // The syntax that Kubernetes enables and the parser lacks: optional selection, and the macros of the extensions.
-import type { Untyped } from '../../any.ts';
 
 /** A node of the syntax tree. */
 export interface Expr {
-  exprKind: { readonly case?: string; readonly value?: Untyped };
+  // biome-ignore lint/suspicious/noExplicitAny: the fields depend on `case`, and checks read them across cases.
+  exprKind: { readonly case?: string; readonly value?: any };
+}
+
+/** The value of a `comprehensionExpr`. */
+export interface Loop
+  extends Record<'iterRange' | 'accuInit' | 'loopCondition' | 'loopStep' | 'result', Expr> {
+  readonly iterVar: string;
+  readonly accuVar: string;
+}
+
+/** An entry of a `structExpr` that is a map. */
+export interface MapEntry {
+  readonly keyKind: { readonly value: Expr };
+  readonly value: Expr;
 }
 
 /** Stands for the `?` of optional syntax. No property has this escaped name. */
@@ -143,7 +156,7 @@ export function expansionOf({ exprKind: { case: kind, value } }: Expr): Expr | u
   if (kind === 'listExpr' && value.elements.some(markedOperand))
     return call('optional.unwrap', listOf(...value.elements.map(asOptional)));
   if (kind !== 'structExpr' || value.messageName) return undefined;
-  const pairs: [Expr, Expr][] = value.entries.map((entry: Untyped) => [entry.keyKind.value, entry.value]);
+  const pairs: [Expr, Expr][] = value.entries.map((entry: MapEntry) => [entry.keyKind.value, entry.value]);
   if (!pairs.some(([key]) => markedOperand(key))) return undefined;
   const entries = pairs.map(([key, item]) =>
     markedOperand(key) ? listOf(markedOperand(key)!, item) : listOf(key, call('optional.of', item)),

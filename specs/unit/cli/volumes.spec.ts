@@ -4,6 +4,7 @@ import { describeClaim, describeClass, describePersistentVolume } from '../../..
 import { DescribeWriter } from '../../../cli/describe/writer.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import {
   claim,
@@ -47,7 +48,10 @@ pvc.metadata.namespace = 'default';
 
 const rowOf = (plural: string, object: object) =>
   Object.fromEntries(
-    columnsOf(findKind(plural)!, true).map(({ header, cell }) => [header, cell(object, NOW_MS)]),
+    columnsOf(findKind(plural)!, true).map(({ header, cell }) => [
+      header,
+      cell(object as KubeObject, NOW_MS),
+    ]),
   );
 
 test('get prints the columns of volumes, claims and StorageClasses', () => {

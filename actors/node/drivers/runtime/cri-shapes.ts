@@ -1,6 +1,5 @@
 // Converts between the runtime port's types and CRI messages as the proto loader represents them: camelCase fields,
 // enums as names and 64-bit integers as numbers.
-import type { Untyped } from '../../../../schemas/any.ts';
 import type {
   Container,
   ContainerConfig,
@@ -23,7 +22,8 @@ import type {
 } from '../../ports/runtime.ts';
 
 /** A decoded message. The loader fills in defaults, so only nested messages can be absent. */
-export type Wire = Record<string, Untyped>;
+// biome-ignore lint/suspicious/noExplicitAny: gRPC messages take their shape from the .proto file at run time.
+export type Wire = Record<string, any>;
 
 const NANOS_PER_MS = 1_000_000;
 

@@ -2,12 +2,17 @@
 // deadline and no retries; the agent handles failures. The neighbouring files convert types, errors and events.
 
 import { promisify } from 'node:util';
-import { type Client, credentials, loadPackageDefinition, type Metadata } from '@grpc/grpc-js';
+import {
+  type Client,
+  credentials,
+  loadPackageDefinition,
+  type Metadata,
+  type ServiceClientConstructor,
+} from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { packageFile } from '../../../../messaging/system/index.ts';
-import type { Untyped } from '../../../../schemas/any.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { isCgroupV2 } from './cgroups.ts';
@@ -81,7 +86,7 @@ function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
     const deadline = clock.now() + (callOptions.deadlineMs ?? DEADLINE_MS.work);
     const stub = name in stubs.image ? stubs.image : stubs.runtime;
     return new Promise((resolve, reject) => {
-      stub[name](request, { deadline }, (failure: GrpcFailure | null, response: shapes.Wire) =>
+      stub[name]!(request, { deadline }, (failure: GrpcFailure | null, response: shapes.Wire) =>
         failure ? reject(runtimeError(name, failure, callOptions.secrets)) : resolve(response),
       );
     });
@@ -232,9 +237,22 @@ function statsCalls(call: Call): Pick<Runtime, 'containerStats' | 'listContainer
   };
 }
 
+type Stub = InstanceType<ServiceClientConstructor>;
+
+/** The services in the .proto files. */
+interface Services {
+  readonly runtime: { readonly v1: Record<'RuntimeService' | 'ImageService', ServiceClientConstructor> };
+  readonly containerd: {
+    readonly services: {
+      readonly events: { readonly v1: { readonly Events: ServiceClientConstructor } };
+      readonly content: { readonly v1: { readonly Content: ServiceClientConstructor } };
+    };
+  };
+}
+
 interface Stubs {
-  readonly runtime: Untyped;
-  readonly image: Untyped;
+  readonly runtime: Stub;
+  readonly image: Stub;
   readonly events: EventCalls;
   readonly content: ContentCalls;
   readonly all: readonly Client[];
@@ -249,8 +267,8 @@ function openStubs(socket: string): Stubs {
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
   const definition = loaded;
-  const services: Untyped = loadPackageDefinition(definition);
-  const open = (Service: new (...args: unknown[]) => Untyped) =>
+  const services = loadPackageDefinition(definition) as unknown as Services;
+  const open = (Service: ServiceClientConstructor) =>
     new Service(`unix:${socket}`, credentials.createInsecure(), {
       'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
       'grpc.default_authority': 'localhost',
@@ -268,14 +286,14 @@ function openStubs(socket: string): Stubs {
     image,
     all: [runtime, image, events, content],
     content: {
-      list: content.list.bind(content),
-      read: content.read.bind(content),
-      listStatuses: promisify(content.listStatuses.bind(content)),
+      list: content.list!.bind(content),
+      read: content.read!.bind(content),
+      listStatuses: promisify(content.listStatuses!.bind(content)),
     },
     events: {
-      subscribe: (request: shapes.Wire, metadata: Metadata) => events.subscribe(request, metadata),
-      publish: (request, metadata) => events.publish(request, metadata, ignoreFailure),
-      getContainerEvents: () => runtime.getContainerEvents({}),
+      subscribe: (request: shapes.Wire, metadata: Metadata) => events.subscribe!(request, metadata),
+      publish: (request, metadata) => events.publish!(request, metadata, ignoreFailure),
+      getContainerEvents: () => runtime.getContainerEvents!({}),
       decode(message, bytes) {
         const name = `containerd.services.events.v1.${message}`;
         return (definition[name] as MessageTypeDefinition<object, object>).deserialize(Buffer.from(bytes));

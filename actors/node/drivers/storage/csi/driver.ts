@@ -3,11 +3,15 @@
 
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { type Client, credentials, loadPackageDefinition } from '@grpc/grpc-js';
+import {
+  type Client,
+  credentials,
+  loadPackageDefinition,
+  type ServiceClientConstructor,
+} from '@grpc/grpc-js';
 import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { packageFile } from '../../../../../messaging/system/index.ts';
-import type { Untyped } from '../../../../../schemas/any.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { TOKENS_ATTRIBUTE } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
@@ -15,7 +19,8 @@ import { GRPC, type GrpcFailure, sanitizeRuntimeMessage } from '../../runtime/cr
 import { KUBELET_ROOT, rebasePath } from '../../volumes/real-kubelet-paths.ts';
 
 /** A decoded message; the loader fills in defaults. */
-export type Wire = Record<string, Untyped>;
+// biome-ignore lint/suspicious/noExplicitAny: gRPC messages take their shape from the .proto file at run time.
+export type Wire = Record<string, any>;
 
 const CALL_TIMEOUT_MS = 120_000;
 /** Timeout for identifying a driver. It is short, because it blocks the discovery of other drivers. */
@@ -71,13 +76,18 @@ export function hasTopologyConstraints({ topology, capabilities: can }: CsiDrive
 
 let loaded: PackageDefinition | undefined;
 
+interface CsiServices {
+  readonly csi: { readonly v1: Record<'Identity' | 'Controller' | 'Node', ServiceClientConstructor> };
+  readonly pluginregistration: { readonly Registration: ServiceClientConstructor };
+}
+
 /** The gRPC services of CSI and of plugin registration, for clients and drivers. */
-export function csiServices(): Untyped {
+export function csiServices(): CsiServices {
   loaded ??= loadSync(
     PROTOS.map((name) => packageFile(`actors/node/drivers/storage/csi/${name}.proto`)),
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
-  return loadPackageDefinition(loaded);
+  return loadPackageDefinition(loaded) as unknown as CsiServices;
 }
 
 export interface RegistrationOptions {
@@ -189,7 +199,7 @@ function capabilitiesIn(service: string, { capabilities }: Wire): string[] {
   );
 }
 
-function clientOf(Service: new (...args: unknown[]) => Client, socket: string): Client {
+function clientOf(Service: ServiceClientConstructor, socket: string): Client {
   const path = socketPathOf(socket);
   // A longer path is reached through a descriptor of its directory.
   let directory = Buffer.byteLength(path) > MAX_SOCKET_PATH_BYTES ? openSync(dirname(path), 'r') : undefined;
@@ -218,8 +228,11 @@ function caller(client: Client, clock: Clock, timeoutMs: number) {
   return (name: string, request: Wire): Promise<Wire> =>
     new Promise((resolve, reject) => {
       const deadline = clock.now() + timeoutMs;
-      (client as Untyped)[name](request, { deadline }, (failure: GrpcFailure | null, response: Wire) =>
-        failure ? reject(toCsiError(name, failure, secretsIn(request))) : resolve(response),
+      (client as InstanceType<ServiceClientConstructor>)[name]!(
+        request,
+        { deadline },
+        (failure: GrpcFailure | null, response: Wire) =>
+          failure ? reject(toCsiError(name, failure, secretsIn(request))) : resolve(response),
       );
     });
 }
