@@ -52,7 +52,7 @@ export const escalationPrevention: AdmissionPlugin = {
     if (oldObject && sameJson(withoutSystemMetadata(object), withoutSystemMetadata(oldObject))) return;
     await waitForCurrentView(host);
     const check = kind.kind.endsWith('Binding') ? checkBinding : checkRole;
-    check(host.view, user, request);
+    check(host.view, user, request as AdmissionRequest<Role & RoleBinding>);
   },
 };
 

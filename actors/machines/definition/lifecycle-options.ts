@@ -1,7 +1,6 @@
 // Validates the options `expireAfter` and `schedules` of a user's kind.
 
 import type { AnyEventObject } from 'xstate';
-import type { AnyType } from '../../../schemas/any.ts';
 import { parseDuration } from '../../../schemas/time.ts';
 import { parseSchedule } from '../../../schemas/workload/cron-grammar.ts';
 import { isTimeZone } from '../../../schemas/workload/schedule.ts';
@@ -12,7 +11,7 @@ type Duration = number | string;
 /** A constant, or a function that is called at every commit and returns undefined to turn the timer off. */
 type PerActor<Value, State> = Value | ((state: State) => Value | undefined);
 
-export interface LifecycleOptions<State = AnyType, Event = AnyEventObject> {
+export interface LifecycleOptions<State = unknown, Event = AnyEventObject> {
   /** Deletes an actor this long after its last message or write (`idle`), or after it reaches a `final` state. */
   readonly expireAfter?: {
     readonly idle?: PerActor<Duration, State>;

@@ -2,10 +2,9 @@
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
 
 import { type AnyEventObject, createActor } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
 import type { EffectScope } from '../../resources/definition/definition.ts';
 import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
-import type { XActor } from '../xstate/internals.ts';
+import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
 import type { ActorReader, Report } from '../xstate/protocol.ts';
 
@@ -54,7 +53,7 @@ export class LiveActor {
     this.connect(actor);
     let { context } = actor.getSnapshot();
     actor.subscribe({
-      next: (snapshot: Untyped) => {
+      next: (snapshot: XSnapshot) => {
         if (snapshot.context !== context) host.report({ type: 'snapshot', from, value: snapshot.context });
         context = snapshot.context;
         if (snapshot.status === 'done') host.report({ type: 'done', from, value: snapshot.output });

@@ -6,12 +6,14 @@ import {
   type AnyEventObject,
   assign,
   createMachine,
+  type MachineContext,
   type PromiseActorLogic,
   sendTo,
+  type UnknownMachineConfig,
 } from 'xstate';
-import type { AnyType, Untyped } from '../../../schemas/any.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Implementations } from '../xstate/internals.ts';
 import { RETRY_MACHINE } from './live-actor.ts';
 
 export interface RetryPolicy {
@@ -25,6 +27,12 @@ export interface RetryPolicy {
   readonly timeoutMs?: number;
   /** Return false for an error that another attempt cannot fix. Default: every error is retried. */
   readonly retryIf?: (error: unknown) => boolean;
+}
+
+/** The argument of the retry machine's guards and mappers. */
+interface RetryArgs {
+  readonly context: MachineContext;
+  readonly event: AnyEventObject;
 }
 
 export interface Invocation {
@@ -53,7 +61,8 @@ export function invocationOf(self: Pick<AnyActorRef, 'sessionId' | '_parent'>): 
  * @example
  * setup({ actors: { charge: withRetry(fromPromise(charge), { attempts: 5, timeoutMs: 10_000 }) } });
  */
-export function withRetry<Logic extends PromiseActorLogic<AnyType, AnyType>>(
+// biome-ignore lint/suspicious/noExplicitAny: logic both reads and writes its input and output, so `unknown` would not match.
+export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   logic: Logic,
   policy: RetryPolicy = {},
 ): Logic {
@@ -63,7 +72,7 @@ export function withRetry<Logic extends PromiseActorLogic<AnyType, AnyType>>(
   // The error is thrown on an event of its own, because xstate does not stop the children of a machine that throws.
   const onFailure = (errorOf: (event: AnyEventObject) => unknown) => [
     {
-      guard: ({ context, event }: Untyped) => context.attempt < attempts && retryIf(errorOf(event)),
+      guard: ({ context, event }: RetryArgs) => context.attempt < attempts && retryIf(errorOf(event)),
       target: 'waiting',
     },
     {
@@ -77,16 +86,16 @@ export function withRetry<Logic extends PromiseActorLogic<AnyType, AnyType>>(
   const rethrow = assign(({ event }) => {
     throw event.error;
   });
-  const config: AnyType = {
+  const config = {
     id: RETRY_MACHINE,
-    context: ({ input }: Untyped) => ({ input, attempt: 1 }),
+    context: ({ input }: { input: unknown }) => ({ input, attempt: 1 }),
     initial: 'running',
     states: {
       running: {
         invoke: {
           id: 'attempt',
           src: 'attempt',
-          input: ({ context }: Untyped) => context.input,
+          input: ({ context }: RetryArgs) => context.input,
           onDone: 'done',
           onError: onFailure(({ error }) => error),
         },
@@ -98,27 +107,30 @@ export function withRetry<Logic extends PromiseActorLogic<AnyType, AnyType>>(
         },
       },
       failed: { on: { throw: { actions: rethrow } } },
-      done: { type: 'final', output: ({ event }: Untyped) => event.output },
+      done: { type: 'final', output: ({ event }: RetryArgs) => event.output },
     },
-    output: ({ event }: Untyped) => event.output,
+    output: ({ event }: RetryArgs) => event.output,
   };
   const delays = {
     timeout: timeoutMs ?? 0,
-    backOff: ({ context }: Untyped) => backOff(context.attempt - 1, backOffMs, maxBackOffMs),
+    backOff: ({ context }: RetryArgs) => backOff(context.attempt - 1, backOffMs, maxBackOffMs),
   };
-  return createMachine(config, { actors: { attempt: logic }, delays }) as unknown as Logic;
+  return createMachine(
+    config as UnknownMachineConfig,
+    { actors: { attempt: logic }, delays } as Implementations,
+  ) as unknown as Logic;
 }
 
 function checkPolicy(policy: RetryPolicy): void {
   const isDelay = (value: unknown) => Number.isFinite(value) && (value as number) >= 0;
-  const rules: Record<string, readonly [(value: Untyped) => boolean, string]> = {
+  const rules: Record<string, readonly [(value: unknown) => boolean, string]> = {
     attempts: [
-      (value) => value === Infinity || (Number.isInteger(value) && value >= 1),
+      (value) => value === Infinity || (Number.isInteger(value) && (value as number) >= 1),
       'a whole number from 1',
     ],
     backOffMs: [isDelay, 'a number from 0'],
     maxBackOffMs: [isDelay, 'a number from 0'],
-    timeoutMs: [(value) => isDelay(value) && value > 0, 'a number above 0'],
+    timeoutMs: [(value) => isDelay(value) && (value as number) > 0, 'a number above 0'],
     retryIf: [(value) => typeof value === 'function', 'a function'],
   };
   for (const [name, value] of Object.entries(policy)) {

@@ -3,6 +3,7 @@ import {
   type ActionArgs,
   type ActionFunction,
   type ActorRef,
+  type AnyActorRef,
   type EventObject,
   enqueueActions,
   type MachineContext,
@@ -12,7 +13,6 @@ import {
 } from 'xstate';
 import type { TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Publication } from '../record/stored-outbox.ts';
 import { PUBLISH, targetOf } from './targets.ts';
@@ -57,11 +57,11 @@ export function publish<
   P extends Params,
   E extends EventObject,
 >(message: ValueOr<Publication, C, X, E, P>): Action<C, X, E, P> {
-  const event = (args: AnyType, params: AnyType) => ({
+  const event = (args: ActionArgs<C, X, E>, params: P) => ({
     type: PUBLISH,
     publication: typeof message === 'function' ? message(args, params) : message,
   });
-  return sendTo(() => ({}) as AnyType, event) as never;
+  return sendTo(() => ({}) as AnyActorRef, event) as never;
 }
 
 /**
@@ -77,7 +77,7 @@ export function refuse<
   P extends Params,
   E extends EventObject,
 >(reason: ValueOr<string, C, X, E, P>): Action<C, X, E, P> {
-  return enqueueActions((args: AnyType, params: AnyType) => {
+  return enqueueActions((args: ActionArgs<C, X, E>, params: P) => {
     const text = typeof reason === 'function' ? reason(args, params) : reason;
     throw new TroupeError('CONFLICT', text, { details: { refused: true } });
   }) as never;

@@ -2,7 +2,6 @@
 import { type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
-import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { scopeOfInvocation } from '../invocations/live-actor.ts';
 import { runOfInvocation } from './runs.ts';
@@ -39,8 +38,9 @@ export function askActor<
   ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>,
   AskInput<Event & { readonly type: Type }>
 > {
+  type Reply = ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>;
   targetOf(kind, '');
-  return fromPromise<AnyType, AskInput<Event & { readonly type: Type }>>(async ({ input, self, signal }) => {
+  return fromPromise<Reply, AskInput<Event & { readonly type: Type }>>(async ({ input, self, signal }) => {
     const scope = scopeOfInvocation(self);
     if (!scope?.callActor)
       throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
@@ -51,7 +51,12 @@ export function askActor<
     if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
     if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
       throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
-    const reply = scope.callActor(targetOf(kind, id), event, 'reply', runOfInvocation(self.sessionId));
+    const reply = scope.callActor(
+      targetOf(kind, id),
+      event,
+      'reply',
+      runOfInvocation(self.sessionId),
+    ) as Promise<Reply>;
     if (timeoutMs === null) return reply;
     return new Promise((resolve, reject) => {
       const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;

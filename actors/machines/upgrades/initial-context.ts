@@ -1,7 +1,6 @@
 // Evaluates the initial context of a machine for an actor that exists already, to find the fields that it lacks.
 
 import type { AnyStateMachine } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
 import { messageOf } from '../record/stored-machine.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
 
@@ -9,7 +8,7 @@ const UNKNOWN_TEXT = '<unknown to an upgrade>';
 const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';
 
 /** Stands for a value that is not available: every property and call gives it again, and its text gives it away. */
-const UNKNOWN: Untyped = new Proxy(() => {}, {
+const UNKNOWN: unknown = new Proxy(() => {}, {
   get(_, key) {
     if (key === Symbol.toPrimitive || key === 'toJSON') return () => UNKNOWN_TEXT;
     return typeof key === 'symbol' ? undefined : UNKNOWN;
@@ -23,7 +22,9 @@ function evaluate(
   self: unknown,
 ): Record<string, unknown> {
   return (
-    (typeof context === 'function' ? context({ input, self, spawn: UNKNOWN } as Untyped) : context) ?? {}
+    (typeof context === 'function'
+      ? context({ input, self, spawn: UNKNOWN } as Parameters<typeof context>[0])
+      : context) ?? {}
   );
 }
 

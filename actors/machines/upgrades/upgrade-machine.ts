@@ -1,8 +1,7 @@
 // Adapts a state that another release of a machine stored: it adds new context fields, starts the timers and invokes
 // that active states have gained, and stops those that they have lost. It runs no entry or exit actions. Pure.
 
-import { type AnyStateNode, createActor } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
+import { type ActorOptions, type AnyActorLogic, type AnyStateNode, createActor } from 'xstate';
 import {
   messageOf,
   type Ref,
@@ -171,7 +170,10 @@ function startInvoke(member: Member, node: AnyStateNode, invoke: AnyStateNode['i
   const { id, src, systemId, onSnapshot } = invoke;
   const input = evaluate(invoke.input, member, node, `the input of the new invoke "${id}"`);
   const options = { id, src, parent, systemId, syncSnapshot: !!onSnapshot, input };
-  const child = createActor(chart!.sources.get(src as string)!, options as Untyped);
+  const child = createActor(
+    chart!.sources.get(src as string)!,
+    options as unknown as ActorOptions<AnyActorLogic>,
+  );
   snapshot.children = { ...snapshot.children, [id]: child };
   child.start();
 }

@@ -1,9 +1,15 @@
 // The machines of one kind: its own and those of its descendants. Each is a private copy, so that it runs on Troupe's
 // xstate, has a limit on microsteps, and can mark the states whose entry effects are aborted on exit.
 
-import { type AnyActorLogic, type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
-import type { AnyType, Untyped } from '../../../schemas/any.ts';
-import { isMachine } from './internals.ts';
+import {
+  type AnyActorLogic,
+  type AnyStateMachine,
+  type AnyStateNode,
+  createMachine,
+  type UnknownAction,
+  type UnknownMachineConfig,
+} from 'xstate';
+import { type ActionInternals, type Implementations, isMachine } from './internals.ts';
 
 /** The maximum number of transitions for one event. A machine that exceeds it is assumed to loop. */
 const MAX_MICROSTEPS = 10_000;
@@ -43,7 +49,10 @@ export class Charts {
   of(given: AnyStateMachine): Chart {
     const known = this.byGiven.get(given);
     if (known) return known;
-    const machine: AnyStateMachine = createMachine(given.config as AnyType, given.implementations as AnyType);
+    const machine: AnyStateMachine = createMachine(
+      given.config as UnknownMachineConfig,
+      given.implementations as Implementations,
+    );
     if (!Number.isFinite(machine.options.maxIterations)) machine.options.maxIterations = MAX_MICROSTEPS;
     const effectStates = new Set(nodesOf(machine.root).filter((node) => this.markEffects(node)));
     const chart = { machine, sources: sourcesOf(machine), effectStates };
@@ -54,7 +63,7 @@ export class Charts {
 
   /** Returns true if the state has entry effects. */
   private markEffects(node: AnyStateNode): boolean {
-    const isEffect = (action: unknown) => this.effects.has(nameOf(action) ?? '');
+    const isEffect = (action: UnknownAction) => this.effects.has(nameOf(action) ?? '');
     if (!node.entry.some(isEffect)) return false;
     const marker = (marks: Marker['marks']) => Object.assign(() => {}, { marks, state: node.id });
     node.entry = node.entry.flatMap((action) => (isEffect(action) ? [marker('entry'), action] : [action]));
@@ -68,11 +77,11 @@ export function nodesOf(node: AnyStateNode): AnyStateNode[] {
 }
 
 /** Undefined for an inline action. */
-export function nameOf(action: Untyped): string | undefined {
-  return typeof action === 'function' ? undefined : (action.type ?? action);
+export function nameOf(action: ActionInternals): string | undefined {
+  return typeof action === 'function' ? undefined : (action.type ?? (action as string));
 }
 
-export function actionsOf(node: AnyStateNode): Untyped[] {
+export function actionsOf(node: AnyStateNode): ActionInternals[] {
   const transitions = [...node.transitions.values(), node.always ?? []].flat();
   return [...node.entry, ...node.exit, ...transitions.flatMap((transition) => transition.actions)];
 }
@@ -80,9 +89,10 @@ export function actionsOf(node: AnyStateNode): Untyped[] {
 function sourcesOf(machine: AnyStateMachine): Map<string, AnyActorLogic> {
   const { actors, actions } = machine.implementations;
   const sources = new Map(Object.entries(actors as Record<string, AnyActorLogic>));
-  const addSpawned = (owner: string, candidates: Untyped[]) => {
+  const addSpawned = (owner: string, candidates: (ActionInternals | undefined)[]) => {
     const spawns = candidates.filter(
-      (one) => one?.type === 'xstate.spawnChild' && typeof one.src === 'object',
+      (one): one is ActionInternals & { src: AnyActorLogic } =>
+        one?.type === 'xstate.spawnChild' && typeof one.src === 'object',
     );
     for (const [index, { src }] of spawns.entries()) sources.set(`xstate.spawn.${index}.${owner}`, src);
   };

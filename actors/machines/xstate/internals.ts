@@ -1,7 +1,14 @@
 // The private members of xstate's actors that Troupe uses. The differential spec pins their behaviour.
 
-import type { AnyActorLogic, AnyActorScope, AnyEventObject, AnyStateMachine } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
+import type {
+  AnyActorLogic,
+  AnyActorScope,
+  AnyEventObject,
+  AnyMachineSnapshot,
+  AnyStateMachine,
+  createMachine,
+  UnknownAction,
+} from 'xstate';
 import type { Ref } from '../record/stored-machine.ts';
 import type { REF } from './json.ts';
 
@@ -12,7 +19,7 @@ export interface XActor {
   systemId?: string;
   src: string | AnyActorLogic;
   logic: AnyActorLogic;
-  system: Untyped;
+  system: XSystem;
   _parent?: XActor;
   _syncSnapshot?: boolean;
   _processingStatus: number;
@@ -22,8 +29,40 @@ export interface XActor {
   start(): void;
   send(event: AnyEventObject): void;
   subscribe(observer: object): void;
-  getSnapshot(): Untyped;
+  getSnapshot(): XSnapshot;
 }
+
+/** The members of an actor system that Troupe replaces. */
+export interface XSystem {
+  _bookId(): string;
+  _relay(source: unknown, target: unknown, event: AnyEventObject): void;
+  _sendInspectionEvent(event: XInspection): void;
+  scheduler: object;
+  get(systemId: string): unknown;
+  getAll(): Record<string, unknown>;
+}
+
+export interface XInspection {
+  readonly type: string;
+  readonly actorRef: XActor;
+}
+
+/** The snapshot of a machine. That of other logic lacks the fields of states and children, and can have an `input`. */
+export type XSnapshot = AnyMachineSnapshot & { readonly input?: unknown };
+
+/** An action of a state or a transition. xstate sets the fields on the functions of its built-in actions. */
+export type ActionInternals = UnknownAction & {
+  readonly type?: string;
+  readonly params?: unknown;
+  readonly resolve?: unknown;
+  readonly id?: string;
+  readonly event?: { readonly type?: string };
+  readonly delay?: unknown;
+  readonly src?: string | AnyActorLogic;
+};
+
+/** The second argument of `createMachine`, for a machine without declared types. */
+export type Implementations = Parameters<typeof createMachine>[1];
 
 /** True between the start of an actor and its stop, completion or failure. */
 export function isRunning(actor: XActor): boolean {

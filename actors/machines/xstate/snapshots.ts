@@ -1,7 +1,6 @@
 // Converts the xstate actors of one object to their stored form, and a stored actor to an xstate snapshot.
 
-import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
+import type { AnyActorLogic, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
 import { compact, type Ref, ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
 import type { Chart } from './charts.ts';
 import { isInvocation, isRunning, type XActor } from './internals.ts';
@@ -129,17 +128,19 @@ export function restoreSnapshot(
   );
   for (const field of stored.unset ?? [])
     if (!Object.hasOwn(context as object, field)) Object.assign(context as object, { [field]: undefined });
-  const config: Untyped = { value, context, status, output, error, historyValue };
-  const snapshot: Untyped = machine.resolveState(config);
+  const config = { value, context, status, output, error, historyValue };
+  const snapshot: AnyMachineSnapshot = machine.resolveState(
+    config as Parameters<typeof machine.resolveState>[0],
+  );
   const ordered = entered && statesWithIds(machine, entered);
   if (ordered?.length === snapshot._nodes.length && ordered!.every((node) => snapshot._nodes.includes(node)))
-    snapshot._nodes = ordered;
+    snapshot._nodes = ordered!;
   snapshot.children = Object.fromEntries(Object.entries(children).map(([id, ref]) => [id, actorOf(ref)]));
   return snapshot;
 }
 
 /** Undefined if an upgrade has removed one of the states. */
 function statesWithIds(machine: AnyStateMachine, ids: readonly string[]): AnyStateNode[] | undefined {
-  const states = ids.map((id) => (machine as Untyped).idMap.get(id));
-  return states.includes(undefined) ? undefined : states;
+  const states = ids.map((id) => (machine as unknown as { idMap: Map<string, AnyStateNode> }).idMap.get(id));
+  return states.includes(undefined) ? undefined : (states as AnyStateNode[]);
 }

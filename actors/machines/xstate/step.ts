@@ -10,11 +10,13 @@ import {
   type AnyEventObject,
   type AnyMachineSnapshot,
   type AnyStateMachine,
+  type AnyStateNode,
   createActor,
+  type MachineContext,
   type StateValue,
 } from 'xstate';
-import type { AnyType, Untyped } from '../../../schemas/any.ts';
 import type { StoredMachine } from '../record/stored-machine.ts';
+import type { ActionInternals } from './internals.ts';
 
 /** An effect that a machine requested, as data. */
 export interface Effect {
@@ -29,7 +31,8 @@ export interface Effect {
 }
 
 /** The stored state of a machine between steps. */
-export interface State<Context = AnyType> {
+// biome-ignore lint/suspicious/noExplicitAny: the `status` and `reply` of `defineActor` may read any field of the context.
+export interface State<Context = any> {
   readonly value: unknown;
   readonly context: Context;
   readonly machine?: StoredMachine;
@@ -38,7 +41,7 @@ export interface State<Context = AnyType> {
 }
 
 /** The result of a step: the new state, with the requested effects and deadlines. */
-export interface Step<Context = AnyType> extends State<Context> {
+export interface Step<Context = MachineContext> extends State<Context> {
   /** False if the state did not handle the event, so there is nothing to store. */
   readonly changed: boolean;
   readonly effects: readonly Effect[];
@@ -52,12 +55,19 @@ export interface Step<Context = AnyType> extends State<Context> {
 
 interface RequestedAction {
   readonly type: string;
-  readonly params?: Untyped;
+  readonly params?: unknown;
+}
+
+/** The parameters of a requested `xstate.raise` or `xstate.cancel`. */
+export interface TimerParams {
+  readonly id: string;
+  readonly delay?: number;
+  readonly sendId?: string;
 }
 
 /** The steps of one kind's machine. `nowMs` becomes the `at` of the event. */
 export interface Steps {
-  start(input: AnyType, nowMs?: number, id?: string): Step;
+  start(input: unknown, nowMs?: number, id?: string): Step;
   step(state: State, event: AnyEventObject, nowMs?: number): Step;
   handles(type: string): boolean;
   resume(state: State): Step;
@@ -69,7 +79,11 @@ export type CheckStep = (context: unknown, actions: readonly RequestedAction[]) 
 const MAX_MICROSTEPS = 100;
 
 /** Runs one machine definition for any number of actors. */
-export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventObject> implements Steps {
+export class Stepper<
+  Context extends MachineContext = MachineContext,
+  Event extends AnyEventObject = AnyEventObject,
+> implements Steps
+{
   private readonly machine: AnyStateMachine;
   private readonly check: CheckStep | undefined;
   private readonly scope: AnyActorScope;
@@ -158,9 +172,10 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
     const disarm: string[] = [];
     for (const action of requested) {
       if (action.type === 'xstate.raise') {
-        if (action.params?.delay !== undefined) arm.set(action.params.id, action.params.delay);
+        const timer = action.params as TimerParams | undefined;
+        if (timer?.delay !== undefined) arm.set(timer.id, timer.delay);
       } else if (action.type === 'xstate.cancel') {
-        const id = action.params?.sendId ?? action.params;
+        const id = (action.params as TimerParams | undefined)?.sendId ?? (action.params as string);
         disarm.push(id);
         arm.delete(id);
       } else {
@@ -183,18 +198,19 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
 /** The declared entry actions of all active states, in document order, with their parameters evaluated. */
 export function entryActions(
   snapshot: AnyMachineSnapshot,
-  nodes: readonly Untyped[] = snapshot._nodes,
+  nodes: readonly Pick<AnyStateNode, 'entry'>[] = snapshot._nodes,
 ): RequestedAction[] {
   const requested: RequestedAction[] = [];
   const input = { context: snapshot.context, event: { type: 'record.loaded' } };
   for (const node of nodes) {
-    for (const action of node.entry) {
+    for (const action of node.entry as ActionInternals[]) {
       // A named assign or enqueueActions already ran in the step that entered the state.
-      if ((snapshot.machine.implementations.actions[action.type ?? action] as Untyped)?.resolve) continue;
+      const named = snapshot.machine.implementations.actions[action.type ?? (action as string)];
+      if ((named as ActionInternals | undefined)?.resolve) continue;
       if (typeof action === 'string') requested.push({ type: action });
       else if (typeof action === 'object') {
         const params = typeof action.params === 'function' ? action.params(input) : action.params;
-        requested.push({ type: action.type, params });
+        requested.push({ type: action.type!, params });
       } else if (action.type === 'xstate.raise' && action.delay !== undefined) {
         requested.push({
           type: 'xstate.raise',

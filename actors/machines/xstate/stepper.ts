@@ -1,16 +1,16 @@
 // Runs one step of a user's machine, which may use all of xstate. Pure: no clock, I/O or randomness.
 
-import type { AnyEventObject, AnyStateNode } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
+import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { withSlots } from '../outbox/runs.ts';
 import { compact, invocationsOf, messageOf, ROOT, type StoredMachine } from '../record/stored-machine.ts';
 import { isEffect, stateKey } from './actions.ts';
 import { type Charts, nameOf } from './charts.ts';
+import type { ActionInternals } from './internals.ts';
 import { copyJson } from './json.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
-import { type Effect, entryActions, type State, type Step } from './step.ts';
+import { type Effect, entryActions, type State, type Step, type TimerParams } from './step.ts';
 import { System, type SystemOptions } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */
@@ -86,15 +86,15 @@ export class MachineStepper implements MachineSteps {
       if (!chart) continue;
       const { actions } = chart.machine.implementations;
       const named = this.options.charts.effects;
-      for (const node of actor.getSnapshot()._nodes as AnyStateNode[]) {
+      for (const node of actor.getSnapshot()._nodes) {
         // The parameters and delays of other actions may depend on the event that entered the state.
-        const entry = node.entry.filter((action: Untyped) => {
+        const entry = node.entry.filter((action: ActionInternals) => {
           const name = nameOf(action);
           if (name !== undefined) return isEffect(name, actions[name], named);
           return ref === ROOT && action.id !== undefined && action.id === action.event?.type;
         });
         for (const { type, params } of entryActions(actor.getSnapshot(), [{ entry }])) {
-          if (type === 'xstate.raise') arm.set(params.id, params.delay);
+          if (type === 'xstate.raise') arm.set((params as TimerParams).id, (params as TimerParams).delay!);
           else effects.push({ type, params, state: named.has(type) ? stateKey(ref, node.id) : undefined });
         }
       }
@@ -146,7 +146,7 @@ export class MachineStepper implements MachineSteps {
     return {
       id: root.actor.id,
       value,
-      context: stored,
+      context: stored as MachineContext,
       machine,
       changed: true,
       effects: actions.effects,

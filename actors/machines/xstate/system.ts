@@ -4,12 +4,18 @@
 // intercepts everything impure. Timers become deadlines and actions become effects. A promise, callback or observable
 // is replaced by a stand-in, and invocations.ts runs the real one after the commit.
 
-import { type AnyActorLogic, type AnyEventObject, createActor } from 'xstate';
-import type { Untyped } from '../../../schemas/any.ts';
+import { type ActorOptions, type AnyActorLogic, type AnyEventObject, createActor } from 'xstate';
 import { type Ref, ROOT, type StoredChild, type StoredMachine } from '../record/stored-machine.ts';
 import { Actions } from './actions.ts';
 import type { Charts } from './charts.ts';
-import { isInvocation, isMachine, isStopped, type XActor } from './internals.ts';
+import {
+  isInvocation,
+  isMachine,
+  isStopped,
+  type XActor,
+  type XInspection,
+  type XSystem,
+} from './internals.ts';
 import { copyJson, fromJson, REF, refOf } from './json.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
 import { Scheduler } from './scheduler.ts';
@@ -126,7 +132,7 @@ export class System {
     return Object.defineProperty({ ...event }, 'at', at);
   }
 
-  private rootContext(context: Untyped): unknown {
+  private rootContext(context: Readonly<Record<string, unknown>>): unknown {
     if (!this.options.hasObject) return fromJson(context, this.actorOf);
     const { object, ...own } = context;
     return { ...(fromJson(own, this.actorOf) as object), object: copyJson(object, 'context.object') };
@@ -134,7 +140,8 @@ export class System {
 
   private createRoot(input: unknown): XActor {
     // xstate announces an actor before it computes the first snapshot, which may already spawn children.
-    const inspect = ({ actorRef }: Untyped) => {
+    const inspect = (event: unknown) => {
+      const { actorRef } = event as XInspection;
       this.takeOver(actorRef.system);
       this.adopt(actorRef);
     };
@@ -150,10 +157,16 @@ export class System {
     if (!logic && !status)
       throw new Error(`the stored child "${id}" runs the actor "${src}", which the machine no longer has`);
     this.restoring = { ref, snapshot: { status: 'active' } };
-    createActor(logic ?? MISSING, { id, src, parent: actor, systemId, syncSnapshot } as Untyped);
+    createActor(logic ?? MISSING, {
+      id,
+      src,
+      parent: actor,
+      systemId,
+      syncSnapshot,
+    } as unknown as ActorOptions<AnyActorLogic>);
   }
 
-  private takeOver(system: Untyped): void {
+  private takeOver(system: XSystem): void {
     const { scheduler } = this;
     const guarded = (run: () => void) => {
       try {
@@ -164,8 +177,7 @@ export class System {
     };
     system._bookId = () => `x:${this.restoring?.ref ?? ++this.sequence}`;
     system._relay = (_source: unknown, target: unknown, event: AnyEventObject) => this.relay(target, event);
-    system._sendInspectionEvent = ({ type, actorRef }: Untyped) =>
-      type === '@xstate.actor' && this.adopt(actorRef);
+    system._sendInspectionEvent = ({ type, actorRef }) => type === '@xstate.actor' && this.adopt(actorRef);
     system.scheduler = {
       schedule: (...args: Parameters<Scheduler['schedule']>) => guarded(() => scheduler.schedule(...args)),
       cancel: (source: XActor, id: string) => guarded(() => scheduler.cancel(source, id)),

@@ -1,13 +1,13 @@
 // Prepares a user's machine for the kernel, and reports the mistakes that can be found before it runs.
 
-import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
-import type { AnyType, Untyped } from '../../../schemas/any.ts';
+import { type AnyStateMachine, type AnyStateNode, createMachine, type UnknownMachineConfig } from 'xstate';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorDefinition } from '../../resources/definition/definition.ts';
 import { effect } from '../../resources/kinds/machine-types.ts';
 import { isEffect } from './actions.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
+import type { ActionInternals, Implementations } from './internals.ts';
 import { MachineStepper } from './stepper.ts';
 
 /** With a `spec`, the machine's context includes `object`. Errors: `INVALID`. */
@@ -31,16 +31,19 @@ export function prepareMachine(
 /** The machine's input is the spec with the `object`. */
 function withObject({ config, implementations }: AnyStateMachine, spec: object): AnyStateMachine {
   const { context: given } = config;
-  const context = (args: Untyped) => {
+  const context = (args: { readonly input: { readonly object: { readonly spec?: object } } }) => {
     const { object } = args.input;
     const input = { ...object.spec, object };
     // COMPAT(0.2.0): machines with an io-ts spec spread their input into the context, and expect only `object`.
     if (!isStandardSchema(spec))
       for (const field of Object.keys(input))
         Object.defineProperty(input, field, { enumerable: field === 'object' });
-    return { ...(typeof given === 'function' ? given({ ...args, input }) : given), object };
+    return {
+      ...(typeof given === 'function' ? given({ ...args, input } as Parameters<typeof given>[0]) : given),
+      object,
+    };
   };
-  return createMachine({ ...config, context } as AnyType, implementations as AnyType);
+  return createMachine({ ...config, context } as UnknownMachineConfig, implementations as Implementations);
 }
 
 function problemsIn(node: AnyStateNode, { sources }: Chart, { effects, isStrict }: Charts): string[] {
@@ -67,7 +70,7 @@ function problemsIn(node: AnyStateNode, { sources }: Chart, { effects, isStrict 
   ].filter((problem) => typeof problem === 'string');
 }
 
-function readsEvent({ params }: Untyped): boolean {
+function readsEvent({ params }: ActionInternals): boolean {
   let isRead = false;
   const args = {
     context: {},

@@ -5,7 +5,7 @@ import type { AnyEventObject } from 'xstate';
 import type { Clock, Timer, Trace } from '../../../messaging/ports.ts';
 import type { Effect, State, Stepper } from '../../machines/index.ts';
 
-export interface CellOptions<Context> {
+export interface CellOptions<Context extends object> {
   readonly stepper: Stepper<Context>;
   readonly context: Partial<Context>;
   readonly clock: Pick<Clock, 'after'>;
@@ -16,7 +16,7 @@ export interface CellOptions<Context> {
   readonly onChange?: (state: State<Context>, done: boolean) => void;
 }
 
-export class Cell<Context> {
+export class Cell<Context extends object> {
   private readonly options: CellOptions<Context>;
   private readonly timers = new Map<string, Timer>();
   private readonly queue: AnyEventObject[] = [];

@@ -3,7 +3,6 @@
 
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { isDryRun } from '../../../messaging/verb-options.ts';
-import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
 import type { AdmissionHost, AdmissionRequest, Operation } from '../definition/admission.ts';
@@ -41,7 +40,8 @@ export async function admitAction(
   if (!ACTIONS[verb] || isRead || chain.length === 0) return given.body;
   const [operation, subresource, apiVersion, type] = ACTIONS[verb];
   const { kind } = host.registry.get(id.plural)!;
-  const fields: Record<string, Untyped> = isPlainObject(body) ? body : {};
+  const fields: { readonly metadata?: object; readonly deleteOptions?: { readonly dryRun?: unknown } } =
+    isPlainObject(body) ? body : {};
   const metadata = { name: id.name, namespace: id.namespace, ...fields.metadata };
   const object = {
     ...fields,

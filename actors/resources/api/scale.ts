@@ -3,12 +3,12 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { joinOptions } from '../../../messaging/verb-options.ts';
-import type { Untyped } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { REPLICAS, type ScalePaths } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
+import type { LabelSelector } from '../../../schemas/references.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../../schemas/selector.ts';
 import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
 import { decodeRecord, presentRecord } from '../../runtime/store/record.ts';
@@ -85,13 +85,17 @@ type Scale = KubeObject<{ replicas: number }, { replicas: number; selector?: str
 
 export function scaleOf(object: KubeObject, paths: ScalePaths): Scale {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
-  const at = (path?: string): Untyped =>
-    path && pathSegments(path).reduce((value: Untyped, step) => value?.[step], object);
+  const at = (path?: string) =>
+    path &&
+    pathSegments(path).reduce<unknown>(
+      (value, step) => (value as Record<string, unknown> | undefined)?.[step],
+      object,
+    );
   const [replicas = 0, current = 0, selector] = [
     paths.specReplicasPath,
     paths.statusReplicasPath,
     paths.labelSelectorPath,
-  ].map(at);
+  ].map(at) as [number?, number?, (LabelSelector | string)?];
   return {
     apiVersion: 'autoscaling/v1',
     kind: 'Scale',

@@ -3,8 +3,9 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
-import type { AnyType, UntypedObject } from '../../../schemas/any.ts';
+import type { UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import type { KernelLimits } from '../../runtime/limits.ts';
 import type { Router } from '../../runtime/sharding/router.ts';
 import type { View } from '../../runtime/store/view.ts';
@@ -28,6 +29,7 @@ export interface AdmissionHost {
   readonly router: Router;
 }
 
+// Untyped: a program's hook may read any field of an object whose type it does not state.
 export interface AdmissionRequest<T = UntypedObject> {
   readonly id: ActorId;
   /** The kind in the API version of the request. */
@@ -68,7 +70,8 @@ export type CommitListener = (result: number | undefined | 'unsure') => void;
 /**
  * A hook denies a request by throwing a TroupeError. It may be asynchronous, and runs again when a commit is retried.
  */
-export interface Admission<T = AnyType> {
+// biome-ignore lint/suspicious/noExplicitAny: a program's hook may read any field of an object whose type it does not state.
+export interface Admission<T = any> {
   readonly name?: string;
   /** Plurals of the kinds that it admits, or `*` for all. Default: the definition's own kind. */
   readonly kinds?: readonly string[] | '*';
@@ -94,7 +97,7 @@ export interface Admission<T = AnyType> {
 }
 
 /** Admission that one kind applies to others, such as that of a ResourceQuota. */
-export interface AdmissionPlugin<T = AnyType> extends Admission<T> {
+export interface AdmissionPlugin<T = KubeObject> extends Admission<T> {
   readonly name: string;
   readonly kinds: readonly string[] | '*';
 }

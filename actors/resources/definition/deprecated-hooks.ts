@@ -1,7 +1,7 @@
 // COMPAT(0.2.0): the former write hooks of a definition. convert-hooks.ts converts them.
 
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Untyped, UntypedObject } from '../../../schemas/any.ts';
+import type { UntypedObject } from '../../../schemas/any.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Admission, AdmissionHost } from './admission.ts';
@@ -27,13 +27,14 @@ export interface DeprecatedAdmission {
 }
 
 /** @deprecated Use an object of `{ update, validate }`. */
-export type DeprecatedSubresources = ReadonlyMap<
-  string,
-  {
-    readonly update: (before: UntypedObject, body: Untyped) => UntypedObject;
-    readonly checkUpdate: (before: UntypedObject, after: UntypedObject) => void;
-  }
->;
+// Untyped: programs of that release read any field of the objects.
+export type DeprecatedSubresources = ReadonlyMap<string, DeprecatedSubresource<UntypedObject>>;
+
+interface DeprecatedSubresource<Own> {
+  // biome-ignore lint/suspicious/noExplicitAny: programs of that release read any field of the body.
+  readonly update: (before: Own, body: any) => Own;
+  readonly checkUpdate: (before: Own, after: Own) => void;
+}
 
 export interface DeprecatedWriteHooks<Own> {
   /** @deprecated Use `admission.mutate`. */

@@ -3,7 +3,6 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { AnyType } from '../../../schemas/any.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import type { View } from '../../runtime/store/view.ts';
 import type { EntryOf, ViewEntry } from '../../runtime/store/view-entry.ts';
@@ -20,7 +19,8 @@ export interface Reconciled {
   readonly read?: number;
 }
 
-export interface ObserveScope<Context = AnyType> {
+// biome-ignore lint/suspicious/noExplicitAny: a program's `observe` may read any field of a context whose type it omits.
+export interface ObserveScope<Context = any> {
   readonly self: ActorId;
   /** The actor's state, context and revision. They can be newer than the view. */
   readonly value: unknown;
@@ -32,7 +32,7 @@ export interface ObserveScope<Context = AnyType> {
   owned<Plural extends string>(kind: KindRef<Plural>): EntryOf<Plural>[];
   /** The existing objects that one of the kind's `watches` selects or names. `selector` overrides its own. */
   watched<Plural extends string>(
-    watch: SelectorWatch<AnyType, Plural> | ReferenceWatch<AnyType, Plural>,
+    watch: SelectorWatch<never, Plural> | ReferenceWatch<never, Plural>,
     selector?: Selector,
   ): EntryOf<Plural>[];
   /** Reconciles again after `ms` at the latest. It is not stored: a host that takes over reconciles at once. */
@@ -44,7 +44,8 @@ export interface ObserveScope<Context = AnyType> {
  * actor's own object. A step that leaves state and context equal writes nothing; its effects still run, and the next
  * reconcile waits for them.
  */
-export type Observe<Context = AnyType> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
+// biome-ignore lint/suspicious/noExplicitAny: as for `ObserveScope`; `defineActor` does not know the type of the context.
+export type Observe<Context = any> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
 
 /** A rule for the objects of every kind, such as garbage collection. It runs before the kind's own `observe`. */
 export interface SharedRule extends SourceWatch {

@@ -3,8 +3,8 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
-import type { AnyType } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import type { KernelLimits } from '../../runtime/limits.ts';
 import type { View } from '../../runtime/store/view.ts';
@@ -27,14 +27,14 @@ export interface KindWatch<Plural extends string = string> {
 }
 
 /** Objects in the actor's namespace whose labels match its selector. */
-export interface SelectorWatch<Own = AnyType, Plural extends string = string> extends KindWatch<Plural> {
+export interface SelectorWatch<Own = KubeObject, Plural extends string = string> extends KindWatch<Plural> {
   readonly selector: (object: Own, entry: ViewEntry) => Selector | undefined;
   /** Excludes the watched objects for which it returns false. */
   readonly filter?: (entry: ViewEntry) => boolean;
 }
 
 /** Objects that the actor names. They need not exist. */
-export interface ReferenceWatch<Own = AnyType, Plural extends string = string> extends KindWatch<Plural> {
+export interface ReferenceWatch<Own = KubeObject, Plural extends string = string> extends KindWatch<Plural> {
   readonly references: (object: Own, entry: ViewEntry) => readonly ObjectName[];
 }
 
@@ -44,7 +44,8 @@ export interface ReferenceWatch<Own = AnyType, Plural extends string = string> e
  */
 export interface MappedWatch extends KindWatch {
   readonly actors: (
-    object: AnyType,
+    // biome-ignore lint/suspicious/noExplicitAny: a program's function declares the type of the watched kind, or none.
+    object: any,
     at: { readonly entry: ViewEntry; readonly view: View },
   ) => Iterable<ObjectName>;
 }
@@ -72,7 +73,8 @@ export interface SourceWatch {
   readonly source: (host: SourceHost, notify: Notify) => () => void;
 }
 
-export type Watch<Own = AnyType> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;
+// biome-ignore lint/suspicious/noExplicitAny: a program's watch declares the type of its own kind, or none.
+export type Watch<Own = any> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;
 
 /** A kind whose objects name the actor as their controller in `metadata.ownerReferences`. */
 export type Owns = KindRef | KindWatch;

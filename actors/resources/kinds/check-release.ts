@@ -6,9 +6,9 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import type { UntypedObject } from '../../../schemas/any.ts';
 import { CHECKED_RELEASE, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { isOutdated, upgradeStep } from '../../machines/lifecycle/release.ts';
 import { messageOf } from '../../machines/record/stored-machine.ts';
 import { nodesOf } from '../../machines/xstate/charts.ts';
@@ -38,7 +38,7 @@ interface CheckHost {
 }
 
 /** Returns the CustomResourceDefinition to publish. Errors: `INVALID`, with the upgrades to write. */
-export async function checkRelease(definition: ActorDefinition, host: CheckHost): Promise<UntypedObject> {
+export async function checkRelease(definition: ActorDefinition, host: CheckHost): Promise<KubeObject> {
   const { kind, machine } = definition;
   const crd = definition.crd!;
   const id = { plural: definitionKind.plural, namespace: '', name: crd.metadata.name };

@@ -3,7 +3,6 @@
 import type * as t from 'io-ts';
 import type { AnyEventObject, AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
 import type { TypedKind } from '../../../client/handle.ts';
-import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
@@ -18,6 +17,7 @@ import type {
   Codec,
   DefaultEvent,
   DefaultStatus,
+  Options,
   UserKindOptions,
   UserObject,
   WithSpecInput,
@@ -42,7 +42,7 @@ export interface KindOptions<M extends AnyStateMachine, Plural extends string = 
   readonly schema: Kind<Plural>;
   readonly machine: M;
   /** Codec of the events that other actors and the kind's effects send to it. */
-  readonly events?: t.Type<AnyType, AnyType, unknown>;
+  readonly events?: t.Mixed;
   readonly effects?: NoInfer<EffectsOf<M>>;
   readonly status?: (state: {
     readonly value: StateValueFrom<M>;
@@ -85,9 +85,7 @@ export function defineKind<
 >(
   options: UserKindOptions<Spec, M, Event, Status, Replies>,
 ): ActorDefinition & TypedKind<UserObject<Spec, M, Status> & WithSpecInput<Spec>, Event, Replies>;
-export function defineKind(
-  options: KindOptions<AnyType> | UserKindOptions<AnyType, AnyType, AnyType, AnyType>,
-): ActorDefinition {
+export function defineKind(options: KindOptions<AnyStateMachine> | Options): ActorDefinition {
   const { schema, events, effects, ...rest } =
     'schema' in options ? options : { ...fromUserOptions(options), events: undefined };
   const article = /^[AEIOU]/.test(schema.kind) ? 'an' : 'a';

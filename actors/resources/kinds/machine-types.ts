@@ -9,7 +9,9 @@ import type { DependentsOutdated } from '../reconcile/writes.ts';
 /** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
 export interface RelatedChanged {
   readonly type: 'related.changed';
+  // Untyped: a program's machine reads fields such as `child.status.phase` without a cast.
   readonly children: readonly UntypedObject[];
+  // Untyped: as for `children`.
   readonly watched: readonly UntypedObject[];
 }
 
@@ -95,8 +97,9 @@ export function deleteSelf(): () => void {
 
 /** The named actions of a machine, each with the type of its parameters. */
 export type ActionOf<M> =
-  // biome-ignore lint/suspicious/noExplicitAny: xstate's type has 14 parameters, and only one is of interest.
-  M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
+  // biome-ignore format: only the fifth of xstate's 14 parameters is of interest.
+  M extends StateMachine<infer _A, infer _B, infer _C, infer _D, infer Action, infer _F, infer _G, infer _H,
+    infer _I, infer _J, infer _K, infer _L, infer _M, infer _N>
     ? Action
     : never;
 

@@ -1,7 +1,6 @@
 // Translates the options of a user's kind into those of a built-in kind.
 
 import type { AnyEventObject } from 'xstate';
-import type { AnyType } from '../../../schemas/any.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -20,9 +19,12 @@ import type { ActorDefinition, PerformEffect } from '../definition/definition.ts
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
 import { DELETE_SELF } from './machine-types.ts';
 import { scalePathsOf, userAdmission, userSubresources } from './user-admission.ts';
-import { OPTIONS, type Options, type RelatedKind } from './user-options.ts';
+import { OPTIONS, type Options, type RelatedKind, type UserObject } from './user-options.ts';
 import { crdFor, eventDecoderFor, isCodec, schemaFor } from './user-schema.ts';
 import { observeRelated, type UserScope, userScope } from './user-scope.ts';
+
+type Own = UserObject<Options['spec'], Options['machine']>;
+type UserEffect = (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>;
 
 /** Errors: `INVALID`. */
 export function fromUserOptions(options: Options) {
@@ -40,11 +42,14 @@ export function fromUserOptions(options: Options) {
   };
   const owns = (options.owns ?? []).map(resolve);
   const watches = (options.watches ?? []).map((watch): SelectorWatch | ReferenceWatch => {
-    if ('references' in watch) return { ...watch, kind: resolve(watch.kind) };
+    if ('references' in watch) return { ...watch, kind: resolve(watch.kind) } as ReferenceWatch;
     if (!watch.selector) throw refuse('a watch needs `references` or `selector`');
-    return { kind: resolve(watch.kind), selector: (object) => orThrow(selectorOf(watch.selector(object))) };
+    return {
+      kind: resolve(watch.kind),
+      selector: (object) => orThrow(selectorOf(watch.selector(object as Own))),
+    };
   });
-  const effects = Object.entries<AnyType>(options.effects ?? {}).map(
+  const effects = Object.entries((options.effects ?? {}) as Record<string, UserEffect>).map(
     ([name, run]) => [name, wrapUserEffect(name, run, owns)] as const,
   );
   const crd = crdFor(options, scalePathsOf(options.scale, refuse));
@@ -54,7 +59,7 @@ export function fromUserOptions(options: Options) {
     effects.map(([name]) => name),
     spec,
   );
-  const lifecycle = lifecycleOf(options, refuse);
+  const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
   return {
     schema: schemaFor(options, crd),
     ...prepared,
@@ -83,7 +88,8 @@ export function fromUserOptions(options: Options) {
 function statusFor({ spec, status }: Options): ActorDefinition['status'] {
   return ({ value, context, object, machine }) => {
     const result = resultOf(machine);
-    if (status) return copyStatus(status({ id: idOf(object), value, context, object, ...result } as AnyType));
+    if (status)
+      return copyStatus(status({ id: idOf(object), value, context, object: object as Own, ...result }));
     return spec ? { phase: value, ...result } : { phase: value, context, ...result };
   };
 }
@@ -100,11 +106,7 @@ function initialSpecFor(
 }
 
 /** Wraps a user's effect. A failure also records an Event, so that `describe` shows why the actor is stuck. */
-function wrapUserEffect(
-  name: string,
-  run: (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>,
-  owns: readonly Kind[],
-): PerformEffect {
+function wrapUserEffect(name: string, run: UserEffect, owns: readonly Kind[]): PerformEffect {
   return async (params, scope) => {
     try {
       const result = await run(params, userScope(scope, owns));

@@ -10,7 +10,6 @@ import type {
   OutputFrom,
   StateValueFrom,
 } from 'xstate';
-import type { AnyType } from '../../../schemas/any.ts';
 import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
@@ -23,11 +22,11 @@ import type { UserAdmission, UserScale } from './user-admission.ts';
 import type { UserScope } from './user-scope.ts';
 
 /** An io-ts codec, or a Standard Schema such as zod's or valibot's. */
-export type Codec = t.Mixed | StandardSchema<AnyType, AnyType>;
+export type Codec = t.Mixed | StandardSchema<unknown, unknown>;
 
 type Stored<Spec> = Spec extends t.Mixed
   ? t.OutputOf<Spec>
-  : Spec extends StandardSchema<AnyType, infer Output>
+  : Spec extends StandardSchema<infer _Input, infer Output>
     ? Output
     : never;
 
@@ -42,13 +41,13 @@ export type ObjectOf<Spec extends Codec, Status = Record<string, unknown>> = Obj
 /** The spec that a client writes: the input of the schema or, without one, of the machine. */
 export type SpecInput<Spec, M extends AnyStateMachine> = Spec extends t.Mixed
   ? t.OutputOf<Spec>
-  : Spec extends StandardSchema<infer Input, AnyType>
+  : Spec extends StandardSchema<infer Input, infer _Output>
     ? Input
     : InputFrom<M>;
 
 /** Gives `apply` the input type of a Standard Schema. */
 export type WithSpecInput<Spec> =
-  Spec extends StandardSchema<infer Input, AnyType>
+  Spec extends StandardSchema<infer Input, infer _Output>
     ? { readonly '~specInput'?: { readonly type: Input } }
     : unknown;
 
@@ -144,7 +143,8 @@ export interface UserKindOptions<
    * Validates the events that clients and other actors send. The results of effects need not be listed. Default: any
    * event, or none if `spec` is an io-ts codec.
    */
-  readonly events?: t.Type<AnyType, Event, unknown> | StandardSchema<Event, unknown>;
+  // biome-ignore lint/suspicious/noExplicitAny: `Event` is inferred from the encoded type, whatever the decoded one is.
+  readonly events?: t.Type<any, Event, unknown> | StandardSchema<Event, unknown>;
   /**
    * Whether an event for an actor that does not exist creates it, with an empty spec or the one that this function
    * returns. Default: true without `spec`, false with it.
@@ -178,7 +178,7 @@ export interface UserKindOptions<
 }
 
 /** The options of any kind. */
-export type Options = UserKindOptions<Codec | undefined, AnyType, unknown, AnyType>;
+export type Options = UserKindOptions<Codec | undefined, AnyStateMachine, unknown, Record<string, unknown>>;
 
 export const OPTIONS: readonly (keyof Options)[] = [
   'kind',

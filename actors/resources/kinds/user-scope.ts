@@ -4,7 +4,6 @@ import type { AnyEventObject } from 'xstate';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { hashOf, idOfKey } from '../../../messaging/identity.ts';
-import type { UntypedObject } from '../../../schemas/any.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
@@ -29,9 +28,9 @@ export interface UserScope<Own>
    * Creates or updates children by server-side apply, in the owner's namespace and with the owner as controller.
    * Errors: `FORBIDDEN` for a kind that is not in `owns`, `CONFLICT` for an existing object that it does not own.
    */
-  apply(...children: readonly UntypedObject[]): Promise<void>;
+  apply(...children: readonly KubeObject<unknown, unknown>[]): Promise<void>;
   /** Deletes children. One that does not exist is skipped. Errors: as for `apply`. */
-  delete(...children: readonly UntypedObject[]): Promise<void>;
+  delete(...children: readonly KubeObject<unknown, unknown>[]): Promise<void>;
   /**
    * Sends an event to another actor through the outbox, and resolves to its object after the commit. It is applied
    * once, also if this effect runs again. Errors: `NOT_FOUND`; `CONFLICT` if it is refused or not handled.
@@ -65,13 +64,13 @@ export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<
     recordEvent,
     note: recordEvent,
     async apply(...children) {
-      for (const { key, type, body, options } of children.map(writeFor)) {
+      for (const { key, type, body, options } of (children as KubeObject[]).map(writeFor)) {
         const { metadata } = (await scope.ask(idOfKey(key), { type, body }, { options })) as KubeObject;
         await view.reach(Number(metadata.resourceVersion));
       }
     },
     async delete(...children) {
-      const entries = children.flatMap((child) => view.get(writeFor(child).key) ?? []);
+      const entries = children.flatMap((child) => view.get(writeFor(child as KubeObject).key) ?? []);
       await writeObjects({ writes: entries.map(deleteObject) }, scope);
     },
     send: async (kind, id, event) =>

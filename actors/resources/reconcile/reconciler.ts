@@ -9,7 +9,7 @@ import type { View } from '../../runtime/store/view.ts';
 import type { EntryOf, ViewEntry } from '../../runtime/store/view-entry.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import type { ObserveScope, SharedRule } from '../definition/observation.ts';
-import { schemaOf } from '../definition/watch.ts';
+import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
 import { controlledEntries, referencedKey, selectedEntries } from './relations.ts';
 import { WRITE_OBJECTS } from './writes.ts';
 
@@ -103,7 +103,8 @@ export class Reconciler {
       view,
       nowMs,
       owned: (kind) => counted(controlledEntries(view, schemaOf(kind), object.metadata)),
-      watched(watch, given) {
+      watched(declared, given) {
+        const watch = declared as unknown as SelectorWatch | ReferenceWatch;
         if ('references' in watch) {
           const keys = watch
             .references(object, entry)

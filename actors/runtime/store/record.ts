@@ -3,7 +3,6 @@
 
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { ObjectKey } from '../../../messaging/identity.ts';
-import type { Untyped } from '../../../schemas/any.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
@@ -144,7 +143,8 @@ export function decodeTombstone(value: Uint8Array): Tombstone {
 }
 
 /** The context of a record's machine. It is unchecked if the type of the record does not name its fields. */
-type FullContext<T, Context> = string extends keyof Context ? Untyped : Context & { readonly object: T };
+// biome-ignore lint/suspicious/noExplicitAny: the reader of such a record declares the type of the context that it expects.
+type FullContext<T, Context> = string extends keyof Context ? any : Context & { readonly object: T };
 
 /** Rebuilds the machine's state from a record. The context of a plain machine does not include the object. */
 export function stateOf<T, Context extends object>(

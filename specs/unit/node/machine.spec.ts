@@ -8,7 +8,7 @@ import { nodeMachine } from '../../../actors/node/machine.ts';
 import { nodeStatus } from '../../../actors/node/status.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
-const stepper = new Stepper(nodeMachine);
+const stepper = new Stepper<NodeContext>(nodeMachine);
 const object = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', uid: 'u' }, spec: {} };
 const described = (ready: string, at = 1_000) => ({
   type: 'node.described',
@@ -34,14 +34,14 @@ const PATHS: Record<string, object[]> = {
   gone: [described('True'), cidr, { type: 'object.deleted', at: 1 }],
 };
 
-function walk(events: object[]): Step {
-  let state: Step = stepper.start({ object } as never);
+function walk(events: object[]): Step<NodeContext> {
+  let state: Step<NodeContext> = stepper.start({ object } as never);
   for (const event of events) state = stepper.step(state, event as never);
   return state;
 }
 
-const node = (step: Step) => (step.context as NodeContext).object as KubeObject<{ taints?: any[] }>;
-const taints = (step: Step) =>
+const node = (step: Step<NodeContext>) => step.context.object as KubeObject<{ taints?: any[] }>;
+const taints = (step: Step<NodeContext>) =>
   (node(step).spec?.taints ?? []).map(
     ({ key, effect }) => `${key.replace('node.kubernetes.io/', '')}:${effect}`,
   );
@@ -123,7 +123,7 @@ test('evicts a NotReady node too, and switches its taints to unreachable when he
 
 test('restores condition taints after a user replaces the taints', () => {
   const lost = walk(PATHS.silent!);
-  const mine = { key: 'mine', effect: 'NoSchedule' };
+  const mine = { key: 'mine', effect: 'NoSchedule' as const };
   const edited = {
     ...lost,
     context: { ...lost.context, object: { ...node(lost), spec: { taints: [mine] } } },

@@ -9,7 +9,7 @@ import { StatefulSet } from '../../../actors/workload/statefulset/actor.ts';
 import { planStatefulSet, type StatefulContext } from '../../../actors/workload/statefulset/plan.ts';
 import { statefulSet } from '../../support/workloads.ts';
 
-const stepper = new Stepper(StatefulSet.machine);
+const stepper = new Stepper<StatefulContext>(StatefulSet.machine);
 const manifest = statefulSet(2, { podManagementPolicy: 'Parallel' });
 const object = { ...manifest, metadata: { ...manifest.metadata, uid: 'set', generation: 1 } };
 

@@ -1,6 +1,5 @@
 // Reads and writes `metadata.managedFields`, which records the manager of each field. Kubernetes' `FieldsV1` format is
 // a tree of field names, in which `.` marks a field that has children and is itself owned.
-import type { Untyped } from '../../../../schemas/any.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
@@ -21,7 +20,13 @@ export type ManagedFields = KubeObject['metadata']['managedFields'];
 
 export function parseManagedFields({ metadata, apiVersion }: KubeObject): FieldOwner[] {
   return (metadata.managedFields ?? []).map((entry) => {
-    const { manager = '', operation, time, subresource, fieldsV1 } = entry as Record<string, Untyped>;
+    const {
+      manager = '',
+      operation,
+      time,
+      subresource,
+      fieldsV1,
+    } = entry as Partial<Omit<FieldOwner, 'paths'>> & { readonly fieldsV1?: unknown };
     return {
       manager,
       operation: operation === 'Apply' ? 'Apply' : 'Update',
