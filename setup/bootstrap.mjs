@@ -19,13 +19,18 @@ async function main(command, args) {
   passSignals();
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
-  await (command === 'demo' ? tryDemoPackages() : ensurePackages(here));
-  if (command === 'test:system') await ensurePackages(here, 'debian-specs.json');
-  if (!(await ensureBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
+  // Installing mostly waits for the network and the disk, so compiling runs beside it.
+  const [, isBuilt] = await Promise.all([installPackages(command), ensureBuilt(root)]);
+  if (!isBuilt) throw new SetupProblem('the sources do not compile, see above');
   if (command === 'test:system') return runSystemSuite(root, args);
   const program =
     command === 'demo' ? [join(root, 'dist/bin/main.js'), 'demo'] : [join(root, 'dist/bench/main.js')];
   return exitCodeOf(await runLast(process.execPath, [...program, ...args]));
+}
+
+async function installPackages(command) {
+  await (command === 'demo' ? tryDemoPackages() : ensurePackages(here));
+  if (command === 'test:system') await ensurePackages(here, 'debian-specs.json');
 }
 
 /** The demo falls back to a simulated cluster, so packages that cannot be installed do not stop it. */

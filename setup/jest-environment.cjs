@@ -11,6 +11,13 @@ const HANG_MS = 300_000;
 /** Jest keeps the hooks, timeout and retries of a spec file under global symbols with names such as `EVENT_HANDLERS`. */
 const isJestState = (symbol) => /^[A-Z_]+$/.test(symbol.description ?? '');
 
+function multiplyTimeouts(block, defaultMs, factor) {
+  for (const entry of [...block.hooks, ...block.children]) {
+    if (entry.type === 'describeBlock') multiplyTimeouts(entry, defaultMs, factor);
+    else entry.timeout = (entry.timeout || defaultMs) * factor;
+  }
+}
+
 module.exports = class WorkerEnvironment {
   global = globalThis;
   moduleMocker = new ModuleMocker(globalThis);
@@ -26,6 +33,9 @@ module.exports = class WorkerEnvironment {
     if (name === 'setup' && CPU_BOUND.test(this.#path)) state.testTimeout = HANG_MS;
     if (name === 'run_start' && length)
       keepSpecs(state.rootDescribeBlock, length, this.#path.endsWith(LONG_SUFFIX));
+    const factor = Number(this.#before.env.TROUPE_SPEC_TIMEOUT_FACTOR);
+    if (name === 'run_start' && factor > 1)
+      multiplyTimeouts(state.rootDescribeBlock, state.testTimeout, factor);
   }
 
   /** Jest only checks that there is one: jest-runtime.cjs does not use it. */

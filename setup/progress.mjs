@@ -13,7 +13,9 @@ export function step(text, { ticking = true } = {}) {
   if (ticking && out.isTTY === true) {
     // A line that wraps cannot be overwritten.
     const short = text.slice(0, Math.max(20, (out.columns || 80) - TAIL_LENGTH));
-    out.write(`${short} …`);
+    // Of two steps that run at once, the later one has the timer.
+    clearInterval(ticker);
+    out.write(`${CLEAR_LINE}${short} …`);
     ticker = setInterval(() => out.write(`${CLEAR_LINE}${short} … ${Math.round(seconds())} s`), 1000);
     ticker.unref();
   } else {

@@ -1,13 +1,63 @@
-// Orders the specs when jest has no timing data, as in a fresh clone. jest starts with the largest files, which would
-// leave the short but slow simulation and restart specs to one core at the end. This sequencer runs them first.
+// Orders the spec files. Without timing data, as in a fresh clone, jest starts with the largest files, which would leave
+// short but slow ones to one core at the end.
 import { createRequire } from 'node:module';
+import { relative, sep } from 'node:path';
 
 const { default: Sequencer } = createRequire(import.meta.url)('@jest/test-sequencer');
 
+/**
+ * The slow files of specs/system. Labs alternate with other files, so that they do not all start at once. The files
+ * that install the package are far apart, so that the first one has saved its installation for the others.
+ */
+const FIRST = [
+  'lab-volumes',
+  'package',
+  // It checks the machine's hostPort rules, so it must end before pod-network starts.
+  'runtime-containerd',
+  'nats-cluster',
+  'lab-services',
+  'install',
+  'members',
+  'hosts',
+  'lab-run',
+  'sim-command',
+  'lab-network',
+  'up',
+  'lab-network-policy',
+  'charts',
+  'lab-machines',
+  'store-recovery',
+  'lifecycle',
+  'dashboard-command',
+  'lab-run-temporary',
+  'request-outcomes',
+  'machines',
+  'embedded-api',
+  'lab-start',
+  'differential',
+  'member-failed-join',
+  'operator-faults',
+  'charts-simulated',
+  'large-scale',
+  'faults-control',
+  'faults-runtime',
+  'faults-disk',
+  'key-rotation',
+  'nats-maintenance',
+];
+/** These mount loop devices on the machine. A lab that starts meanwhile copies the mounts, and keeps the devices in use. */
+const LAST = ['storage-crash-recovery', 'csi', 'loop-volume-reservation'];
+
+function rankOf({ path, context }) {
+  const [, folder, file = ''] = relative(context.config.rootDir, path).split(sep);
+  if (folder === 'sim') return -1;
+  const name = folder === 'system' ? file.replace('.spec.ts', '') : undefined;
+  if (FIRST.includes(name)) return FIRST.indexOf(name);
+  return FIRST.length + (LAST.includes(name) ? 1 : 0);
+}
+
 export default class LongestFirst extends Sequencer {
   async sort(tests) {
-    const sorted = await super.sort(tests);
-    const isLong = ({ path }) => /[\\/]specs[\\/]sim[\\/]|[\\/]lab-volumes\.spec/.test(path);
-    return [...sorted.filter(isLong), ...sorted.filter((test) => !isLong(test))];
+    return (await super.sort(tests)).sort((a, b) => rankOf(a) - rankOf(b));
   }
 }

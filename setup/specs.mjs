@@ -1,8 +1,9 @@
 // Runs the two test suites. Each ends with the line `N passed, N failed`.
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
 //   the long specs (see long-specs.cjs).
-// - `npm run test:system`: the long specs, the real side of specs/conformance, specs/system two files at a time,
-//   and specs/exclusive one file at a time. specs/kernel runs in an emulated machine beside the last two.
+// - `npm run test:system`: the real side of specs/conformance, then specs/exclusive one file at a time, then
+//   specs/system. These often wait, so the long specs and the emulated machine of specs/kernel run beside them,
+//   at a lower priority.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +21,14 @@ const NODE_TIMEOUT_MS = 25 * 60_000;
 const SYSTEM_TIMEOUT_MS = 60 * 60_000;
 /** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
 const MIN_TIMEOUT_MS = 1_000;
-const CLUSTERS_AT_A_TIME = 2;
+/** A spec file with a real cluster uses about half a core on average, so four keep two cores busy. */
+const CLUSTERS_AT_A_TIME = 4;
+const CONFORMANCE_AT_A_TIME = 2;
+const LONG_SPECS_AT_A_TIME = 2;
+/** A third of the usual share of the CPU. With much less, a simulation would almost stand still for minutes. */
+const LONG_SPECS_NICENESS = 5;
+/** Jest's timeouts only catch hangs. They are written for a spec that runs alone, and this suite shares two cores. */
+const TIMEOUT_FACTOR = 5;
 /**
  * jest ignores specs/kernel by default, so that they never run on this machine's kernel by mistake. This flag includes
  * them.
@@ -41,15 +49,15 @@ export async function runNodeSuite(root, args) {
   return report(parts, [specs], args);
 }
 
-/** Runs the long specs, and returns the result in a list that is empty if there are none. */
-async function longSpecs(root, args, endsAt) {
+/** The folders and the jest options that select the files with long specs. */
+function longSpecs(root) {
   const all = filesUnder(root, 'specs');
   const folders = specFolders(all).node.filter((name) => name !== 'conformance');
   const files = all.filter((path) => path.endsWith('.spec.ts') && folders.includes(path.split('/')[1]));
   const isLong = (path) =>
     path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(LONG_TAG);
   const options = files.filter(isLong).map((path) => `--testMatch=**/${path}`);
-  return options.length === 0 ? [] : [await jest(root, { folders, length: 'long', options, args, endsAt })];
+  return { folders: options.length === 0 ? [] : folders, options };
 }
 
 /** Runs `npm run test:system` on a built tree and returns the exit code. `args` go to jest. */
@@ -59,24 +67,35 @@ export async function runSystemSuite(root, args) {
   const why = await ensureNewerPrograms(root);
   const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
   const { conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
+  // jest refuses --maxWorkers together with the user's --runInBand.
+  const isSerial = args.includes('-i') || args.includes('--runInBand');
   const runs = [];
-  const runFolders = async (folders, workers) => {
-    // jest refuses --maxWorkers together with the user's --runInBand.
-    const options = args.includes('-i') || args.includes('--runInBand') ? [] : [`--maxWorkers=${workers}`];
-    if (folders.length > 0) runs.push(await jest(root, { folders, options, args, endsAt }));
+  const runFolders = async (folders, workers, { options = [], ...more } = {}) => {
+    if (folders.length === 0) return;
+    const all = [...(isSerial ? [] : [`--maxWorkers=${workers}`]), ...options];
+    const env = { TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
+    runs.push(await jest(root, { folders, options: all, args, env, endsAt, ...more }));
   };
   const clusters = async () => {
-    await runFolders(system, CLUSTERS_AT_A_TIME);
+    // These mount loop devices, which the mount namespace of a system spec's lab would keep in use.
+    await runFolders(conformance, CONFORMANCE_AT_A_TIME);
+    // These leave the most CPU time unused, so they run while the long specs can use it.
     await runFolders(exclusive, 1);
+    await runFolders(system, CLUSTERS_AT_A_TIME);
+  };
+  const long = () => {
+    const { folders, options } = longSpecs(root);
+    return runFolders(folders, LONG_SPECS_AT_A_TIME, { options, length: 'long', start: runNicely });
   };
   const kernel = async () => {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
   };
-  // These use all of the CPU, so beside real clusters they could cause timeouts.
-  runs.push(...(await longSpecs(root, args, endsAt)));
-  await runFolders(conformance, CLUSTERS_AT_A_TIME);
-  await Promise.all([clusters(), kernel()]);
+  await Promise.all([clusters(), long(), kernel()]);
   return report(checks, runs, args);
+}
+
+function runNicely(program, args, options) {
+  return run('nice', ['-n', String(LONG_SPECS_NICENESS), program, ...args], options);
 }
 
 function report(checks, runs, args) {
@@ -107,7 +126,10 @@ async function check(root, name, command) {
   return part(name, code === 0);
 }
 
-async function jest(root, { folders, side = 'real', length = '', options = [], args, endsAt, start = run }) {
+async function jest(
+  root,
+  { folders, side = 'real', length = '', options = [], args, env, endsAt, start = run },
+) {
   const name = folders.map((folder) => `specs/${folder}`).join(' ');
   const directory = mkdtempSync(join(tmpdir(), 'troupe-counts-'));
   const file = join(directory, 'counts.json');
@@ -120,7 +142,13 @@ async function jest(root, { folders, side = 'real', length = '', options = [], a
     const { code, late } = await start(process.execPath, all, {
       cwd: root,
       boundMs: Math.max(MIN_TIMEOUT_MS, endsAt - performance.now()),
-      env: { TROUPE_SPEC_COUNTS: file, TROUPE_SPEC_SIDE: side, TROUPE_SPEC_LENGTH: length },
+      env: {
+        ...env,
+        TROUPE_SPEC_COUNTS: file,
+        TROUPE_SPEC_SHARED: directory,
+        TROUPE_SPEC_SIDE: side,
+        TROUPE_SPEC_LENGTH: length,
+      },
     });
     const timeoutMessage = late ? 'jest did not end within its time' : undefined;
     const result = countsIn(file);

@@ -1,6 +1,7 @@
 // Installs Troupe into a new project outside the checkout, as a user would. Dependencies come from npm's cache or registry.
 import { execFile } from 'node:child_process';
-import { cp, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -13,10 +14,9 @@ export const INSTALL_TIMEOUT_MS = 600_000;
 
 /**
  * - `checkout`: `npm pack` in this checkout, which reuses its build. The quickest.
- * - `clone`: `npm ci` and `npm pack` in a copy of the sources.
- * - `git`: `npm install git+file://…` from a copy of the sources.
+ * - `git`: `npm install git+file://…` from a copy of the sources, which npm has to build.
  */
-export type PackageSource = 'checkout' | 'clone' | 'git';
+export type PackageSource = 'checkout' | 'git';
 
 export interface InstalledPackage extends AsyncDisposable {
   /** The project: an ES module package that depends on `troupe`. */
@@ -35,10 +35,7 @@ export async function installPackage(source: PackageSource = 'checkout'): Promis
   const remove = () => rm(work, { recursive: true, force: true });
   try {
     const directory = join(work, 'project');
-    await mkdir(directory);
-    await writeFile(join(directory, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-    const spec = await packageSpec(source, work);
-    await run(directory, 'npm', 'install', ...NPM_FLAGS, spec);
+    const spec = await (source === 'git' ? installFromGit(work) : installFromCheckout(work));
     return {
       directory,
       source: spec,
@@ -53,19 +50,41 @@ export async function installPackage(source: PackageSource = 'checkout'): Promis
   }
 }
 
-/** Returns the argument for `npm install`. */
-async function packageSpec(source: PackageSource, work: string): Promise<string> {
-  const tree = source === 'checkout' ? ROOT : await copySources(join(work, 'sources'));
-  if (source === 'git') {
-    const identity = ['-c', 'user.name=spec', '-c', 'user.email=spec@example.invalid'];
-    await run(tree, 'git', 'init', '-q');
-    await run(tree, 'git', 'add', '-A');
-    await run(tree, 'git', ...identity, 'commit', '-q', '--no-gpg-sign', '-m', 'Add sources');
-    return `git+${pathToFileURL(tree).href}`;
+/** Creates the project in `work`. Returns the argument of `npm install`, as the two functions below do. */
+async function install(work: string, spec: string): Promise<string> {
+  const directory = join(work, 'project');
+  await mkdir(directory);
+  await writeFile(join(directory, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
+  await run(directory, 'npm', 'install', ...NPM_FLAGS, spec);
+  return spec;
+}
+
+async function installFromGit(work: string): Promise<string> {
+  const tree = await copySources(join(work, 'sources'));
+  const identity = ['-c', 'user.name=spec', '-c', 'user.email=spec@example.invalid'];
+  await run(tree, 'git', 'init', '-q');
+  await run(tree, 'git', 'add', '-A');
+  await run(tree, 'git', ...identity, 'commit', '-q', '--no-gpg-sign', '-m', 'Add sources');
+  return install(work, `git+${pathToFileURL(tree).href}`);
+}
+
+/** In a run of the suite, the first installation is saved in TROUPE_SPEC_SHARED, and later spec files copy it. */
+async function installFromCheckout(work: string): Promise<string> {
+  const tarball = async () => join(work, (await readdir(work)).find((name) => name.endsWith('.tgz'))!);
+  const saved = process.env.TROUPE_SPEC_SHARED && join(process.env.TROUPE_SPEC_SHARED, 'installed');
+  if (saved && existsSync(saved)) {
+    await run(work, 'cp', '-a', `${saved}/.`, '.');
+    return tarball();
   }
-  if (source === 'clone') await run(tree, 'npm', 'ci', ...NPM_FLAGS);
-  await run(tree, 'npm', 'pack', '--loglevel=error', '--pack-destination', work);
-  return join(work, (await readdir(work)).find((name) => name.endsWith('.tgz'))!);
+  await run(ROOT, 'npm', 'pack', '--loglevel=error', '--pack-destination', work);
+  const spec = await install(work, await tarball());
+  if (saved) {
+    const draft = await mkdtemp(`${saved}-`);
+    await run(work, 'cp', '-a', '.', draft);
+    // The rename fails if another spec file has saved its installation in the meantime.
+    await rename(draft, saved).catch(() => {});
+  }
+  return spec;
 }
 
 /** Copies the working tree, including uncommitted changes, without anything installed or built. */

@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { availableParallelism, loadavg } from 'node:os';
 import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -19,6 +20,8 @@ import { silentTrace, systemClock, systemRandom } from '../../messaging/system/i
 import type { KubeObject } from '../../schemas/object.ts';
 
 export const MAIN = path.join(process.cwd(), 'dist', 'bin', 'main.js');
+const MIN_POLL_MS = 50;
+const MAX_POLL_MS = 1_000;
 
 export interface CommandResult {
   readonly code: number;
@@ -38,6 +41,8 @@ export function troupe(
       ...process.env,
       TROUPE_SERVER: undefined,
       TROUPE_CLUSTER: undefined,
+      // With this variable, Node.js parses all root certificates at each start, which costs a tenth of a command's time.
+      NODE_EXTRA_CA_CERTS: undefined,
       TMPDIR: '/tmp',
       ...more,
     };
@@ -172,18 +177,25 @@ async function currentPid(
   return undefined;
 }
 
-/** Polls until the function returns a value, for state that cannot be watched. `what` appears in the timeout error. */
+/**
+ * Polls until the function returns a value, for state that cannot be watched. `what` appears in the timeout error.
+ * `withinMs` is the limit on an idle machine: while more processes are runnable than there are cores, time counts
+ * proportionally less.
+ */
 export async function until<T>(
   what: string,
   poll: () => Promise<T | undefined> | T | undefined,
   withinMs = 30_000,
 ): Promise<T> {
-  const end = performance.now() + withinMs;
+  let countedMs = 0;
   for (;;) {
+    const startedAt = performance.now();
     const found = await poll();
     if (found !== undefined) return found;
-    if (performance.now() >= end) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await systemClock().sleep(50);
+    if (countedMs >= withinMs) throw new Error(`not within ${withinMs} ms: ${what}`);
+    // A slow poll starts a program. Repeating it at once would take a whole core from what it waits for.
+    await systemClock().sleep(Math.min(Math.max(MIN_POLL_MS, performance.now() - startedAt), MAX_POLL_MS));
+    countedMs += (performance.now() - startedAt) / Math.max(1, loadavg()[0]! / availableParallelism());
   }
 }
 

@@ -1,4 +1,5 @@
-// Both ways to install Troupe from its sources give a working command, library and type declarations.
+// Troupe installs from sources without node_modules or dist, and gives a working command, library and type declarations.
+// npm runs the steps of `npm ci && npm pack` for that. package.spec.ts tests the tarball of the checkout.
 import { readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
@@ -16,10 +17,10 @@ const pod: Pod = await cluster.pod('nginx-pod').until(({ status }) => status?.ph
 console.log(pod.metadata.name, pod.status?.phase);
 `;
 
-describe.each(['git', 'clone'] as const)('installed from %s', (source) => {
+describe('installed from git', () => {
   let installed: InstalledPackage;
   beforeAll(async () => {
-    installed = await installPackage(source);
+    installed = await installPackage('git');
   }, INSTALL_TIMEOUT_MS);
   afterAll(() => installed?.remove());
 

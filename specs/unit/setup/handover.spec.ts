@@ -1,8 +1,8 @@
 // The whole setup in a small fake clone, whose tools are stubs that print their arguments.
 import { spawnSync } from 'node:child_process';
-import { statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LONG_TAG, SETUP } from './in-node.ts';
 
@@ -146,9 +146,36 @@ test('long specs run in test:system, and not in test', async () => {
   expect(bootstrap('test').stdout).toContain(
     'short --testMatch=**/*.spec.ts --testMatch=!**/*.long.spec.ts\n',
   );
-  expect(bootstrap('test:system').stdout).toContain(
-    'long --testMatch=**/specs/sim/d.long.spec.ts --testMatch=**/specs/unit/e.spec.ts\nreal sim,unit ',
+  const { stdout } = bootstrap('test:system');
+  expect(stdout).toContain(
+    'long --testMatch=**/specs/sim/d.long.spec.ts --testMatch=**/specs/unit/e.spec.ts\n',
   );
+  expect(stdout).toContain('real sim,unit ');
+});
+
+test('long specs run beside the real ones, at a lower priority', async () => {
+  // The stub of the long specs ends only after the last of the real ones has started.
+  const stub = `const fs = require('node:fs');
+    const folder = require('path').basename(process.argv[3]);
+    const workers = process.argv.find((word) => word.startsWith('--maxWorkers'));
+    const niceness = require('os').getPriority() - require('os').getPriority(process.ppid);
+    fs.writeFileSync(folder + '.started', '');
+    const end = () => {
+      if (folder === 'sim' && !fs.existsSync('system.started')) return setTimeout(end, 20);
+      if (folder !== 'sim') console.log(folder, workers, niceness);
+      else fs.writeFileSync('niceness', String(require('os').getPriority()));
+      fs.writeFileSync(process.env.TROUPE_SPEC_COUNTS, '${JSON.stringify(PASSING)}');
+    };
+    end();`;
+  await write({ [JEST]: stub, 'specs/sim/d.long.spec.ts': '', 'specs/exclusive/e.spec.ts': '' });
+  expect(bootstrap('test:system').stdout.split('\n')).toEqual([
+    'conformance --maxWorkers=2 0',
+    'exclusive --maxWorkers=1 0',
+    'system --maxWorkers=4 0',
+    '80 passed, 0 failed',
+    '',
+  ]);
+  expect(Number(readFileSync(join(root, 'niceness'), 'utf8'))).toBe(Math.min(19, getPriority() + 5));
 });
 
 test.each(['test', 'test:system'])(
