@@ -22,8 +22,13 @@ const NODE_FLAGS = ['--node-monitor-grace-period', '5s', '--cpu', '8', '--memory
 const LONG_LIVED_PODS = 6;
 const USERS = 2;
 const isExhaustive = process.env.FAULT_SCENARIOS === 'all';
-/** Requests to acknowledge during each scenario: enough to reach actors on every host. */
-const REQUESTS_PER_SCENARIO = 100;
+/**
+ * Requests to acknowledge during each scenario, two for each pod. The chance that none of 20 pods has its actor on a
+ * given host is 1 in 3,000. Each pod costs about a second of CPU time.
+ */
+const REQUESTS_PER_SCENARIO = isExhaustive ? 100 : 40;
+/** Twice the grace period, so that a lost node is detected and its host's leases expire during the fault. */
+const MIN_FAULT_MS = 10_000;
 /** Unanswered attempts after which the cluster counts as unavailable. */
 const UNANSWERED_ATTEMPTS = 4;
 /**
@@ -81,7 +86,7 @@ test.each(faultScenarios({ servers, isExhaustive }))(
     try {
       await inject(lab.plan);
       if (causesOutage) await untilUnanswered();
-      else await churn.awaitAcknowledged(REQUESTS_PER_SCENARIO);
+      else await Promise.all([churn.awaitAcknowledged(REQUESTS_PER_SCENARIO), clock.sleep(MIN_FAULT_MS)]);
     } finally {
       await healAll(lab.plan);
       await churn.stop();
@@ -96,7 +101,7 @@ test(
   'after more than a hundred pods were created and deleted, every node reaches each remaining pod by its IP',
   async () => {
     await convergence.untilReachable(churn.expectedPods, HANG_MS);
-    expect(churn.acknowledged).toBeGreaterThan(800);
+    expect(churn.acknowledged).toBeGreaterThan(8 * REQUESTS_PER_SCENARIO);
   },
   2 * HANG_MS,
 );
