@@ -32,6 +32,7 @@ export async function patchInClient(
     requestId?: string;
     resourceVersion?: string;
   };
+  // Not retry(): whether a conflict is retried depends on the version that this attempt has read.
   for (let attempt = 1; ; attempt += 1) {
     const current = (await callApi(requester, { verb: 'get', id })).value as KubeObject;
     const patched = applyPatch(current, patch, type);

@@ -86,6 +86,7 @@ async function readPages(
     return reply;
   };
   const page = (given: Options) => limiter?.readPage(() => read(given)) ?? read(given);
+  // Not retry(): an expired snapshot is retried on a later page, but not on the first one.
   for (let attempt = 1; ; attempt += 1) {
     const pages = [await page(options)];
     const metadata = metadataOf(pages[0]!);

@@ -99,6 +99,7 @@ export class RawClient {
     /** The start of the current run of failures. */
     let failingSince: number | undefined;
     const isStopped = () => signal.aborted || criteria.signal?.aborted === true;
+    // Not retry(): it yields events, and each one resets the back-off and the time limit.
     while (!isStopped()) {
       try {
         for await (const event of open(this.#requester, id, { ...criteria, resourceVersion })) {

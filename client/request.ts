@@ -173,6 +173,7 @@ async function sendWithRetries(
   let sent = 0;
   /** The last error that was not a timeout. */
   let lastError: TroupeError | undefined;
+  // Not retry(): each error moves the deadline, and a stale stamp is retried without a delay.
   for (let attempt = 0; ; attempt += 1) {
     if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the client is closed');
     const leftMs = endsAt - clock.monotonic();

@@ -38,6 +38,7 @@ class Watch {
     const { clock, random, signal } = this.#requester;
     let failures = 0;
     let downSinceMs: number | undefined;
+    // Not retry(): it yields events, and each one resets the back-off and the time limit.
     while (!this.#stopped) {
       try {
         for await (const event of this.#open()) {

@@ -3,8 +3,9 @@
 
 import { encode } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
+import { type RetryPolicy, retry } from '../messaging/retry.ts';
 import { type ByteStream, openStream, STREAM_CHANNELS, type StreamVerb } from '../messaging/stream/index.ts';
-import { hasCode } from '../schemas/errors.ts';
+import { hasCode, type TroupeError } from '../schemas/errors.ts';
 import { clientBackoffMs, type Requester, requestHeaders } from './request.ts';
 
 /** Errors: the error that the cluster returns; `UNAVAILABLE` if no host responds, `TIMEOUT` if the node does not. */
@@ -19,25 +20,23 @@ export async function openApiStream(
   const { up, down } = STREAM_CHANNELS[verb];
   const headers = requestHeaders(requester, undefined);
   const endsAt = clock.monotonic() + requestTimeoutMs;
-  for (let attempt = 0; ; attempt += 1) {
-    try {
-      return await openStream({
-        bus,
-        clock,
-        subject: subjects.api(verb, id),
-        data: encode(body),
-        headers,
-        incoming: down,
-        outgoing: up,
-        peer: 'the node of the pod',
-        signal,
-      });
-    } catch (error) {
-      const pauseMs = clientBackoffMs(attempt, random);
-      const canRetry = hasCode(error, 'UNAVAILABLE') && clock.monotonic() + pauseMs < endsAt;
-      if (!canRetry || signal.aborted) throw error;
-      requester.onRetry(error);
-      await clock.sleep(pauseMs, signal);
-    }
-  }
+  const policy: RetryPolicy = {
+    clock,
+    delayMs: (attempt) => clientBackoffMs(attempt, random),
+    retryIf: (error, { delayMs }) => hasCode(error, 'UNAVAILABLE') && clock.monotonic() + delayMs < endsAt,
+    onRetry: (error) => requester.onRetry(error as TroupeError),
+  };
+  const open = () =>
+    openStream({
+      bus,
+      clock,
+      subject: subjects.api(verb, id),
+      data: encode(body),
+      headers,
+      incoming: down,
+      outgoing: up,
+      peer: 'the node of the pod',
+      signal,
+    });
+  return retry(policy, signal, open);
 }

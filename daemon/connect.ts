@@ -6,15 +6,14 @@ import { connectNats, type NatsWorld } from '../messaging/nats/index.ts';
 import type { Login } from '../messaging/nats/options.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
+import { exponential, onCodes, retry } from '../messaging/retry.ts';
 import { systemRandom } from '../messaging/system/index.ts';
-import { backOff } from '../schemas/back-off.ts';
-import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { TroupeError } from '../schemas/errors.ts';
 import { type Context, loadContext, savedCa } from './context.ts';
 import { systemCredsBeside } from './join/credential-files.ts';
 import { systemCreds } from './nats-server/index.ts';
 
-const FIRST_RETRY_MS = 50;
-const MAX_RETRY_MS = 2_000;
+const RETRY_DELAY = exponential(50, 2_000);
 
 export interface ConnectedWorld {
   readonly world: World;
@@ -55,33 +54,28 @@ export async function connectWithContext(options: ConnectOptions): Promise<Conne
     syncAlways,
     useSystemAccount = false,
     natsDirectory,
-    withinMs = Number.POSITIVE_INFINITY,
+    withinMs,
   } = options;
-  const until = clock.monotonic() + withinMs;
   const random = systemRandom();
-  for (let attempt = 0; ; attempt += 1) {
+  const policy = { clock, delayMs: RETRY_DELAY, withinMs, retryIf: onCodes('UNAVAILABLE') };
+  return retry(policy, signal, async () => {
     const context = options.chosen ?? (await loadContext(contextFile));
     if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
     const system = useSystemAccount ? systemUser(context, natsDirectory) : undefined;
-    try {
-      const servers = context.server.split(',');
-      const nats = await connectNats({
-        servers,
-        name,
-        ...pickSettings(context),
-        currentCa: options.chosen ? undefined : () => savedCa(contextFile),
-        clock,
-        random,
-        trace,
-        syncAlways,
-        system,
-      });
-      return { world: { clock, random, bus: nats.bus, store: nats.store, trace }, nats, context };
-    } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE') || clock.monotonic() >= until || signal.aborted) throw error;
-    }
-    await clock.sleep(backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
-  }
+    const servers = context.server.split(',');
+    const nats = await connectNats({
+      servers,
+      name,
+      ...pickSettings(context),
+      currentCa: options.chosen ? undefined : () => savedCa(contextFile),
+      clock,
+      random,
+      trace,
+      syncAlways,
+      system,
+    });
+    return { world: { clock, random, bus: nats.bus, store: nats.store, trace }, nats, context };
+  });
 }
 
 export function systemUser({ creds, system }: Context, natsDirectory: string | undefined): Login | undefined {

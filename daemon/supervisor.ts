@@ -147,6 +147,7 @@ async function keepRunning(
   const { clock, signal, log } = options;
   let failures = 0;
   let running = started;
+  // Not retry(): it restarts the child after every exit, and a long run resets the back-off.
   while (!signal.aborted) {
     const since = clock.monotonic();
     try {

@@ -56,6 +56,7 @@ export async function verifyBinding(
   requestId?: string,
 ): Promise<BindingVerdict> {
   await scope.view.reach(scope.fence, VIEW_TIMEOUT_MS);
+  // Not retry(): each attempt waits for the view itself, and the last one returns a verdict.
   for (let attempt = 1; ; attempt += 1) {
     const isComplete = await waitForBoundClaims(scope, nodeName);
     const result = await checkRules(scope, nodeName, requestId);

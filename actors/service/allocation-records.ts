@@ -78,6 +78,7 @@ export async function tryAllocate(
     spec: { value, ...holder },
   });
   let expectedRevision = 0;
+  // Not retry(): the first attempt does not read, and an error of a later read must not be retried.
   for (let attempt = 1; ; attempt += 1) {
     try {
       const revision = await writePlainRecord(bucket, id, record, expectedRevision);

@@ -5,7 +5,7 @@ import { Agent, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { retry } from '../versus/side.ts';
+import { untilAccepted } from '../versus/side.ts';
 import type { Counters } from './side.ts';
 
 /** The network namespace is new, so every port is free. */
@@ -38,8 +38,10 @@ export async function startRestate({ server, node, directory }: RestatePrograms)
   };
   process.once('exit', stop);
   const call = (name: string, handler: string) => post(agent, INGRESS_PORT, `/Counter/${name}/${handler}`);
-  await retry(() => post(agent, ADMIN_PORT, '/deployments', { uri: `http://127.0.0.1:${SERVICE_PORT}` }));
-  await retry(() => call('ready', 'count'));
+  await untilAccepted(() =>
+    post(agent, ADMIN_PORT, '/deployments', { uri: `http://127.0.0.1:${SERVICE_PORT}` }),
+  );
+  await untilAccepted(() => call('ready', 'count'));
   return {
     description: `${String(execFileSync(server, ['--version'])).trim()}, which syncs every write`,
     add: (name) => call(name, 'add'),

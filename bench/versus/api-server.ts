@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { kubeconfigText } from '../../daemon/gateway/kubeconfig.ts';
 import { Api, type Endpoint } from './api.ts';
-import { retry } from './side.ts';
+import { untilAccepted } from './side.ts';
 
 const API_SERVER = {
   'bind-address': '127.0.0.1',
@@ -77,8 +77,8 @@ export async function startApiServer(
     }),
     start('kube-apiserver', { 'etcd-servers': etcd, 'secure-port': port, ...API_SERVER, ...extraFlags }),
   ];
-  await retry(() => api.send('GET', '/api/v1/namespaces/kube-node-lease'));
-  await retry(() => api.send('GET', '/readyz'));
+  await untilAccepted(() => api.send('GET', '/api/v1/namespaces/kube-node-lease'));
+  await untilAccepted(() => api.send('GET', '/readyz'));
   const close = (): void => {
     api.close();
     stop();

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { quantile } from '../figures.ts';
 import type { Api, Item } from './api.ts';
-import { inParallel, retry, waitFor } from './side.ts';
+import { inParallel, untilAccepted, waitFor } from './side.ts';
 
 const IN_FLIGHT = 32;
 const POD_SPEC = { containers: [{ name: 'main', image: 'nginx:1.27' }] };
@@ -23,7 +23,7 @@ export class Load {
     const name = `load-${this.#names++}`;
     const path = `/api/v1/namespaces/${name}`;
     await this.#api.send('POST', '/api/v1/namespaces', { metadata: { name } });
-    await retry(() =>
+    await untilAccepted(() =>
       this.#api.send('POST', `${path}/pods?dryRun=All`, { metadata: { name }, spec: POD_SPEC }),
     );
     return path;
@@ -111,7 +111,7 @@ export class Load {
   async watchEvents(watchers: number, writes: number): Promise<number> {
     const namespace = await this.namespace();
     const path = `${namespace}/configmaps`;
-    await retry(() => this.#api.send('GET', `${path}/kube-root-ca.crt`));
+    await untilAccepted(() => this.#api.send('GET', `${path}/kube-root-ca.crt`));
     let events = 0;
     const count = (): void => {
       events += 1;

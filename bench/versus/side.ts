@@ -1,5 +1,7 @@
 // One side of the comparison, and the helpers that both sides and the load share.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { retry } from '../../messaging/retry.ts';
+import { systemClock } from '../../messaging/system/clock.ts';
 import type { Api } from './api.ts';
 
 export const NODES = 100;
@@ -27,14 +29,8 @@ export async function inParallel(
 }
 
 /** Repeats `attempt` until it does not throw. */
-export async function retry<T>(attempt: () => Promise<T>): Promise<T> {
-  for (const until = performance.now() + TIMEOUT_MS; ; await sleep(100)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (performance.now() > until) throw error;
-    }
-  }
+export function untilAccepted<T>(attempt: () => Promise<T>): Promise<T> {
+  return retry({ clock: systemClock(), delayMs: 100, withinMs: TIMEOUT_MS }, undefined, attempt);
 }
 
 /** Polls a condition of this process every 2 ms. */

@@ -8,7 +8,7 @@ import { programPath, roleProcesses, serverProcesses } from '../../daemon/roles.
 import { statePaths } from '../../daemon/state-directory.ts';
 import { CLUSTER, createProcessGroup, withNewerServer } from '../testbed.ts';
 import { Api, endpointIn } from './api.ts';
-import { NODES, retry, type Side } from './side.ts';
+import { NODES, type Side, untilAccepted } from './side.ts';
 
 export async function startTroupe(): Promise<Side> {
   const home = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
@@ -28,7 +28,7 @@ export async function startTroupe(): Promise<Side> {
   const context = (await loadContext(stateDirectory.context))!;
   const group = createProcessGroup({ servers: context.server, creds: context.creds }, home);
   await group.spawn('nodes', String(NODES));
-  const api = new Api(await retry(async () => endpointIn(stateDirectory.kubeconfig)));
+  const api = new Api(await untilAccepted(async () => endpointIn(stateDirectory.kubeconfig)));
   const [nats] = serverProcesses(stateDirectory.nats);
   const version = /\d+\.\d+\.\d+/.exec(String(execFileSync(`/proc/${nats}/exe`, ['--version'])));
   const roles = roleProcesses(stateDirectory.directory).filter(({ role }) => role !== 'node');

@@ -1,6 +1,7 @@
 // Fetches a web page over plain HTTP, directly from the pod's IP and without a proxy.
 import { get } from 'node:http';
 import type { Clock } from '../../messaging/ports.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
@@ -17,18 +18,12 @@ export interface WebPage {
 
 /** Errors: `UNAVAILABLE` if the server does not respond within ten seconds. */
 export async function fetchPage(url: string, clock: Clock, signal: AbortSignal): Promise<WebPage> {
-  const until = clock.monotonic() + STARTUP_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await fetchOnce(url);
-    } catch (cause) {
-      if (signal.aborted || clock.monotonic() >= until) {
-        throw new TroupeError('UNAVAILABLE', `${url} is not responding: ${(cause as Error).message}`, {
-          cause,
-        });
-      }
-    }
-    await clock.sleep(RETRY_MS, signal);
+  try {
+    return await retry({ clock, delayMs: RETRY_MS, withinMs: STARTUP_TIMEOUT_MS }, signal, () =>
+      fetchOnce(url),
+    );
+  } catch (cause) {
+    throw new TroupeError('UNAVAILABLE', `${url} is not responding: ${(cause as Error).message}`, { cause });
   }
 }
 

@@ -8,8 +8,8 @@ import { type Context, contextPath, loadContext } from '../../daemon/context.ts'
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
+import { isFailoverError } from '../../messaging/nats/failover.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
-import { isFailoverError } from '../../messaging/nats/retry.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/index.ts';

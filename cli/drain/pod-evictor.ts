@@ -52,6 +52,7 @@ export class PodEvictor {
   private async evictPod(pod: Pod, signal: AbortSignal): Promise<boolean> {
     const { session, dryRun, useEvictionApi } = this.options;
     const { name, namespace } = pod.metadata;
+    // Not retry(): a dry run reports a refusal as a real run does, but then succeeds.
     while (!signal.aborted) {
       const line = `${useEvictionApi ? 'evicting' : 'deleting'} pod ${namespace}/${name}`;
       session.print(markDryRun(line, dryRun));

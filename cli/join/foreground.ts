@@ -6,13 +6,11 @@ import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
-import { backOff } from '../../schemas/back-off.ts';
-import { hasCode } from '../../schemas/errors.ts';
+import { exponential, onCodes, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import type { Io } from '../io.ts';
 import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
 
-const FIRST_RETRY_MS = 100;
-const MAX_RETRY_MS = 2_000;
+const RETRY_DELAY = exponential(100, 2_000);
 
 export interface ForegroundJoinOptions {
   readonly flags: TokenFlags;
@@ -36,16 +34,12 @@ export async function joinIfNeeded(options: ForegroundJoinOptions): Promise<void
   }
   const token = await readJoinToken(flags, io, role);
   const { signal } = io;
-  for (let failures = 0; ; failures += 1) {
-    try {
-      await joinCluster({ token, role, name, paths, contextFile, clock, signal });
-      trace.log('info', 'has joined', { role, name, cluster: token.cluster });
-      return;
-    } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT') || signal.aborted)
-        throw error;
-      trace.log('warn', 'has not joined yet', { message: error.message });
-    }
-    await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
-  }
+  const policy: RetryPolicy = {
+    clock,
+    delayMs: RETRY_DELAY,
+    retryIf: onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT'),
+    onRetry: (error) => trace.log('warn', 'has not joined yet', { message: (error as Error).message }),
+  };
+  await retry(policy, signal, () => joinCluster({ token, role, name, paths, contextFile, clock, signal }));
+  trace.log('info', 'has joined', { role, name, cluster: token.cluster });
 }

@@ -6,12 +6,13 @@ import { parseListenFlag } from '../../daemon/listen.ts';
 import { checkQuorum } from '../../daemon/members/health.ts';
 import { updateFlags } from '../../daemon/members/invitation.ts';
 import { ownEntry, readMembership } from '../../daemon/members/list.ts';
-import { retrying } from '../../daemon/members/list-store.ts';
+import { unlessRefused } from '../../daemon/members/list-store.ts';
 import { sendRequest } from '../../daemon/members/requests.ts';
 import { CLIENT_PORT, ROUTE_PORT } from '../../daemon/members/server-options.ts';
 import { isLoopback } from '../../daemon/nats-server/index.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { canInstallUnit, UNIT_PATH } from '../../daemon/systemd-unit.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
@@ -50,11 +51,11 @@ export async function invite(session: Session, local: LocalMember, flags: Invite
       'member',
     );
   else
-    await retrying(store, HOST_MS, () =>
+    await retry(unlessRefused(store.clock, HOST_MS), store.signal, () =>
       checkQuorum(store, membership).then(() => updateFlags(store, plan, membership)),
     );
   const { address, port, routePort } = ownEntry(readMembership(paths.nats)!)!;
-  await retrying(store, HOST_MS, () =>
+  await retry(unlessRefused(store.clock, HOST_MS), store.signal, () =>
     asAdministrator(session, paths.directory, 'troupe member', async ({ world, context }) => {
       const spec = { role: 'member', expiresAt: clock.now() + ttlMs, uses, credentialMs: ttlMs } as const;
       const { text } = await createToken({ ...world, context }, spec);

@@ -1,12 +1,14 @@
 // `troupe member remove` and `troupe member reset`: the two ways in which members leave a cluster.
+
 import { type Membership, otherMembers } from '../../daemon/members/list.ts';
-import { retrying } from '../../daemon/members/list-store.ts';
+import { unlessRefused } from '../../daemon/members/list-store.ts';
 import { removeMember } from '../../daemon/members/removal.ts';
 import { sendRequest } from '../../daemon/members/requests.ts';
 import { checkIsOnlySurvivor } from '../../daemon/members/reset.ts';
 import { isAlive, SUPERVISE } from '../../daemon/roles.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { spawnRole } from '../../daemon/supervised-process.ts';
+import { retry } from '../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -74,7 +76,7 @@ export async function reset(
 
 /** The pods of a deleted node are replaced without waiting for their tolerations. */
 function deleteNodes(session: Session, local: LocalMember, names: readonly string[]): Promise<void> {
-  return retrying(local.store, API_MS, () =>
+  return retry(unlessRefused(local.store.clock, API_MS), local.store.signal, () =>
     withClient(session, local, REQUEST_MS, async (client) => {
       for (const name of names) {
         await client.delete('nodes', name).catch((error: unknown) => {

@@ -5,6 +5,7 @@ import { lookup } from 'node:dns/promises';
 import { connect } from 'node:net';
 import type { Client } from '../../client/index.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
+import { updateWithRetry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { EndpointSubset, Endpoints } from '../../schemas/service/endpoints.ts';
@@ -85,7 +86,8 @@ async function register(client: Client, localAddress: Address): Promise<Address[
 
 /** Updates the Endpoints if the addresses change, and retries on conflict. */
 async function updateEndpoints(client: Client, to: (gateways: Address[]) => Address[]): Promise<Address[]> {
-  for (let attempt = 1; ; attempt += 1) {
+  const conflicts = ['CONFLICT', 'ALREADY_EXISTS', 'NOT_FOUND'] as const;
+  return updateWithRetry({ maxAttempts: MAX_ATTEMPTS, conflicts }, async () => {
     const current = await client.get('endpoints', NAME).catch((error: unknown) => {
       if (hasCode(error, 'NOT_FOUND')) return undefined;
       throw error;
@@ -95,14 +97,9 @@ async function updateEndpoints(client: Client, to: (gateways: Address[]) => Addr
     if (current && after.length === before.length) return after;
     const resourceVersion = current?.metadata.resourceVersion;
     const object = gatewayEndpoints(after, resourceVersion);
-    try {
-      await (current ? client.replace(object) : client.create(object));
-      return after;
-    } catch (error) {
-      const isConflict = hasCode(error, 'CONFLICT', 'ALREADY_EXISTS', 'NOT_FOUND');
-      if (!isConflict || attempt >= MAX_ATTEMPTS) throw error;
-    }
-  }
+    await (current ? client.replace(object) : client.create(object));
+    return after;
+  });
 }
 
 function without(gateways: readonly Address[], { ip, port }: Address): Address[] {

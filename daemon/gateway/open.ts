@@ -8,7 +8,7 @@ import { type Client, clientOf } from '../../client/index.ts';
 import type { Gateway } from '../../gateway/index.ts';
 import { GATEWAY_SENDER } from '../../messaging/access.ts';
 import type { World } from '../../messaging/ports.ts';
-import { backOff } from '../../schemas/back-off.ts';
+import { exponential, type RetryPolicy, retryUntilAborted } from '../../messaging/retry.ts';
 import { waitAtMost } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type ClusterPlan, readPlan, type StateDirectory, statePaths } from '../state-directory.ts';
@@ -22,8 +22,7 @@ import { runSigner } from './signer.ts';
 const LOOPBACK = '127.0.0.1';
 /** Kubernetes' standard port, the default when the API is exposed to other machines. */
 const PORT = 6443;
-const FIRST_RETRY_MS = 250;
-const MAX_RETRY_MS = 30_000;
+const RETRY_DELAY = exponential(250, 30_000);
 /** If the previous port is still in use after this many attempts, a new one is chosen. */
 const SAME_PORT_ATTEMPTS = 5;
 const RENEW_MS = 86_400_000;
@@ -102,8 +101,10 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
     pendingWriteMs: PENDING_WRITE_MS,
   });
   try {
-    const opened = await retryUntilAborted(task, 'the Kubernetes API cannot be served yet', (attempt) =>
-      open(task, client, attempt),
+    const opened = await retryUntilAborted(
+      logged(task, 'the Kubernetes API cannot be served yet'),
+      task.signal,
+      (attempt) => open(task, client, attempt),
     );
     if (!opened) return;
     const { gateway, address } = opened;
@@ -115,8 +116,10 @@ async function serveUntilAborted(task: GatewayTask): Promise<void> {
     const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
     // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
     const publish = () =>
-      void retryUntilAborted(task, 'extension-apiserver-authentication cannot be published yet', () =>
-        publishAuthentication(client, renewer.certificates),
+      void retryUntilAborted(
+        logged(task, 'extension-apiserver-authentication cannot be published yet'),
+        task.signal,
+        () => publishAuthentication(client, renewer.certificates),
       );
     renewer.attach(gateway, publish);
     const authority = () => renewer.certificates.signer;
@@ -165,26 +168,19 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
 }
 
 function renewUntilDone(task: GatewayTask): Promise<void> {
-  return retryUntilAborted(task, 'the certificates cannot be renewed yet', () => task.renewer.renew());
+  return retryUntilAborted(logged(task, 'the certificates cannot be renewed yet'), task.signal, () =>
+    task.renewer.renew(),
+  );
 }
 
-/** Retries `work` with backoff until it succeeds. Resolves to undefined if `signal` is aborted first. */
-async function retryUntilAborted<T>(
-  { world: { clock, trace }, signal }: GatewayTask,
-  failure: string,
-  work: (attempt: number) => Promise<T>,
-): Promise<T | undefined> {
-  for (let attempt = 0; !signal.aborted; attempt += 1) {
-    try {
-      return await work(attempt);
-    } catch (error) {
-      const againInMs = backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS);
-      const { message } = error as Error;
-      trace.log('warn', failure, { message, againInMs });
-      await clock.sleep(againInMs, signal);
-    }
-  }
-  return undefined;
+/** Retries every error, and logs it as `failure`. */
+function logged({ world: { clock, trace } }: GatewayTask, failure: string): RetryPolicy {
+  return {
+    clock,
+    delayMs: RETRY_DELAY,
+    onRetry: (error, { delayMs }) =>
+      trace.log('warn', failure, { message: (error as Error).message, againInMs: delayMs }),
+  };
 }
 
 /** Returns the port of the previous run, or 0 if there was none. */

@@ -15,6 +15,7 @@ import {
   userKeysFromSeed,
 } from '../../messaging/nats/trust.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { linear, onCodes, retry } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -105,16 +106,12 @@ async function sendJoinRequest(options: JoinOptions, body: object): Promise<unkn
     nats = await connectWithToken(options, tokenCreds);
     const subject = subjectsOf(token.cluster).join(token.id);
     const request = { role, name, ...body };
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        return await requestFirstResponder(nats.bus, subject, request, REQUEST_TIMEOUT_MS);
-      } catch (error) {
-        const isTransient =
-          hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT') && !signal.aborted;
-        if (!isTransient || attempt >= ATTEMPTS) throw error;
-      }
-      await clock.sleep(RETRY_DELAY_MS * attempt, signal);
-    }
+    const { bus } = nats;
+    const retryIf = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT');
+    const policy = { clock, delayMs: linear(RETRY_DELAY_MS), maxAttempts: ATTEMPTS, retryIf };
+    return await retry(policy, signal, () =>
+      requestFirstResponder(bus, subject, request, REQUEST_TIMEOUT_MS),
+    );
   } finally {
     rmSync(tokenCreds, { force: true });
     await nats?.close();

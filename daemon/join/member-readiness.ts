@@ -44,6 +44,7 @@ async function waitForNode(nats: NatsWorld, options: MemberWaitOptions): Promise
   const { name: node, clock, context, paths } = options;
   const world = { ...nats, clock, random: systemRandom(), trace: silentTrace };
   const client = new AgentClient({ world, cluster: context.cluster, node, shards: 1, limits: AGENT_LIMITS });
+  // Not retry(): the caller decides when to give up, and both an error and a node that is not ready are retried.
   while (!options.shouldGiveUp()) {
     try {
       const found = await client.callApi('get', { plural: 'nodes', namespace: '', name: node });

@@ -47,6 +47,7 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
     return renewing;
   };
   renewOnRequest(options, renewNext);
+  // Not retry(): it runs until the process stops, and each success resets the back-off.
   for (let failures = 0; !signal.aborted; ) {
     try {
       const dueMs = msUntilRenewal(creds, clock.now());

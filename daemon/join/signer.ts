@@ -1,9 +1,11 @@
 // Sends a request to a host that holds the cluster's signing keys. Retries, because the first attempt may reach a host
 // that has just crashed.
+
 import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
+import { linear, onCodes, retry } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { Context } from '../context.ts';
 
 const REQUEST_TIMEOUT_MS = 4_000;
@@ -28,14 +30,14 @@ export async function requestSigner(
     throw new TroupeError('SETUP', `the NATS servers of this cluster support only passwords: ${fix}`);
   }
   const subject = subjectsOf(context.cluster).trust(verb);
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await requestFirstResponder(bus, subject, body, REQUEST_TIMEOUT_MS);
-    } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
-      if (attempt >= attempts) throw noSignerError(error);
-    }
-    await clock.sleep(RETRY_DELAY_MS * attempt);
+  const retryIf = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
+  const policy = { clock, delayMs: linear(RETRY_DELAY_MS), maxAttempts: attempts, retryIf };
+  try {
+    return await retry(policy, undefined, () =>
+      requestFirstResponder(bus, subject, body, REQUEST_TIMEOUT_MS),
+    );
+  } catch (error) {
+    throw retryIf(error) ? noSignerError(error as TroupeError) : error;
   }
 }
 

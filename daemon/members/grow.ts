@@ -1,13 +1,15 @@
 // Turns the standalone store of the first member into a replicated one, when the second member joins. JetStream cannot
 // convert a store, so each stream is copied from a snapshot, which keeps its revisions. Both servers listen on
 // temporary ports meanwhile, so that no host sees an incomplete store.
+
 import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { syncTree } from '../nats-server/durable-file.ts';
 import { issueTrust, serverPaths, startNatsServer } from '../nats-server/index.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { type Membership, replicasFor, writeMembership } from './list.ts';
-import { connectAdmin, retrying } from './list-store.ts';
+import { connectAdmin, unlessRefused } from './list-store.ts';
 import { raiseReplicas } from './replication.ts';
 import { memberServerOptions } from './server-options.ts';
 import { changeStore } from './store-change.ts';
@@ -46,16 +48,19 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
     {
       await using source = await connectAdmin(store, [standalone.url]);
       await using target = await connectAdmin(store, [clustered.url]);
-      await retrying(store, ELECTION_MS, () => target.streamNames()).catch((cause: unknown) => {
-        const check = 'check that the members can reach each other on their route ports';
-        throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
-      });
+      await retry(unlessRefused(store.clock, ELECTION_MS), undefined, () => target.streamNames()).catch(
+        (cause: unknown) => {
+          const check = 'check that the members can reach each other on their route ports';
+          throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
+        },
+      );
       // Creating a stream is idempotent, so it also waits until the leader can place one.
-      for (const config of memoryStreams) await retrying(store, ELECTION_MS, () => target.create(config));
+      for (const config of memoryStreams)
+        await retry(unlessRefused(store.clock, ELECTION_MS), undefined, () => target.create(config));
       for (const name of await source.streamNames()) await source.copyStream(name, target);
       // A Raft log in memory would be lost in the restart that follows.
       const inMemory = memoryStreams.map(({ name }) => name);
-      await retrying(store, CATCH_UP_MS, async () => {
+      await retry(unlessRefused(store.clock, CATCH_UP_MS), undefined, async () => {
         const pending = await raiseReplicas(target, replicasFor(grown.list), inMemory);
         if (pending.length > 0) throw new TroupeError('TIMEOUT', `not replicated: ${pending.join(', ')}`);
       });

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Clock } from '../../messaging/ports.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { keyFile, requestMemberKeys } from '../join/join.ts';
 import type { JoinToken } from '../join/token-text.ts';
@@ -40,7 +41,7 @@ import {
   withRemoved,
   writeMembership,
 } from './list.ts';
-import { connectAdmin, readList, retrying, writeList } from './list-store.ts';
+import { connectAdmin, readList, unlessRefused, writeList } from './list-store.ts';
 import { checkCanReplicate, newMember, withUnreservedRoutePort } from './server-options.ts';
 
 /** Long enough for another member's join, which this one waits for. */
@@ -80,7 +81,7 @@ export async function joinAsMember(
   const store = { directory: paths.nats, cluster: token.cluster, clock };
   const step = progress.step('contacting the cluster');
   try {
-    const keys = await retrying(options, CONTACT_MS, () =>
+    const keys = await retry(unlessRefused(options.clock, CONTACT_MS), options.signal, () =>
       requestMemberKeys({ ...options, role: 'host', paths }).catch((error: Error) => {
         step.update(`contacting the cluster: ${error.message}`);
         throw error;
@@ -89,7 +90,7 @@ export async function joinAsMember(
     await saveKeyFiles(paths.nats, keys);
     await prepareTrust(serverPaths(paths.nats), token.cluster, []);
     step.update('waiting for the member list');
-    const list = await retrying(options, QUEUE_MS, async () => {
+    const list = await retry(unlessRefused(options.clock, QUEUE_MS), options.signal, async () => {
       await using admin = await connectAdmin(store, token.servers);
       const stored = await readList(admin, token.cluster);
       if (!stored)
@@ -128,7 +129,7 @@ export async function undoJoin({ token, directory, clock, progress }: MemberJoin
     if (supervisorPid(paths.directory) !== undefined || serverProcesses(paths.nats).length > 0) return false;
     const store = { directory: paths.nats, cluster: token.cluster, clock };
     // If this fails, the other members cancel the join when they cannot reach this one.
-    await retrying(store, CANCEL_MS, async () => {
+    await retry(unlessRefused(store.clock, CANCEL_MS), undefined, async () => {
       await using admin = await connectAdmin(store, serverUrls(membership).slice(1));
       const stored = (await readList(admin, token.cluster))!;
       const list = withRemoved(stored.list, [membership.self], 'joining failed: it did not start');

@@ -2,9 +2,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { onCodes, type RetryPolicy } from '../../messaging/retry.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
-import { hasCode } from '../../schemas/errors.ts';
 import { serverPaths } from '../nats-server/index.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import type { MemberList } from './list.ts';
@@ -67,28 +67,9 @@ export async function writeList(
   await admin.compareAndSet(subjectOf(cluster), list, revision);
 }
 
-/** Retries after conflicts and elections. Errors: refusals at once, and the last other error after `withinMs`. */
-export async function retrying<T>(
-  { clock, signal }: { readonly clock: Clock; readonly signal?: AbortSignal },
-  withinMs: number,
-  attempt: () => Promise<T>,
-): Promise<T> {
-  const until = clock.monotonic() + withinMs;
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      const isRefusal = hasCode(
-        error,
-        'SETUP',
-        'ALREADY_EXISTS',
-        'NOT_FOUND',
-        'UNAUTHORIZED',
-        'BAD_REQUEST',
-        'INVALID',
-      );
-      if (isRefusal || signal?.aborted || clock.monotonic() >= until) throw error;
-    }
-    await clock.sleep(RETRY_MS, signal);
-  }
+const isRefusal = onCodes('SETUP', 'ALREADY_EXISTS', 'NOT_FOUND', 'UNAUTHORIZED', 'BAD_REQUEST', 'INVALID');
+
+/** The policy for the member list and its servers: conflicts and elections are retried, and refusals are not. */
+export function unlessRefused(clock: Clock, withinMs: number): RetryPolicy {
+  return { clock, delayMs: RETRY_MS, withinMs, retryIf: (error) => !isRefusal(error) };
 }

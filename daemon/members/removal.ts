@@ -1,9 +1,10 @@
 // Removes a member from the list, and waits until the remaining members have removed its Raft peer.
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { checkQuorum, healthOf, surveyMembers } from './health.ts';
 import { type ClusterMember, type Membership, quorumOf, serverUrls, urlOf, withRemoved } from './list.ts';
-import { connectAdmin, readList, retrying, writeList } from './list-store.ts';
+import { connectAdmin, readList, unlessRefused, writeList } from './list-store.ts';
 import { stalePeers } from './replication.ts';
 
 const ELECTION_MS = 20_000;
@@ -16,7 +17,7 @@ export async function removeMember(
   name: string,
 ): Promise<void> {
   const { cluster } = store;
-  const list = await retrying(store, ELECTION_MS, async () => {
+  const list = await retry(unlessRefused(store.clock, ELECTION_MS), store.signal, async () => {
     await checkQuorum(store, membership);
     await using admin = await connectAdmin(store, serverUrls(membership));
     const stored = (await readList(admin, cluster))!;
@@ -28,7 +29,7 @@ export async function removeMember(
     await writeList(admin, cluster, { ...stored, list: without });
     return without;
   });
-  await retrying(store, REMOVAL_MS, async () => {
+  await retry(unlessRefused(store.clock, REMOVAL_MS), store.signal, async () => {
     // One more reply than expected, so that a removed server that still runs is seen.
     await using system = await connectAdmin(store, list.members.map(urlOf), 'system');
     const servers = await system.servers(list.members.length + 1);

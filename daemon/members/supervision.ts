@@ -1,6 +1,8 @@
 // The supervisor's part in membership. It runs between the starts of the private nats-server, which is the only time at
 // which the store can change between standalone and replicated, and it watches for reasons to restart the server.
+
 import type { Clock } from '../../messaging/ports.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { NatsServer, NatsServerOptions } from '../nats-server/index.ts';
 import { roleProcesses, terminateProcesses } from '../roles.ts';
@@ -10,7 +12,7 @@ import { terminateServers } from '../terminate-servers.ts';
 import { grow } from './grow.ts';
 import { createList, withListen } from './invitation.ts';
 import { type Membership, ownEntry, ownRemoval, readMembership, removedError, serverUrls } from './list.ts';
-import { connectAdmin, retrying } from './list-store.ts';
+import { connectAdmin, unlessRefused } from './list-store.ts';
 import { learnOfRemoval, MemberReconciler } from './reconciler.ts';
 import { finishRequest, type MemberRequest, takeRequest } from './requests.ts';
 import { checkIsOnlySurvivor, reset } from './reset.ts';
@@ -149,7 +151,9 @@ export class MemberSupervision {
       whileStopped: () => checkCanReplicate().then(() => grow(growth)),
       afterStart: async (_server, error) => {
         if (error)
-          await retrying(this.#store, RETRY_MS, () => this.#reconciler.cancelJoin(membership, error.message));
+          await retry(unlessRefused(this.#store.clock, RETRY_MS), undefined, () =>
+            this.#reconciler.cancelJoin(membership, error.message),
+          );
       },
     };
   }

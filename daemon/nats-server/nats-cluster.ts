@@ -8,6 +8,7 @@ import { connectNats } from '../../messaging/nats/index.ts';
 import type { Login } from '../../messaging/nats/options.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { poll, retry } from '../../messaging/retry.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import {
@@ -18,7 +19,7 @@ import {
   writePrivate,
 } from './configuration.ts';
 import { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-import { eventually, fetchServerInfo, freePort } from './process.ts';
+import { fetchServerInfo, freePort, serverPolling } from './process.ts';
 import { issueTrust, prepareTrust } from './trust-files.ts';
 
 const READY_MS = 30_000;
@@ -66,17 +67,14 @@ export async function startNatsCluster(options: NatsClusterOptions): Promise<Nat
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   const file = join(directory, 'cluster.json');
   const saved = readSharedSettings(file);
-  for (let attempt = 1; ; attempt += 1) {
+  // Another process can take one of the free ports first.
+  const retryIf = (error: unknown) =>
+    !saved && hasCode(error, 'SETUP') && /address already in use/.test(error.message);
+  return retry({ maxAttempts: ATTEMPTS, retryIf }, undefined, async () => {
     const shared = saved ?? (await newSharedSettings(count, options.host));
     writePrivate(file, `${JSON.stringify(shared, null, 2)}\n`);
-    try {
-      return await startAll(options, shared, clock);
-    } catch (error) {
-      // Another process took one of the free ports first.
-      const isTaken = hasCode(error, 'SETUP') && /address already in use/.test(error.message);
-      if (saved || !isTaken || attempt >= ATTEMPTS) throw error;
-    }
-  }
+    return startAll(options, shared, clock);
+  });
 }
 
 async function startAll(
@@ -149,7 +147,7 @@ interface ClusterAccess {
 /** Resolves when every server knows all the others and JetStream has a leader. */
 async function waitForCluster(host: string, { urls, credentials, clock }: ClusterAccess): Promise<void> {
   const ports = urls.map((url) => Number(new URL(url).port));
-  const isFormed = await eventually(clock, READY_MS, async () => {
+  const isFormed = await poll(serverPolling(clock, READY_MS), undefined, async () => {
     const infos = await Promise.all(ports.map((port) => fetchServerInfo(host, port)));
     return infos.every((info) => new Set(info?.connect_urls).size >= ports.length);
   });
@@ -157,7 +155,7 @@ async function waitForCluster(host: string, { urls, credentials, clock }: Cluste
   const options = { name: 'cluster', clock, random: systemRandom(), trace: silentTrace };
   const { bus, close } = await connectNats({ servers: urls, ...credentials, ...options });
   try {
-    const hasLeader = await eventually(clock, READY_MS, async () => {
+    const hasLeader = await poll(serverPolling(clock, READY_MS), undefined, async () => {
       try {
         const reply = await bus.request('$JS.API.INFO', new Uint8Array(0), { timeoutMs: REQUEST_TIMEOUT_MS });
         return !('error' in (decode(reply.data) as object));

@@ -6,6 +6,7 @@ import { closeSync, openSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { poll, retry } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { findServer, natsServerVersion } from './binary.ts';
@@ -27,7 +28,14 @@ import {
 } from './configuration.ts';
 import { storeKeyEnvironment } from './encryption.ts';
 import { stepDown } from './lame-duck.ts';
-import { eventually, fetchServerInfo, freePort, hasExited, runningServerPid, sendSignal } from './process.ts';
+import {
+  fetchServerInfo,
+  freePort,
+  hasExited,
+  runningServerPid,
+  sendSignal,
+  serverPolling,
+} from './process.ts';
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
@@ -181,15 +189,13 @@ class PrivateServer implements NatsServer {
     if (await this.#adopt()) return;
     const wanted = this.#options.port ?? 'free';
     const fixed = wanted !== 'free' ? wanted : saved?.port;
-    for (let attempt = 1; ; attempt += 1) {
+    // Another process can take a free port first.
+    const retryIf = (error: unknown) => fixed === undefined && /address already in use/.test(String(error));
+    await retry({ maxAttempts: PORT_ATTEMPTS, retryIf }, undefined, async () => {
       this.port = fixed ?? (await freePort(this.#host));
       const reason = await this.#spawn();
-      if (reason === undefined) return;
-      // Another process took the free port first.
-      if (fixed !== undefined || !/address already in use/.test(reason) || attempt >= PORT_ATTEMPTS) {
-        throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
-      }
-    }
+      if (reason !== undefined) throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
+    });
   }
 
   async stop(): Promise<void> {
@@ -311,7 +317,7 @@ class PrivateServer implements NatsServer {
   }
 
   #isReady(): Promise<boolean> {
-    return eventually(this.#clock, READY_MS, async () => {
+    return poll(serverPolling(this.#clock, READY_MS), undefined, async () => {
       if (this.#state.exited) return true;
       const info = await fetchServerInfo(this.#host, this.port);
       // Another server may respond on a port that this one failed to bind.
@@ -329,9 +335,9 @@ class PrivateServer implements NatsServer {
   async #terminate(signal: 'SIGTERM' | 'SIGKILL', withinMs: number): Promise<void> {
     if (!this.#isAlive()) return;
     sendSignal(this.pid, signal);
-    if (await eventually(this.#clock, withinMs, () => !this.#isAlive())) return;
+    if (await poll(serverPolling(this.#clock, withinMs), undefined, () => !this.#isAlive())) return;
     sendSignal(this.pid, 'SIGKILL');
-    if (await eventually(this.#clock, KILL_MS, () => !this.#isAlive())) return;
+    if (await poll(serverPolling(this.#clock, KILL_MS), undefined, () => !this.#isAlive())) return;
     throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
   }
 

@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Clock } from '../../messaging/ports.ts';
+import type { PollPolicy } from '../../messaging/retry.ts';
 import { isExiting } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ServerPaths } from './configuration.ts';
@@ -76,18 +77,9 @@ function parseInfo(line: string): NatsServerInfo | undefined {
   }
 }
 
-/** Polls until `check` is true. Resolves to false after `withinMs`. */
-export async function eventually(
-  clock: Clock,
-  withinMs: number,
-  check: () => boolean | Promise<boolean>,
-): Promise<boolean> {
-  const until = clock.monotonic() + withinMs;
-  for (;;) {
-    if (await check()) return true;
-    if (clock.monotonic() >= until) return false;
-    await clock.sleep(POLL_MS);
-  }
+/** The policy for waiting until a server has started or exited. */
+export function serverPolling(clock: Clock, withinMs: number): PollPolicy {
+  return { clock, delayMs: POLL_MS, withinMs };
 }
 
 export function sendSignal(pid: number, signal: NodeJS.Signals): void {

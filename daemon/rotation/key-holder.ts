@@ -119,6 +119,7 @@ export class KeyHolder {
   async #run(): Promise<void> {
     const { bucket, clock, trace } = this.#options;
     const { signal } = this.#stopping;
+    // Not retry(): it runs until the process stops, and each success resets the back-off.
     for (let failures = 0, isRegistered = false; !signal.aborted; ) {
       try {
         if (!isRegistered) await this.#inTurn(() => this.#reissue());

@@ -1,13 +1,15 @@
 // The requests of `troupe keys` to key holders and machines. They are retried, because a rotation makes clients
 // reconnect and restarts NATS servers.
+
 import { listKeyHolders } from '../../actors/cluster/joining/key-holder.ts';
 import { type MemberSpec, memberOf } from '../../actors/cluster/joining/member.ts';
 import { existingObjects } from '../../actors/cluster/same-store.ts';
 import { listPlainRecords } from '../../actors/runtime/index.ts';
 import { decode, decodeReply, encode } from '../../messaging/envelope.ts';
 import type { Bucket, Message, World } from '../../messaging/ports.ts';
+import { onCodes, retry } from '../../messaging/retry.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { HolderRequests, HolderStatus } from './key-holder.ts';
 
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -33,14 +35,13 @@ export async function persist<T>(
   withinMs: number,
   attempt: () => Promise<T>,
 ): Promise<T> {
-  for (const until = clock.monotonic() + withinMs; ; await clock.sleep(RETRY_DELAY_MS, signal)) {
-    if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted: run the command again to finish');
-    try {
-      return await attempt();
-    } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS') || clock.monotonic() >= until)
-        throw error;
-    }
+  const retryIf = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
+  try {
+    signal.throwIfAborted();
+    return await retry({ clock, delayMs: RETRY_DELAY_MS, withinMs, retryIf }, signal, attempt);
+  } catch (error) {
+    if (!signal.aborted || (error !== signal.reason && !retryIf(error))) throw error;
+    throw new TroupeError('TIMEOUT', 'interrupted: run the command again to finish');
   }
 }
 

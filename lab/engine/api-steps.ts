@@ -124,6 +124,7 @@ export class ApiSteps {
 
   /** `finalAttempts` are made even after the fault phase has ended. */
   async #retry(request: () => Promise<unknown>, finalAttempts = 0): Promise<void> {
+    // Not retry(): the number of attempts is limited only once the signal is aborted.
     for (let left = finalAttempts; !this.#signal.aborted || left-- > 0; ) {
       try {
         await request();

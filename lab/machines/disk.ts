@@ -3,6 +3,7 @@
 import { mkdirSync, statfsSync } from 'node:fs';
 import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
+import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { runChecked } from './tools.ts';
 
@@ -29,15 +30,11 @@ export async function createNatsDisk(machineDirectory: string): Promise<void> {
 /** Shrinks the disk, so that writes fail until files are deleted. Errors: `SETUP`. */
 export async function fillDisk(machineDirectory: string): Promise<void> {
   const { nats } = statePaths(machineDirectory);
-  for (let attempt = 1; ; attempt += 1) {
+  // The kernel refuses the new size if the server has written more in the meantime.
+  return retry({ maxAttempts: ATTEMPTS }, undefined, () => {
     const { blocks, bfree, bsize } = statfsSync(nats);
-    try {
-      return await resize(nats, Math.max((blocks - bfree) * bsize, PAGE_BYTES));
-    } catch (error) {
-      // The kernel refuses the new size if the server has written more in the meantime.
-      if (attempt === ATTEMPTS) throw error;
-    }
-  }
+    return resize(nats, Math.max((blocks - bfree) * bsize, PAGE_BYTES));
+  });
 }
 
 export async function freeDisk(machineDirectory: string): Promise<void> {

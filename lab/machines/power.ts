@@ -6,12 +6,13 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:
 import { basename, join } from 'node:path';
 import {
   commandLine,
-  pollUntilTrue,
+  processPolling,
   signalProcess,
   systemPath,
   withDescendants,
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
 import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { INIT_LOG, logTail } from './logs.ts';
@@ -98,7 +99,7 @@ export async function powerOn(
     isUp = programOf(initPidOf(directory)) === 'sh';
     return isUp || hasExited;
   };
-  if ((await pollUntilTrue(clock, BOOT_TIMEOUT_MS, isSettled)) && isUp) return;
+  if ((await poll(processPolling(clock, BOOT_TIMEOUT_MS), undefined, isSettled)) && isUp) return;
   throw new TroupeError('SETUP', `machine ${name} failed to start${logTail(directory, INIT_LOG)}`);
 }
 
@@ -108,7 +109,7 @@ export async function powerOff(directory: string, clock: Clock): Promise<void> {
   const [, ...descendants] = processesOf(directory);
   for (const pid of markedProcesses(directory)) signalProcess(pid, 'SIGKILL');
   const isOff = () => markedProcesses(directory).length === 0 && !descendants.some(isRunning);
-  if (await pollUntilTrue(clock, EXIT_TIMEOUT_MS, isOff)) return;
+  if (await poll(processPolling(clock, EXIT_TIMEOUT_MS), undefined, isOff)) return;
   throw new TroupeError('SETUP', `the processes of ${directory} did not exit`);
 }
 
@@ -125,7 +126,7 @@ export async function pause(directory: string, clock: Clock): Promise<void> {
 
 /** Resolves when these processes are stopped. Errors: `SETUP`. */
 export async function untilStopped(pids: readonly number[], clock: Clock): Promise<void> {
-  if (await pollUntilTrue(clock, EXIT_TIMEOUT_MS, () => pids.every(isStopped))) return;
+  if (await poll(processPolling(clock, EXIT_TIMEOUT_MS), undefined, () => pids.every(isStopped))) return;
   throw new TroupeError('SETUP', `processes cannot be stopped: ${pids.join(' ')}`);
 }
 

@@ -7,6 +7,7 @@ import { fetchServerInfo } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
 import type { Step } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -129,18 +130,17 @@ async function until<T>(
   withinMs: number,
   check: () => Promise<T | undefined>,
 ): Promise<T | undefined> {
-  const deadline = clock.monotonic() + withinMs;
   let checkAt = 0;
-  while (!signal.aborted) {
-    const found = await check();
-    if (found !== undefined || clock.monotonic() >= deadline) return found;
-    if (clock.monotonic() >= checkAt) {
+  const found = await poll({ clock, delayMs: POLL_MS, withinMs }, signal, async () => {
+    const result = await check();
+    if (!result && clock.monotonic() >= checkAt) {
       checkProcesses(plan);
       checkAt = clock.monotonic() + CHECK_PROCESSES_MS;
     }
-    await clock.sleep(POLL_MS, signal);
-  }
-  throw new TroupeError('TIMEOUT', 'interrupted');
+    return result;
+  });
+  if (!found && signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
+  return found || undefined;
 }
 
 function respondsOk(url: string): Promise<boolean> {

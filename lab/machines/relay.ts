@@ -7,10 +7,11 @@ import { basename, join } from 'node:path';
 import {
   commandLine,
   killAndWait,
-  pollUntilTrue,
+  processPolling,
   systemPath,
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, labPaths, namespaceOf, SWITCH } from './plan.ts';
 import { linksIn, namespacePath } from './tools.ts';
@@ -94,7 +95,11 @@ export async function startRelay(
     const links = await linksIn(where);
     return links.includes(outer) && links.includes(inner);
   };
-  await pollUntilTrue(clock, READY_WITHIN_MS, async () => hasExited || (await hasDevices()));
+  await poll(
+    processPolling(clock, READY_WITHIN_MS),
+    undefined,
+    async () => hasExited || (await hasDevices()),
+  );
   if (!hasExited && (await hasDevices())) return;
   await stopRelay(plan, machine, clock);
   const why = readFileSync(path, 'utf8').trim() || 'its relay failed to start';

@@ -5,12 +5,13 @@ import { basename, dirname, join } from 'node:path';
 import { removeCniCache } from '../../actors/node/drivers/network/cni.ts';
 import { cgroupFolders, removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
-import { pollUntilTrue, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
+import { processPolling, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
 import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { markLabIncomplete } from './completeness.ts';
 import { readLab } from './lab.ts';
@@ -99,7 +100,11 @@ async function processesIn(namespace: string): Promise<number[]> {
 async function removeNamespace(namespace: string, clock: Clock): Promise<void> {
   for (const pid of await processesIn(namespace)) signalProcess(pid, 'SIGKILL');
   if (
-    !(await pollUntilTrue(clock, REMOVAL_TIMEOUT_MS, async () => (await processesIn(namespace)).length === 0))
+    !(await poll(
+      processPolling(clock, REMOVAL_TIMEOUT_MS),
+      undefined,
+      async () => (await processesIn(namespace)).length === 0,
+    ))
   ) {
     throw new TroupeError(
       'SETUP',
@@ -113,7 +118,7 @@ async function removeNamespace(namespace: string, clock: Clock): Promise<void> {
 async function removeExternalState(machine: string, clock: Clock): Promise<void> {
   const { bridge, cgroupRoot } = nodeResourceNames(machine);
   await removeCniCache(bridge);
-  const isGone = await pollUntilTrue(clock, REMOVAL_TIMEOUT_MS, async () => {
+  const isGone = await poll(processPolling(clock, REMOVAL_TIMEOUT_MS), undefined, async () => {
     await removeCgroup(cgroupRoot);
     return (await cgroupFolders(cgroupRoot)).length === 0;
   });

@@ -1,7 +1,9 @@
 // Administrative requests that change which servers store a cluster's data: stream configurations, snapshots and the
 // peers of JetStream's meta group. Except in a copy, each request is sent once, and callers retry.
+
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
+import { type RetryPolicy, retry } from '../retry.ts';
 import { type ApiError, isJetStreamError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
@@ -130,18 +132,21 @@ export class NatsAdmin implements AsyncDisposable {
    * cannot recover from a lost chunk, such as when a route of the target reconnects, so it then starts again.
    */
   async copyStream(stream: string, target: NatsAdmin): Promise<void> {
-    for (let attempt = 1; ; attempt += 1) {
-      const timeoutMs = COPY_TIMEOUT_MS * 2 ** (attempt - 1);
-      try {
-        if (attempt > 1) await target.#deleteIfExists(stream, timeoutMs);
-        return await this.#transfer(stream, target, timeoutMs);
-      } catch (error) {
-        const isForeign = attempt === 1 && isJetStreamError(error, JS_ERROR.restoreNameInUse);
-        if (isForeign || attempt === COPY_ATTEMPTS) throw error;
-        this.#link.trace.log('warn', 'the copy of a stream starts again', { stream, message: String(error) });
-      }
-      await this.#link.clock.sleep(COPY_PAUSE_MS);
-    }
+    const { clock, trace } = this.#link;
+    const policy: RetryPolicy = {
+      clock,
+      delayMs: COPY_PAUSE_MS,
+      maxAttempts: COPY_ATTEMPTS,
+      // A stream that exists before the first attempt is not a partial copy, and must not be deleted.
+      retryIf: (error, { attempt }) => attempt > 0 || !isJetStreamError(error, JS_ERROR.restoreNameInUse),
+      onRetry: (error) =>
+        trace.log('warn', 'the copy of a stream starts again', { stream, message: String(error) }),
+    };
+    await retry(policy, undefined, async (attempt) => {
+      const timeoutMs = COPY_TIMEOUT_MS * 2 ** attempt;
+      if (attempt > 0) await target.#deleteIfExists(stream, timeoutMs);
+      await this.#transfer(stream, target, timeoutMs);
+    });
   }
 
   async #deleteIfExists(stream: string, timeoutMs: number): Promise<void> {

@@ -1,15 +1,17 @@
 // The Bucket port over a JetStream stream. Writes are plain publishes to the key's subject with the expected
 // revision in a header; reads go to the stream's leader, never to a follower. quorum.ts confirms that leader.
+
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { canTrim, checkMarker, isStoreFull, NO_ENTRY, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
+import { retry } from '../retry.ts';
+import { duringFailover, isFailoverError, READ_MS } from './failover.ts';
 import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
-import { isFailoverError, READ_MS, retryDuringFailover } from './retry.ts';
 import { entryOf, MARKER_HEADER, type StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
@@ -196,7 +198,7 @@ export class NatsBucket implements Bucket {
     const canResend = (why: unknown) =>
       why === 'noResponders' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
     try {
-      return await retryDuringFailover(link, READ_MS, canResend, async () => {
+      return await retry(duringFailover(link, READ_MS, canResend), undefined, async () => {
         await this.#input.ensureStream().catch(notSent);
         return write();
       });
@@ -220,7 +222,8 @@ export class NatsBucket implements Bucket {
   }
 
   async #read<T>(request: () => Promise<T>): Promise<T> {
-    const withRetries = () => retryDuringFailover(this.#input.link, READ_MS, isFailoverError, request);
+    const withRetries = () =>
+      retry(duringFailover(this.#input.link, READ_MS, isFailoverError), undefined, request);
     try {
       return await withRetries();
     } catch (error) {

@@ -6,10 +6,12 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { bucketSettings, checkOptions, checkSettings, missingBucket } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
+import { retry } from '../retry.ts';
 import { sharedAbortController } from '../shared-abort.ts';
 import { fitToAccount, isTransient } from './account-limits.ts';
 import { NatsBucket } from './bucket.ts';
 import { durabilityOf } from './durability.ts';
+import { duringFailover, ELECTION_MS, isFailoverError, PEER_DISCOVERY_MS } from './failover.ts';
 import { featuresOf } from './features.ts';
 import { NatsJetStream } from './jetstream.ts';
 import { fromJetStreamError, isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
@@ -22,7 +24,6 @@ import {
 import type { Link } from './link.ts';
 import type { NatsOptions } from './options.ts';
 import { QuotaGuard } from './quota-guard.ts';
-import { ELECTION_MS, isFailoverError, PEER_DISCOVERY_MS, retryDuringFailover } from './retry.ts';
 import { queryServers } from './servers.ts';
 import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 
@@ -137,16 +138,20 @@ export class NatsStore implements Store {
   }
 
   #info(stream: string): Promise<StreamInfo> {
-    return retryDuringFailover(this.#link, ELECTION_MS, isFailoverError, () => this.#api.info(stream));
+    return retry(duringFailover(this.#link, ELECTION_MS, isFailoverError), undefined, () =>
+      this.#api.info(stream),
+    );
   }
 
   /** Creates the stream. If another process created it first, returns the existing stream. */
   async #create(config: StreamConfig, hasDefaultReplicas = false): Promise<StreamInfo> {
     const hasTooFewPeers = (error: unknown) => isJetStreamError(error, JS_ERROR.clusterNoPeers);
     const create = () =>
-      retryDuringFailover(this.#link, ELECTION_MS, isFailoverError, () => this.#api.create(config));
+      retry(duringFailover(this.#link, ELECTION_MS, isFailoverError), undefined, () =>
+        this.#api.create(config),
+      );
     try {
-      return await retryDuringFailover(this.#link, PEER_DISCOVERY_MS, hasTooFewPeers, create);
+      return await retry(duringFailover(this.#link, PEER_DISCOVERY_MS, hasTooFewPeers), undefined, create);
     } catch (error) {
       if (isJetStreamError(error, JS_ERROR.streamNameInUse)) return this.#info(config.name);
       // A leaf node does not reveal whether the JetStream behind it is clustered.

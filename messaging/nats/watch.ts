@@ -9,9 +9,11 @@
 //
 // Without `fromRevision`, the newest entry of each key comes first. That snapshot is complete when the server has
 // nothing pending, or when a revision arrives that is newer than the bucket was at the start of the watch.
+
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
+import { onCodes, retry } from '../retry.ts';
 import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
@@ -59,6 +61,7 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
   const stale = new Set<string>();
   let active: WatchConsumer | undefined;
   try {
+    // Not retry(): it yields events, and each one resets the back-off.
     for (let failures = 0; !end.signal.aborted; ) {
       active = await openConsumer(input, cursor, stale, { failures, end: end.signal });
       if (!active) {
@@ -133,17 +136,8 @@ async function openConsumer(
 
 /** Fetches the stream's info. Waits a while for a missing file stream, because its server may be starting. */
 async function streamInfo(input: StreamWatchInput, end: AbortSignal): Promise<StreamInfo> {
-  const { link } = input;
-  const since = link.clock.monotonic();
-  for (;;) {
-    try {
-      return await input.ensureStream();
-    } catch (error) {
-      const missingMs = link.clock.monotonic() - since;
-      if (!hasCode(error, 'NOT_FOUND') || missingMs > MISSING_MS || end.aborted) throw error;
-    }
-    await link.clock.sleep(RETRY_MIN_MS, end);
-  }
+  const policy = { clock: input.link.clock, delayMs: RETRY_MIN_MS, withinMs: MISSING_MS };
+  return retry({ ...policy, retryIf: onCodes('NOT_FOUND') }, end, () => input.ensureStream());
 }
 
 async function pause(input: StreamWatchInput, failures: number, end: AbortSignal): Promise<void> {

@@ -6,12 +6,13 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
-import { pollUntilTrue } from '../../actors/node/drivers/runtime/processes.ts';
+import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import type { MachineVolume, Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
+import { poll } from '../../messaging/retry.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const DRIVER = 'csi-loop.troupe.dev';
@@ -223,7 +224,7 @@ test('a killed driver is unavailable until it restarts, and a driver that exits 
       () => true,
       () => false,
     );
-  expect(await pollUntilTrue(systemClock(), 15_000, isStaged)).toBe(true);
+  expect(await poll(processPolling(systemClock(), 15_000), undefined, isStaged)).toBe(true);
   await storage.unstage(volume);
   driver.kill('SIGTERM');
   await once(driver, 'exit');

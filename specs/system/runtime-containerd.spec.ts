@@ -7,10 +7,11 @@ import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { startContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { withLostSandboxRecovery } from '../../actors/node/drivers/runtime/lost-sandboxes.ts';
-import { commandLine, pollUntilTrue, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
+import { commandLine, processPolling, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { reapStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
 import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
+import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 
@@ -79,7 +80,9 @@ test(
         await runtime.removePodSandbox(sandbox!.id);
         return true;
       };
-      expect(await pollUntilTrue(real.clock, 30_000, () => removed().catch(() => false))).toBe(true);
+      expect(
+        await poll(processPolling(real.clock, 30_000), undefined, () => removed().catch(() => false)),
+      ).toBe(true);
       expect(await runtime.listPodSandbox()).toEqual([]);
       expect(commandLine(pid)).toEqual([]);
       expect(shimsOf(real.containerd.socket)).toEqual([]);

@@ -4,7 +4,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
-import { eventually } from '../../daemon/nats-server/process.ts';
+import { serverPolling } from '../../daemon/nats-server/process.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { type Checkpoint, readCheckpoint } from '../../daemon/store/checkpoint.ts';
 import { type PrivateStore, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
@@ -14,6 +14,7 @@ import { CheckpointRecorder } from '../../daemon/store/recorder.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import type { Bucket } from '../../messaging/ports.ts';
+import { poll } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { newerServer } from '../support/newer-server.ts';
 
@@ -39,9 +40,9 @@ function fill(end: 'stop' | 'kill' = 'stop'): Promise<Snapshot> {
     await bucket.put(clusterKey(cluster), encode('cluster'));
     for (let n = 0; n < 300; n += 1)
       await bucket.put(`widgets.default.w${n}`, encode(`plaintext-${n}-`.repeat(20)));
-    await eventually(
-      clock,
-      20_000,
+    await poll(
+      serverPolling(clock, 20_000),
+      undefined,
       async () => ((await readCheckpoint(store.directory, cluster)) as Checkpoint)?.revision === 301,
     );
     await recorder.stop(end === 'stop');

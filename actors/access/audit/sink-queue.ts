@@ -70,6 +70,7 @@ export class SinkQueue {
         this.written += 1;
       }
     };
+    // Not retry(): it drains the whole queue, and each stored batch resets the back-off.
     for (let failures = 0; this.#lines.length > 0; ) {
       try {
         await this.sink.write(this.#nextBatch(), onStored);

@@ -116,6 +116,7 @@ async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<
   const next = () => chargesOf(request, host).find(({ key }) => !granted.has(key));
   try {
     // All writes take quotas in the same order, so they cannot block each other.
+    // Not retry(): one back-off spans all quotas, and the next quota is chosen again after each reply.
     for (let charge = next(), refusals = 0; charge; charge = next()) {
       contacted.add(charge.key);
       const { granted: isGranted, exceeded } = await requestReservation(charge, token, request, host);

@@ -1,8 +1,9 @@
 // A service's side of the hosting protocol: sends one operation to any host of the cluster.
+
 import { decodeReply, HEADER } from '../../../messaging/envelope.ts';
 import type { World } from '../../../messaging/ports.ts';
+import { linear, onCodes, retry } from '../../../messaging/retry.ts';
 import { type Subjects, subjectsOf } from '../../../messaging/subjects.ts';
-import { hasCode } from '../../../schemas/errors.ts';
 import { decodeParts, encodeParts, type Operation, type Part } from './protocol.ts';
 
 /** A request that is not answered within this time has most likely reached a stalled host. */
@@ -35,14 +36,9 @@ export class ClusterLink {
   }
 
   /** For an operation that changes nothing. A retry may reach another host. */
-  async read(operation: Operation, head: object, timeoutMs = ATTEMPT_MS): Promise<Required<Part>[]> {
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        return await this.call(operation, [{ head }], timeoutMs);
-      } catch (error) {
-        if (attempt >= ATTEMPTS || !hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      }
-      await this.world.clock.sleep(RETRY_MS * attempt);
-    }
+  read(operation: Operation, head: object, timeoutMs = ATTEMPT_MS): Promise<Required<Part>[]> {
+    const policy = { clock: this.world.clock, delayMs: linear(RETRY_MS), maxAttempts: ATTEMPTS };
+    const call = () => this.call(operation, [{ head }], timeoutMs);
+    return retry({ ...policy, retryIf: onCodes('UNAVAILABLE', 'TIMEOUT') }, undefined, call);
   }
 }

@@ -3,8 +3,8 @@
 // schedule pods or write to the cluster's store; its durable state is in private files.
 
 import type { Subscription } from '../../../messaging/ports.ts';
+import { exponential, poll } from '../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
-import { backOff } from '../../../schemas/back-off.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
 import type { Agent } from './agent-handle.ts';
@@ -327,15 +327,14 @@ class RunningAgent implements Agent {
   /** Polls with a back-off until the runtime has loaded the new network configuration. */
   private async waitForNetwork(): Promise<void> {
     const { clock } = this.options.world;
-    const { runtimeRetryInitialMs, runtimeRetryMaxMs } = this.limits;
-    const { signal } = this.shutdown;
-    for (let attempt = 0; !signal.aborted; attempt += 1) {
+    const delayMs = exponential(this.limits.runtimeRetryInitialMs, this.limits.runtimeRetryMaxMs);
+    await poll({ clock, delayMs }, this.shutdown.signal, async () => {
       const status = await this.scope.runtime.call((runtime) => runtime.status());
-      if (status.ready && status.networkReady) return;
+      if (status.ready && status.networkReady) return true;
       const reason = status.message || 'NetworkReady=false';
       this.registration.setNotReady('KubeletNotReady', `container runtime network not ready: ${reason}`);
-      await clock.sleep(backOff(attempt, runtimeRetryInitialMs, runtimeRetryMaxMs), signal);
-    }
+      return false;
+    });
   }
 
   private retryNow(): void {

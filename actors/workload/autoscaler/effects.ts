@@ -1,7 +1,8 @@
 // The effects of a HorizontalPodAutoscaler: measuring its target and scaling it.
+
 import { keyOf } from '../../../messaging/identity.ts';
+import { updateWithRetry } from '../../../messaging/retry.ts';
 import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.ts';
-import { hasCode } from '../../../schemas/errors.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { entriesIn } from '../../admission/namespaced.ts';
@@ -75,17 +76,13 @@ export async function measure(_params: unknown, scope: Scope): Promise<Autoscale
 /** Does nothing if the target was scaled since it was measured. */
 export async function rescale(change: Rescale, scope: Scope): Promise<AutoscalerEvent | undefined> {
   try {
-    for (let attempt = 1; ; attempt += 1) {
+    return await updateWithRetry({ maxAttempts: SCALE_ATTEMPTS, conflicts: ['CONFLICT'] }, async () => {
       const { id, paths, revision, replicas } = targetOf(scope);
       if (replicas !== change.from) return undefined;
       const patch = { type: 'object.patch', body: replicasPatch(paths, change.to) };
-      try {
-        await scope.ask(id, patch, { options: { resourceVersion: String(revision) } });
-        return { type: 'target.scaled', ...change };
-      } catch (error) {
-        if (!hasCode(error, 'CONFLICT') || attempt === SCALE_ATTEMPTS) throw error;
-      }
-    }
+      await scope.ask(id, patch, { options: { resourceVersion: String(revision) } });
+      return { type: 'target.scaled', ...change } as const;
+    });
   } catch (error) {
     return failed('FailedUpdateScale', 'update the target scale', error);
   }

@@ -4,6 +4,7 @@
 // The event `job.unmade` lists the pods that could not be created.
 
 import { keyOf } from '../../../messaging/identity.ts';
+import { updateWithRetry } from '../../../messaging/retry.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
@@ -33,13 +34,11 @@ const releasePods: PerformEffect<Job> = async (
   scope,
 ) => {
   await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
-    for (let attempt = 1; attempt <= MAX_PATCH_ATTEMPTS; attempt += 1) {
-      try {
-        return await removeTrackingFinalizer(name, uid, scope);
-      } catch (error) {
-        if (hasCode(error, 'NOT_FOUND', ...UNKNOWN_OUTCOME)) return;
-        if (!hasCode(error, 'CONFLICT')) throw error;
-      }
+    try {
+      const remove = () => removeTrackingFinalizer(name, uid, scope);
+      await updateWithRetry({ maxAttempts: MAX_PATCH_ATTEMPTS, conflicts: ['CONFLICT'] }, remove);
+    } catch (error) {
+      if (!hasCode(error, 'CONFLICT', 'NOT_FOUND', ...UNKNOWN_OUTCOME)) throw error;
     }
   });
   return undefined;

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect } from '../../../library/connect.ts';
 import { scopedClock } from '../../../library/scoped-clock.ts';
 import type { Clock } from '../../../messaging/ports.ts';
+import { retry } from '../../../messaging/retry.ts';
 import { type LabPlan, labPaths } from '../plan.ts';
 import { removeLab } from '../removal.ts';
 import { FaultLeases, type MachineFault } from './leases.ts';
@@ -63,14 +64,9 @@ export async function serveLeases(
 }
 
 async function uncordon(plan: LabPlan, node: string, clock: Clock): Promise<void> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      await using client = await connect({ contextFile: labPaths(plan.directory).context });
-      await client.patch('nodes', node, { spec: { unschedulable: null } });
-      return;
-    } catch (error) {
-      if (attempt === UNCORDON_ATTEMPTS) throw error;
-      await clock.sleep(1_000 * 2 ** attempt);
-    }
-  }
+  const delayMs = (attempt: number) => 2_000 * 2 ** attempt;
+  await retry({ clock, delayMs, maxAttempts: UNCORDON_ATTEMPTS }, undefined, async () => {
+    await using client = await connect({ contextFile: labPaths(plan.directory).context });
+    await client.patch('nodes', node, { spec: { unschedulable: null } });
+  });
 }

@@ -1,8 +1,9 @@
 // The faults that are leased on a lab's machines. Leases may overlap, so each change reconciles the machines with all
 // of them.
 
-import { pollUntilTrue } from '../../../actors/node/drivers/runtime/processes.ts';
+import { processPolling } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
+import { poll } from '../../../messaging/retry.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { type Faults, setFaults } from '../faults.ts';
 import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
@@ -99,7 +100,7 @@ export class FaultLeases {
     const directory = labPaths(plan.directory).machine(name);
     const frozen = own.flatMap((fault) => ('process' in fault ? [fault.process] : []));
     // After a boot or an earlier crash, a process may not have started yet.
-    await pollUntilTrue(clock, PROCESS_START_MS, () =>
+    await poll(processPolling(clock, PROCESS_START_MS), undefined, () =>
       frozen.every((one) => runningProcesses(directory).includes(one)),
     );
     await pauseProcesses(directory, frozen, clock);

@@ -1,6 +1,6 @@
 // Sends generated requests to one server, and records its responses without the values that each server chooses.
 import { type Api, bodyOf } from '../../../bench/versus/api.ts';
-import { retry } from '../../../bench/versus/side.ts';
+import { untilAccepted } from '../../../bench/versus/side.ts';
 import { WIDGET_DEFINITION } from './manifests.ts';
 import { CURRENT_UID, CURRENT_VERSION, type Sequence } from './requests.ts';
 
@@ -29,7 +29,7 @@ export async function prepare(api: Api, namespace: string): Promise<void> {
   };
   const path = `/api/v1/namespaces/${namespace}/serviceaccounts/default?fieldManager=spec`;
   await bodyOf(await api.exchange('PATCH', path, 'apply-patch+yaml', account));
-  await retry(() => api.send('GET', '/apis/example.com/v1/widgets'));
+  await untilAccepted(() => api.send('GET', '/apis/example.com/v1/widgets'));
 }
 
 function normalize(text: string): any {

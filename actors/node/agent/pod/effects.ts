@@ -3,7 +3,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, retryUntilAborted } from '../../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Effect } from '../../../machines/index.ts';
 import type { ActionOf } from '../../../resources/index.ts';
@@ -146,22 +146,19 @@ async function release(worker: PodScope, sandboxId: string | undefined): Promise
   const { clock, limits, runtime, trace } = worker.node;
   const mustRemoveContainers = isEvicted(worker) || worker.checkpoint.removedRuns !== undefined;
   worker.released();
-  for (let attempt = 0; !worker.isDetached; attempt += 1) {
-    try {
-      await (mustRemoveContainers ? removeDeadContainers(worker) : worker.checkpointTermination());
-      if (sandboxId) await runtime.call((one) => one.stopPodSandbox(sandboxId));
-      await worker.volumes.release();
-      if (mustRemoveContainers) await saveRemovedRuns(worker);
-      worker.isReleased = true;
-      return undefined;
-    } catch (error) {
-      trace.log('warn', 'failed to release the resources of a terminated pod', {
-        pod: worker.uid,
-        error: String(error),
-      });
-      await clock.sleep(backOff(attempt, limits.retryInitialMs, limits.retryMaxMs), worker.signal);
-    }
-  }
+  const onRetry = (error: unknown) =>
+    trace.log('warn', 'failed to release the resources of a terminated pod', {
+      pod: worker.uid,
+      error: String(error),
+    });
+  const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
+  await retryUntilAborted({ clock, delayMs, onRetry }, worker.signal, async () => {
+    await (mustRemoveContainers ? removeDeadContainers(worker) : worker.checkpointTermination());
+    if (sandboxId) await runtime.call((one) => one.stopPodSandbox(sandboxId));
+    await worker.volumes.release();
+    if (mustRemoveContainers) await saveRemovedRuns(worker);
+    worker.isReleased = true;
+  });
   return undefined;
 }
 

@@ -3,6 +3,7 @@
 // adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
 
 import type { Clock, World } from '../../../../messaging/ports.ts';
+import { poll } from '../../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -303,16 +304,14 @@ function identityOf({ info }: MachineInfo, bridge: string): MachineIdentity {
 }
 
 async function waitForNetwork(runtime: Runtime, clock: Clock, signal: AbortSignal): Promise<void> {
-  const until = clock.monotonic() + NETWORK_TIMEOUT_MS;
   let message = '';
-  while (!signal.aborted && clock.monotonic() < until) {
+  const isReady = await poll({ clock, delayMs: POLL_MS, withinMs: NETWORK_TIMEOUT_MS }, signal, async () => {
     const status = await runtime.status().catch((error: Error) => {
       message = error.message;
       return undefined;
     });
-    if (status?.networkReady) return;
     message = status?.message ?? message;
-    await clock.sleep(POLL_MS, signal);
-  }
-  if (!signal.aborted) throw new TroupeError('SETUP', `the pod network is not ready: ${message}`);
+    return status?.networkReady;
+  });
+  if (!isReady && !signal.aborted) throw new TroupeError('SETUP', `the pod network is not ready: ${message}`);
 }

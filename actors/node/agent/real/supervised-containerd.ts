@@ -48,6 +48,7 @@ export async function superviseContainerd(
     });
   let current: Containerd = await start();
   const supervise = async () => {
+    // Not retry(): it restarts containerd after every exit, and a long run resets the back-off.
     for (let failures = 0; !signal.aborted; failures += 1) {
       const since = clock.monotonic();
       await current.exited;

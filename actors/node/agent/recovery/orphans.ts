@@ -4,7 +4,7 @@
 // a replaced machine) is reported as gone, so that its actor requests it again.
 
 import type { ActorId } from '../../../../messaging/identity.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, retryUntilAborted } from '../../../../messaging/retry.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../../schemas/pod/phase.ts';
 import type { ReportAnswer } from '../../../../schemas/protocols/node.ts';
@@ -120,16 +120,10 @@ export class OrphanCollector {
   }
 
   /** The pods that are bound to this node, by UID. Retries until the API replies. */
-  private async fetchBoundPods(): Promise<ReadonlyMap<string, Pod> | undefined> {
+  private fetchBoundPods(): Promise<ReadonlyMap<string, Pod> | undefined> {
     const { clock, limits, signal, node } = this.node;
-    for (let attempt = 0; !signal.aborted; attempt += 1) {
-      try {
-        return await this.listPods(`spec.nodeName=${node}`);
-      } catch {
-        await clock.sleep(backOff(attempt, limits.retryInitialMs, limits.retryMaxMs), signal);
-      }
-    }
-    return undefined;
+    const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
+    return retryUntilAborted({ clock, delayMs }, signal, () => this.listPods(`spec.nodeName=${node}`));
   }
 
   /** Reads all pages or fails, because a pod on an unread page would be treated as an orphan. */

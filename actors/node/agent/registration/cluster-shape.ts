@@ -4,13 +4,12 @@ import { hedgedRequest } from '../../../../client/hedged-request.ts';
 import { CLIENT_LIMITS } from '../../../../client/limits.ts';
 import { decodeReply } from '../../../../messaging/envelope.ts';
 import type { World } from '../../../../messaging/ports.ts';
+import { exponential, onCodes, retryUntilAborted } from '../../../../messaging/retry.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
-import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../resources/index.ts';
 
-const FIRST_WAIT_MS = 50;
-const MAX_WAIT_MS = 1_000;
+const RETRY_DELAY = exponential(50, 1_000);
 const REQUEST_TIMEOUT_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
@@ -28,15 +27,14 @@ export async function fetchClusterShape(
   // Resends the request early, because the host that received it may be stalled.
   const requestOptions = { clock, timeoutMs: REQUEST_TIMEOUT_MS, hedgeMs: CLIENT_LIMITS.readHedgeMs };
   const send = (timeoutMs: number) => bus.request(subject, EMPTY, { timeoutMs });
-  for (let attempt = 0; !signal.aborted; attempt += 1) {
-    try {
+  const delayMs = RETRY_DELAY;
+  return retryUntilAborted(
+    { clock, delayMs, retryIf: onCodes('UNAVAILABLE', 'TIMEOUT') },
+    signal,
+    async () => {
       const answer = decodeReply(await hedgedRequest(send, requestOptions)) as ClusterShape;
       if (Number.isSafeInteger(answer?.shards) && answer.shards > 0) return answer;
       throw new TroupeError('INTERNAL', `cluster "${cluster}" did not report its shard count`);
-    } catch (error) {
-      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-    }
-    await clock.sleep(backOff(attempt, FIRST_WAIT_MS, MAX_WAIT_MS), signal);
-  }
-  return undefined;
+    },
+  );
 }

@@ -121,6 +121,7 @@ export class Membership {
 
   private async reconcileLoop(): Promise<void> {
     const { clock, limits, signal, trace, node } = this.options.scope;
+    // Not retry(): it runs until the agent stops, and each success resets the back-off.
     for (let attempt = 0; !signal.aborted; ) {
       try {
         if (await this.reconcile()) {

@@ -4,6 +4,7 @@
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
+import { exponential, retry } from '../../../../messaging/retry.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
@@ -117,6 +118,7 @@ export class Registration {
   async podCIDR(registered: Node): Promise<string> {
     const { clock, signal, client, node } = this.options;
     let object = registered;
+    // Not retry(): the first check is of the given object, and an abort must reject with the error of a read.
     for (let attempt = 0; !object.spec?.podCIDR; attempt += 1) {
       await clock.sleep(backOff(attempt, FIRST_POLL_MS, MAX_POLL_MS), signal);
       object = await this.withRetry('failed to read the Node object', async () => {
@@ -267,19 +269,17 @@ export class Registration {
     });
   }
 
-  private async withRetry<T>(failureMessage: string, request: () => Promise<T>): Promise<T> {
+  private withRetry<T>(failureMessage: string, request: () => Promise<T>): Promise<T> {
     const { clock, limits, signal, trace, node } = this.options;
-    for (let attempt = 0; ; attempt += 1) {
-      try {
-        return await request();
-      } catch (error) {
-        if (signal.aborted) throw error;
-        const level = attempt === 0 || asTroupeError(error).retry ? 'debug' : 'warn';
-        trace.log(level, failureMessage, { node, error: String(error) });
-        await clock.sleep(backOff(attempt, limits.retryInitialMs, limits.retryMaxMs), signal);
-        if (signal.aborted) throw error;
-      }
-    }
+    const onRetry = (error: unknown, { attempt }: { attempt: number }) => {
+      const level = attempt === 0 || asTroupeError(error).retry ? 'debug' : 'warn';
+      trace.log(level, failureMessage, { node, error: String(error) });
+    };
+    return retry(
+      { clock, delayMs: exponential(limits.retryInitialMs, limits.retryMaxMs), onRetry },
+      signal,
+      request,
+    );
   }
 }
 

@@ -4,7 +4,7 @@
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, poll } from '../../../../messaging/retry.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { type Runtime, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { AgentLimits } from '../limits.ts';
@@ -31,6 +31,7 @@ export class RuntimeLink {
   /** Retries while the runtime is unavailable, then returns its result or error. Rejects when the agent stops. */
   async call<T>(operation: (runtime: Runtime) => Promise<T>): Promise<T> {
     const { runtime, signal } = this.options;
+    // Not retry(): all callers wait for one shared probe, and have no delay of their own.
     for (;;) {
       while (this.recovery && !signal.aborted) await this.recovery;
       if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the agent is stopping');
@@ -54,15 +55,14 @@ export class RuntimeLink {
 
   private async probe(): Promise<void> {
     const { runtime, clock, limits, signal } = this.options;
-    for (let attempt = 0; !signal.aborted; attempt += 1) {
-      await clock.sleep(backOff(attempt, limits.runtimeRetryInitialMs, limits.runtimeRetryMaxMs), signal);
-      if (signal.aborted) return;
+    const delayMs = exponential(limits.runtimeRetryInitialMs, limits.runtimeRetryMaxMs);
+    await poll({ clock, delayMs, waitsFirst: true }, signal, async () => {
       try {
         await runtime.version();
-        return;
+        return true;
       } catch (error) {
-        if (runtimeErrorKind(error) !== 'unavailable') return;
+        return runtimeErrorKind(error) !== 'unavailable';
       }
-    }
+    });
   }
 }

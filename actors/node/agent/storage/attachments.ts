@@ -8,7 +8,7 @@
 // `takenFrom` confirms that. `nameFor` returns this node's ID in the CSI driver.
 
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, poll } from '../../../../messaging/retry.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type {
   AttachAnswer,
@@ -231,10 +231,8 @@ export class Attachments {
 
   private async retryDetach(name: string, uid: string): Promise<void> {
     const { clock, limits, signal } = this.options;
-    for (let attempt = 0; !signal.aborted; attempt += 1) {
-      await clock.sleep(backOff(attempt, limits.retryInitialMs, limits.retryMaxMs), signal);
-      if (signal.aborted || (await this.sendDetach(name, uid))) return;
-    }
+    const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
+    await poll({ clock, delayMs, waitsFirst: true }, signal, () => this.sendDetach(name, uid));
   }
 
   private async sendDetach(name: string, uid: string): Promise<boolean> {

@@ -2,7 +2,7 @@
 // and Secret files up to date, monitors size limits, and tears everything down. Volumes survive an agent restart, and
 // every operation is idempotent.
 
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, poll, retryUntilAborted } from '../../../../messaging/retry.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -40,8 +40,7 @@ const HOSTS = '/etc/hosts';
 const HOSTS_MODE = 0o644;
 /** Immediate setup attempts if referenced objects change during setup. */
 const MAX_ATTEMPTS = 3;
-const RETRY_FIRST_MS = 500;
-const RETRY_MAX_MS = 60_000;
+const RETRY_DELAY = exponential(500, 60_000);
 
 /** The container run to provide mounts for. */
 export interface MountRequest {
@@ -92,13 +91,8 @@ export class PodVolumes {
   /** Resumes the volumes that a previous agent set up, retrying with back-off. */
   async resume(): Promise<void> {
     const { node, signal } = this.options;
-    for (let attempt = 0; !this.isStopped && !signal().aborted; attempt += 1) {
-      try {
-        return await this.prepare();
-      } catch {
-        await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MAX_MS), signal());
-      }
-    }
+    const prepare = () => (this.isStopped ? undefined : this.prepare());
+    await retryUntilAborted({ clock: node.clock, delayMs: RETRY_DELAY }, signal(), prepare);
   }
 
   /** Throws a `ConfigProblem` if a volume cannot be mounted. */
@@ -164,6 +158,7 @@ export class PodVolumes {
     const volumes = mountedVolumes(this.pod);
     // Watches before reading, so that no change is missed.
     this.sourceWatcher.watch(volumes.flatMap((volume) => volumeReferences(this.pod, volume)));
+    // Not retry(): a pod that is already prepared makes no attempt, and only a changed source causes another.
     for (let attempt = 1; !this.isPrepared; attempt += 1) {
       this.hasChanges = false;
       const outcomes = await Promise.allSettled(volumes.map((volume) => this.setUp(volume)));
@@ -262,17 +257,16 @@ export class PodVolumes {
   async refresh(): Promise<void> {
     const { node, signal } = this.options;
     await this.sourceWatcher.coalesce(async () => {
-      for (let attempt = 0; !this.isStopped && !signal().aborted; attempt += 1) {
+      await poll({ clock: node.clock, delayMs: RETRY_DELAY }, signal(), async () => {
+        if (this.isStopped) return true;
         const volumes = mountedVolumes(this.pod).filter(isProjectedVolume);
         const outcomes = await Promise.allSettled(volumes.map((volume) => this.publish(volume)));
         for (const [index, outcome] of outcomes.entries()) {
           if (outcome.status === 'rejected') this.recordRefreshFailure(volumes[index]!, outcome.reason);
         }
         // A missing object needs no retry, because the watch reports when it reappears.
-        if (outcomes.every((one) => one.status === 'fulfilled' || one.reason instanceof VolumeProblem))
-          return;
-        await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MAX_MS), signal());
-      }
+        return outcomes.every((one) => one.status === 'fulfilled' || one.reason instanceof VolumeProblem);
+      });
     });
   }
 

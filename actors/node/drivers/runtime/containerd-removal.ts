@@ -3,6 +3,7 @@
 import { readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { poll } from '../../../../messaging/retry.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
 import { launchContainerd, runningContainerd, terminateContainerd } from './containerd.ts';
@@ -10,7 +11,7 @@ import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
 import { parseMounts } from './mount-table.ts';
 import { unmountAll } from './mounts.ts';
-import { killAndWait, pollUntilTrue, shimsOf, withDescendants } from './processes.ts';
+import { killAndWait, processPolling, shimsOf, withDescendants } from './processes.ts';
 
 /** Pods removed concurrently. More parallelism only adds contention. */
 const CONCURRENT_REMOVALS = 4;
@@ -38,7 +39,7 @@ export async function removeContainerd(directory: string, options: RemovalOption
   await unmountAll(paths.directory);
   if (options.cgroupRoot !== undefined) groups.push(options.cgroupRoot);
   for (const group of groups) {
-    await pollUntilTrue(options.clock, CLEANUP_TIMEOUT_MS, async () => {
+    await poll(processPolling(options.clock, CLEANUP_TIMEOUT_MS), undefined, async () => {
       await removeCgroup(group);
       return (await cgroupFolders(group)).length === 0;
     });

@@ -9,6 +9,7 @@ import { spawn } from 'node:child_process';
 import { chmod, mkdir, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { poll } from '../../../../messaging/retry.ts';
 import { isExiting } from '../../../../messaging/system/process-state.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import {
@@ -26,7 +27,7 @@ import {
   findContainerd,
   findProgram,
   isContainerd,
-  pollUntilTrue,
+  processPolling,
   shimsOf,
   signalProcess,
   systemPath,
@@ -195,7 +196,7 @@ export async function terminateContainerd(paths: ContainerdPaths, pid: number, c
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     if (isGone()) break;
     signalProcess(pid, signal);
-    if (await pollUntilTrue(clock, STOP_TIMEOUT_MS, isGone)) break;
+    if (await poll(processPolling(clock, STOP_TIMEOUT_MS), undefined, isGone)) break;
   }
   await rm(paths.pid, { force: true });
 }
@@ -281,7 +282,7 @@ async function waitUntilReady(
   const runtime = connectCri({ socket: paths.socket, clock });
   let isReady = false;
   try {
-    await pollUntilTrue(clock, READY_TIMEOUT_MS, async () => {
+    await poll(processPolling(clock, READY_TIMEOUT_MS), undefined, async () => {
       isReady = await runtime.status().then(
         (status) => status.ready,
         () => false,

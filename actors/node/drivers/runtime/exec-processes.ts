@@ -6,11 +6,12 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { poll } from '../../../../messaging/retry.ts';
 import { sharedAbortController } from '../../../../messaging/shared-abort.ts';
 import { statOf } from '../../../../messaging/system/process-state.ts';
 import type { Process } from '../../ports/runtime.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
-import { commandLine, pollUntilTrue, signalProcess, withDescendants } from './processes.ts';
+import { commandLine, processPolling, signalProcess, withDescendants } from './processes.ts';
 
 /** A command's process appears within 0.1 s, or within a few seconds on a loaded machine. */
 const FIND_TIMEOUT_MS = 10_000;
@@ -79,7 +80,7 @@ export class ExecProcesses {
     let found: ProcessIdentity | undefined;
     let candidate: ProcessIdentity | undefined;
     let candidateSince = 0;
-    await pollUntilTrue(this.clock, FIND_TIMEOUT_MS, () => {
+    await poll(processPolling(this.clock, FIND_TIMEOUT_MS), undefined, () => {
       const fresh = shimChildren(initPid).filter(
         ({ pid }) => !known.has(pid) && !isRuntime(commandLine(pid)),
       );
@@ -116,7 +117,7 @@ export class ExecProcesses {
     if (!root || !isAlive(root)) return;
     const all = withDescendants([root.pid]).flatMap((pid) => identityOf(pid) ?? []);
     for (const { pid } of all) signalProcess(pid, 'SIGHUP');
-    await pollUntilTrue(this.clock, SIGHUP_GRACE_MS, () => !all.some(isAlive));
+    await poll(processPolling(this.clock, SIGHUP_GRACE_MS), undefined, () => !all.some(isAlive));
     for (const one of all) if (isAlive(one)) signalProcess(one.pid, 'SIGKILL');
   }
 }

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { type PollPolicy, poll } from '../../../../messaging/retry.ts';
 import { isRunning, statOf } from '../../../../messaging/system/process-state.ts';
 
 /** The flag of a listening socket in /proc/net/unix. */
@@ -91,24 +92,15 @@ export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Polls until `condition` is true. Returns false after `timeoutMs`. */
-export async function pollUntilTrue(
-  clock: Clock,
-  timeoutMs: number,
-  condition: () => boolean | Promise<boolean>,
-): Promise<boolean> {
-  const deadline = clock.monotonic() + timeoutMs;
-  while (!(await condition())) {
-    if (clock.monotonic() >= deadline) return false;
-    await clock.sleep(20);
-  }
-  return true;
+/** The policy for waiting until a process has started or exited. */
+export function processPolling(clock: Clock, withinMs: number): PollPolicy {
+  return { clock, delayMs: 20, withinMs };
 }
 
 /** Kills the processes and waits until they have released their resources; false after `timeoutMs`. */
 export function killAndWait(pids: readonly number[], clock: Clock, timeoutMs: number): Promise<boolean> {
   for (const pid of pids) signalProcess(pid, 'SIGKILL');
-  return pollUntilTrue(clock, timeoutMs, () => !pids.some(isRunning));
+  return poll(processPolling(clock, timeoutMs), undefined, () => !pids.some(isRunning));
 }
 
 /** Returns the PID that listens on a Unix socket, or undefined if it cannot be determined. */

@@ -3,7 +3,7 @@
 // get its address regardless. The retry delay doubles from `listenRetryInitialMs` up to `listenRetryMaxMs`.
 
 import type { Random } from '../../../../../messaging/ports.ts';
-import { backOff } from '../../../../../schemas/back-off.ts';
+import { exponential, poll } from '../../../../../messaging/retry.ts';
 import { DNS_LIMITS, type DnsLimits } from '../../../drivers/dns/limits.ts';
 import type { DnsListener, DnsSockets } from '../../../ports/dns-sockets.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
@@ -64,10 +64,9 @@ export class NameServer {
   private async retryListen(address: string): Promise<void> {
     const { clock, signal } = this.scope;
     const { listenRetryInitialMs, listenRetryMaxMs } = this.limits;
-    for (let attempt = 0; this.shouldListenOn(address); attempt += 1) {
-      await clock.sleep(backOff(attempt, listenRetryInitialMs, listenRetryMaxMs), signal);
-      if (this.shouldListenOn(address) && (await this.listen(address))) return;
-    }
+    const policy = { clock, delayMs: exponential(listenRetryInitialMs, listenRetryMaxMs), waitsFirst: true };
+    if (!this.shouldListenOn(address)) return;
+    await poll(policy, signal, () => !this.shouldListenOn(address) || this.listen(address));
   }
 
   private shouldListenOn(address: string): boolean {

@@ -3,10 +3,10 @@
 // drop them.
 
 import type { Clock } from '../../../../../messaging/ports.ts';
+import { exponential, poll } from '../../../../../messaging/retry.ts';
 import type { PendingConnections, PodNetworkRef } from '../../../ports/pending-connections.ts';
 
-const FIRST_PAUSE_MS = 20;
-const MAX_PAUSE_MS = 1_000;
+const RETRY_DELAY = exponential(20, 1_000);
 
 export interface AcceptWaitOptions {
   readonly clock: Clock;
@@ -25,14 +25,10 @@ export async function waitUntilAccepted(
 ): Promise<void> {
   const done = new AbortController();
   const end = () => done.abort();
-  const poll = async () => {
-    for (let pauseMs = FIRST_PAUSE_MS; !done.signal.aborted; pauseMs *= 2) {
-      if (!(await connections.hasPending(pod))) return;
-      await clock.sleep(Math.min(pauseMs, MAX_PAUSE_MS), done.signal);
-    }
-  };
+  const isAccepted = async () => !(await connections.hasPending(pod));
+  const policy = { clock, delayMs: RETRY_DELAY };
   signal.addEventListener('abort', end);
-  await Promise.race([poll(), clock.sleep(maxMs, done.signal)]);
+  await Promise.race([poll(policy, done.signal, isAccepted), clock.sleep(maxMs, done.signal)]);
   signal.removeEventListener('abort', end);
   end();
 }

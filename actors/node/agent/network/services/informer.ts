@@ -93,6 +93,7 @@ export class ServiceInformer implements ServiceView {
   private async watch(plural: ServicePlural): Promise<void> {
     const { world, limits, signal } = this.options;
     const { clock, trace } = world;
+    // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
     for (let failures = 0; !signal.aborted; failures += 1) {
       try {
         await this.watchOnce(plural, () => {

@@ -1,6 +1,8 @@
-// Retries operations while a NATS cluster elects a leader. Only for operations that were not applied or are idempotent.
+// The retry policy while a NATS cluster elects a leader. Only for operations that were not applied or are idempotent.
 // A standalone server has no elections, so its errors are not retried.
+
 import { hasCode } from '../../schemas/errors.ts';
+import { exponential, type RetryPolicy } from '../retry.ts';
 import { isNoLeaderError } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 
@@ -13,27 +15,25 @@ export const ELECTION_MS = 12_000;
 export const PEER_DISCOVERY_MS = 12_000;
 /** Reads and writes give up sooner, because their callers are waiting and will retry. */
 export const READ_MS = 4_000;
-const FIRST_PAUSE_MS = 25;
-const MAX_PAUSE_MS = 250;
+const RETRY_DELAY = exponential(25, 250);
 
-/** Retries while `isTransient` is true for the error, for up to `withinMs`. Then throws the last error. */
-export async function retryDuringFailover<T>(
+/** Retries while `isTransient` is true for the error. No attempt starts later than `withinMs` from now. */
+export function duringFailover(
   link: Link,
   withinMs: number,
   isTransient: (error: unknown) => boolean,
-  attempt: () => Promise<T>,
-): Promise<T> {
+): RetryPolicy {
   const { clock } = link;
   const until = clock.monotonic() + withinMs;
-  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (!link.mayBeReplicated || link.status === 'closed' || !isTransient(error)) throw error;
-      if (clock.monotonic() + pauseMs >= until) throw error;
-    }
-    await clock.sleep(pauseMs);
-  }
+  return {
+    clock,
+    delayMs: RETRY_DELAY,
+    retryIf: (error, { delayMs }) =>
+      link.mayBeReplicated &&
+      link.status !== 'closed' &&
+      isTransient(error) &&
+      clock.monotonic() + delayMs < until,
+  };
 }
 
 /** True if there is currently no leader, no response or no connection. */
