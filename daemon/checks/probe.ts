@@ -22,6 +22,7 @@ export function realProbe(): MachineProbe {
 
 /** Uses the nearest ancestor directory that exists. */
 async function freeBytes(path: string): Promise<number | undefined> {
+  // Not retry(): each step tries another path.
   for (let at = path; ; at = dirname(at)) {
     try {
       const { bavail, bsize } = await statfs(at);

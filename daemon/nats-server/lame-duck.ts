@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll } from '../../messaging/retry.ts';
 import type { ServerPaths } from './configuration.ts';
-import { sendSignal, serverPolling } from './process.ts';
+import { polling, sendSignal } from './process.ts';
 
 /** The server allows 1 s for the transfers before it notifies its clients, and they move within 1 s more. */
 const LAME_DUCK_MS = 3_000;
@@ -19,7 +19,7 @@ export async function stepDown(
   const isClustered = existsSync(configuration) && /^cluster \{/m.test(readFileSync(configuration, 'utf8'));
   if (!isClustered || !isAlive()) return;
   sendSignal(pid, 'SIGUSR2');
-  if (await poll(serverPolling(clock, LAME_DUCK_MS), undefined, () => !isAlive())) return;
+  if (await poll(polling(clock, LAME_DUCK_MS), undefined, () => !isAlive())) return;
   // Lame duck mode would last up to two minutes, and ignores SIGTERM.
   sendSignal(pid, 'SIGINT');
 }

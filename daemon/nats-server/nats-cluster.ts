@@ -19,7 +19,7 @@ import {
   writePrivate,
 } from './configuration.ts';
 import { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
-import { fetchServerInfo, freePort, serverPolling } from './process.ts';
+import { fetchServerInfo, freePort, polling } from './process.ts';
 import { issueTrust, prepareTrust } from './trust-files.ts';
 
 const READY_MS = 30_000;
@@ -147,7 +147,7 @@ interface ClusterAccess {
 /** Resolves when every server knows all the others and JetStream has a leader. */
 async function waitForCluster(host: string, { urls, credentials, clock }: ClusterAccess): Promise<void> {
   const ports = urls.map((url) => Number(new URL(url).port));
-  const isFormed = await poll(serverPolling(clock, READY_MS), undefined, async () => {
+  const isFormed = await poll(polling(clock, READY_MS), undefined, async () => {
     const infos = await Promise.all(ports.map((port) => fetchServerInfo(host, port)));
     return infos.every((info) => new Set(info?.connect_urls).size >= ports.length);
   });
@@ -155,7 +155,7 @@ async function waitForCluster(host: string, { urls, credentials, clock }: Cluste
   const options = { name: 'cluster', clock, random: systemRandom(), trace: silentTrace };
   const { bus, close } = await connectNats({ servers: urls, ...credentials, ...options });
   try {
-    const hasLeader = await poll(serverPolling(clock, READY_MS), undefined, async () => {
+    const hasLeader = await poll(polling(clock, READY_MS), undefined, async () => {
       try {
         const reply = await bus.request('$JS.API.INFO', new Uint8Array(0), { timeoutMs: REQUEST_TIMEOUT_MS });
         return !('error' in (decode(reply.data) as object));

@@ -28,14 +28,7 @@ import {
 } from './configuration.ts';
 import { storeKeyEnvironment } from './encryption.ts';
 import { stepDown } from './lame-duck.ts';
-import {
-  fetchServerInfo,
-  freePort,
-  hasExited,
-  runningServerPid,
-  sendSignal,
-  serverPolling,
-} from './process.ts';
+import { fetchServerInfo, freePort, hasExited, polling, runningServerPid, sendSignal } from './process.ts';
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
@@ -317,7 +310,7 @@ class PrivateServer implements NatsServer {
   }
 
   #isReady(): Promise<boolean> {
-    return poll(serverPolling(this.#clock, READY_MS), undefined, async () => {
+    return poll(polling(this.#clock, READY_MS), undefined, async () => {
       if (this.#state.exited) return true;
       const info = await fetchServerInfo(this.#host, this.port);
       // Another server may respond on a port that this one failed to bind.
@@ -335,9 +328,9 @@ class PrivateServer implements NatsServer {
   async #terminate(signal: 'SIGTERM' | 'SIGKILL', withinMs: number): Promise<void> {
     if (!this.#isAlive()) return;
     sendSignal(this.pid, signal);
-    if (await poll(serverPolling(this.#clock, withinMs), undefined, () => !this.#isAlive())) return;
+    if (await poll(polling(this.#clock, withinMs), undefined, () => !this.#isAlive())) return;
     sendSignal(this.pid, 'SIGKILL');
-    if (await poll(serverPolling(this.#clock, KILL_MS), undefined, () => !this.#isAlive())) return;
+    if (await poll(polling(this.#clock, KILL_MS), undefined, () => !this.#isAlive())) return;
     throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
   }
 

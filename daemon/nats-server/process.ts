@@ -78,7 +78,7 @@ function parseInfo(line: string): NatsServerInfo | undefined {
 }
 
 /** The policy for waiting until a server has started or exited. */
-export function serverPolling(clock: Clock, withinMs: number): PollPolicy {
+export function polling(clock: Clock, withinMs: number): PollPolicy {
   return { clock, delayMs: POLL_MS, withinMs };
 }
 

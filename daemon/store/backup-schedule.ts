@@ -76,6 +76,7 @@ export async function runBackupSchedule(
   { clock, signal, log, backUp }: ScheduleOptions,
 ): Promise<void> {
   const maxPauseMs = Math.min(series.intervalMs, MAX_PAUSE_MS);
+  // Not retry(): it is a schedule, which goes on after a success.
   for (let pauseMs = maxPauseMs; ; ) {
     await clock.sleep(pauseMs, signal);
     if (signal.aborted) return;

@@ -60,6 +60,7 @@ export class LeaderlessRecovery {
     const { api, clock, trace, closing } = this.#options;
     let created: string | undefined;
     let checks = 0;
+    // Not retry(): it is a periodic check, which counts consecutive results.
     for (;;) {
       await clock.sleep(CHECK_INTERVAL_MS, closing);
       if (closing.aborted) return;

@@ -4,7 +4,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
-import { serverPolling } from '../../daemon/nats-server/process.ts';
+import { polling } from '../../daemon/nats-server/process.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { type Checkpoint, readCheckpoint } from '../../daemon/store/checkpoint.ts';
 import { type PrivateStore, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
@@ -41,7 +41,7 @@ function fill(end: 'stop' | 'kill' = 'stop'): Promise<Snapshot> {
     for (let n = 0; n < 300; n += 1)
       await bucket.put(`widgets.default.w${n}`, encode(`plaintext-${n}-`.repeat(20)));
     await poll(
-      serverPolling(clock, 20_000),
+      polling(clock, 20_000),
       undefined,
       async () => ((await readCheckpoint(store.directory, cluster)) as Checkpoint)?.revision === 301,
     );

@@ -119,6 +119,33 @@ test.each([
   expect(checks.longFunctions(sources, 4)).toEqual([]);
 });
 
+describe('retry loops', () => {
+  const found = (code: string) =>
+    checks.handWrittenRetries(tree({ 'a.ts': `async function f() {\n${code}\n}` }));
+
+  test.each([
+    'for (let attempt = 0; attempt < 3; attempt += 1) await send();',
+    'while (!(await send())) await sleep(backOff(count++, 1, 2));',
+    'for (;;) try { return await send(); } catch {}',
+    'do { try { await send(); break; } catch {} } while (isOpen);',
+  ])('reports %s unless the comment above it gives a reason', (loop) => {
+    const message = 'use messaging/retry.ts, or add a comment "Not retry(): REASON"';
+    expect(found(loop)).toEqual([`a.ts:2: ${message}`]);
+    expect(found(`// Not retry():\n${loop}`)).toEqual([`a.ts:3: ${message}`]);
+    expect(found(`// Not retry(): another loop.\nrun();\n${loop}`)).toEqual([`a.ts:4: ${message}`]);
+    expect(found(`// Not retry(): it is a watch,\n// which never ends.\n${loop}`)).toEqual([]);
+  });
+
+  test.each([
+    'for (const item of items) try { return await send(item); } catch {}',
+    'for (let attempt = 0; attempt < 3; attempt += 1) draw();',
+    'while (isOpen) try { await check(() => { return 1; }); } catch {}',
+    'for (;;) try { return await send(); } finally {}',
+  ])('allows %s', (loop) => {
+    expect(found(loop)).toEqual([]);
+  });
+});
+
 test('reports long files and long lines', () => {
   const sources = tree({ 'fits.ts': 'abc;\nabc;\n', 'long.ts': 'a;\nb;\nc;\n', 'wide.ts': 'a;\nabcd;\n' });
   expect(checks.longFiles(sources, 2, 4)).toEqual([

@@ -220,6 +220,10 @@ test('only adapters use real time and randomness, and only the command line prin
   expect(checks.restrictedReferences(product, RESTRICTED_REFERENCES)).toEqual([]);
 });
 
+test('a retry loop uses retry(), or states why it does not', () => {
+  expect(checks.handWrittenRetries(product)).toEqual([]);
+});
+
 test('no spec is skipped or focused', () => {
   expect(checks.restrictedReferences(specs, [DISABLED_SPECS])).toEqual([]);
 });

@@ -72,6 +72,7 @@ export class Reports {
   private async deliver(pending: Pending): Promise<void> {
     const { clock, send, isWanted, onRefused } = this.options;
     const report = pending.event[REPORT]!;
+    // Not retry(): the count of failures stays with a report that is queued again.
     while (isWanted(report)) {
       const reply = await new Promise<ActorReply>((answer) => send(pending.event, answer));
       if (reply.ok) return;

@@ -93,6 +93,7 @@ export class Outbox implements ActorOutbox {
     const { clock, random } = this.host.world;
     const end = this.actor.begin();
     this.lanes.set(lane.name, lane);
+    // Not retry(): it drains the whole lane, and each delivery resets the back-off.
     while (!this.actor.closed && (this.head(lane) || this.outgoing?.unreleased?.[lane.name])) {
       try {
         const message = this.head(lane);

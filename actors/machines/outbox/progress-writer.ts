@@ -1,7 +1,9 @@
 // Commits the progress of an outbox through its actor's mailbox, in batches, and answers the effects that wait for the
 // outcome of a call.
+
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { World } from '../../../messaging/ports.ts';
+import { exponential, onCodes, retry } from '../../../messaging/retry.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
@@ -119,6 +121,7 @@ export class ProgressWriter {
   /** Retries until the batch is committed. Undefined if the activation is closed first. */
   private async commit(progress: Progress): Promise<readonly Verdict[] | undefined> {
     const { actor, host } = this;
+    // Not retry(): it ends when the activation closes, and a batch that is too large is replaced.
     for (let failures = 0; !actor.closed; failures += 1) {
       const reply = await new Promise<ActorReply>((answer) =>
         actor.deliver({ event: { type: PROGRESS, progress }, id: host.nextId(), answer }),
@@ -161,15 +164,19 @@ export class ProgressWriter {
     const lost = appliedWithoutResult('its result is no longer retained');
     if (message.wants !== 'object') throw lost;
     // The event was applied by an earlier run, so an outage of the receiver must not fail this one.
-    for (let failures = 0; !this.actor.closed; failures += 1) {
-      try {
-        return await this.transport.read(message.to);
-      } catch (error) {
-        if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) break;
-        await this.host.world.clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS));
-      }
+    const isOutage = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
+    const policy = {
+      clock: this.host.world.clock,
+      delayMs: exponential(FIRST_RETRY_MS, MAX_RETRY_MS),
+      retryIf: (error: unknown) => isOutage(error) && !this.actor.closed,
+    };
+    try {
+      return await retry(policy, undefined, () =>
+        this.actor.closed ? Promise.reject(lost) : this.transport.read(message.to),
+      );
+    } catch {
+      throw lost;
     }
-    throw lost;
   }
 }
 

@@ -4,7 +4,7 @@ import { asTroupeError, encode, statusOf } from '../../../messaging/envelope.ts'
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { ConsumerRef, StoredMessage } from '../../../messaging/jetstream.ts';
 import { isFinal, staleStampRevision, wasApplied, withoutFinal } from '../../../messaging/outcome.ts';
-import { backOff } from '../../../schemas/back-off.ts';
+import { exponential, type RetryPolicy, retryUntilAborted } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Host } from '../../resources/host.ts';
@@ -14,8 +14,7 @@ import { type StreamSubscription, streamMessageOf } from '../definition/subscrip
 import { deliveryOptions } from '../outbox/replies.ts';
 import { eventMessage } from '../outbox/targets.ts';
 
-const FIRST_RETRY_MS = 50;
-const MAX_RETRY_MS = 5_000;
+const RETRY_DELAY = exponential(50, 5_000);
 /** A warning is logged at this attempt and at each multiple of it. */
 const WARN_EVERY = 10;
 const MAX_DEAD_LETTER_BYTES = 16 * 1024;
@@ -66,21 +65,22 @@ export async function deliver(
 ): Promise<void> {
   const { clock, trace } = host.world;
   let refusal = routed.error;
-  for (let attempt = 0; ; attempt += 1) {
-    signal.throwIfAborted();
-    try {
-      if (routed.event) refusal ??= await send(host, source, routed, since, signal);
-      if (refusal) await publishDeadLetter(host, source, routed, refusal);
-      return;
-    } catch (error) {
-      if (staleStampRevision(error) !== undefined) throw error;
-      if ((attempt + 1) % WARN_EVERY === 0) {
-        const fields = { stream: source.stream, sequence: routed.stored.sequence, key: keyOf(routed.to) };
-        trace.log('warn', 'a stream message is waiting for its actor', { ...fields, message: String(error) });
-      }
-    }
-    await clock.sleep(backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
-  }
+  const policy: RetryPolicy = {
+    clock,
+    delayMs: RETRY_DELAY,
+    retryIf: (error) => staleStampRevision(error) === undefined,
+    onRetry: (error, { attempt }) => {
+      if ((attempt + 1) % WARN_EVERY !== 0) return;
+      const fields = { stream: source.stream, sequence: routed.stored.sequence, key: keyOf(routed.to) };
+      trace.log('warn', 'a stream message is waiting for its actor', { ...fields, message: String(error) });
+    },
+  };
+  const isDone = await retryUntilAborted(policy, signal, async () => {
+    if (routed.event) refusal ??= await send(host, source, routed, since, signal);
+    if (refusal) await publishDeadLetter(host, source, routed, refusal);
+    return true;
+  });
+  if (!isDone) throw signal.reason;
 }
 
 /** Resolves to the refusal, if any. Rejects if the outcome is not known yet. */

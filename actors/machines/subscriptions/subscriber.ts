@@ -56,6 +56,7 @@ async function subscribe(
   const { key, stream } = options;
   const isOwner = () => !stopped.aborted && host.accepts({ plural: kind.plural, namespace: '', name: key });
   let [failures, revision] = [0, 0];
+  // Not retry(): it runs until the host stops, and the progress of a reader resets the back-off.
   while (!stopped.aborted) {
     if (!isOwner()) {
       await clock.sleep(OWNERSHIP_CHECK_MS, stopped);

@@ -24,6 +24,7 @@ export async function paced<T>(
   tenant = '',
 ): Promise<T> {
   const results: unknown[] = [];
+  // Not retry(): the error is a request for a result, which the next run needs.
   for (;;) {
     const queuedAt = clock.monotonic();
     try {

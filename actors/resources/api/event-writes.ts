@@ -4,6 +4,7 @@
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
+import { updateWithRetry } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import type { Decision } from '../../machines/decisions/decide.ts';
@@ -39,7 +40,8 @@ export async function writeEvent(
 ): Promise<ActorResponse> {
   const key = keyOf(id);
   const offset = await revisionOffset(bucket);
-  for (let attempt = 1; ; attempt += 1) {
+  const { commitAttempts: attempts } = host.limits;
+  const write = async (): Promise<ActorResponse> => {
     const entry = await bucket.get(key);
     const revision = entry?.operation === 'put' ? entry.revision : 0;
     const loaded =
@@ -68,22 +70,21 @@ export async function writeEvent(
     const value = remove ? encodeTombstone({ applied: message.id }) : encodeRecord(record);
     const send = (expected: number) =>
       remove ? bucket.delete(key, expected, undefined, value) : bucket.update(key, value, expected);
-    const { commitAttempts: attempts } = host.limits;
-    try {
-      const stored = await commit({
-        bucket,
-        key,
-        value,
-        base: entry?.revision ?? 0,
-        attempts,
-        send,
-        isOwner: () => true,
-      });
-      return { value: withResourceVersion(record.object, stored + offset), headers };
-    } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION')) throw error;
-      if (attempt >= attempts) throw commitFailedError(key, error);
-    }
+    const stored = await commit({
+      bucket,
+      key,
+      value,
+      base: entry?.revision ?? 0,
+      attempts,
+      send,
+      isOwner: () => true,
+    });
+    return { value: withResourceVersion(record.object, stored + offset), headers };
+  };
+  try {
+    return await updateWithRetry({ maxAttempts: attempts, conflicts: ['STALE_REVISION'] }, write);
+  } catch (error) {
+    throw hasCode(error, 'STALE_REVISION') ? commitFailedError(key, error) : error;
   }
 }
 

@@ -78,6 +78,7 @@ export class ReadHandler {
     const { world, limits, view } = this.host;
     const key = keyOf(id);
     const until = world.clock.monotonic() + limits.staleReadAfterMs;
+    // Not retry(): a stale entry is not an error, and no read may start after the deadline.
     for (let pauseMs = FIRST_REREAD_MS; ; pauseMs *= 2) {
       const entry = await bucket.get(key, { confirmed: true });
       const seen = view.get(key)?.revision ?? 0;

@@ -166,8 +166,8 @@ export class Activation {
     return this.span;
   }
 
-  /** Processes a message, and decides again each time its commit loses the compare-and-set. */
   private async process(message: ActorMessage): Promise<void> {
+    // Not retry(): a message is decided again after a lost compare-and-set, and also without an error or a limit.
     for (let attempt = 1; ; attempt += 1) {
       this.checkProcessable(message);
       const isPresumed = !this.cache.isLoaded && attempt === 1 && this.cache.presumeAbsent(message);

@@ -78,6 +78,7 @@ export class CachedRecord {
   async load(): Promise<number> {
     await this.read();
     // A deposed or newly elected leader can lack an acknowledged write.
+    // Not retry(): the last read is used even if it is stale.
     for (let pauseMs = STALE_READ_MS; this.isStale && pauseMs < MAX_STALE_READ_MS; pauseMs *= 2) {
       await this.host.world.clock.sleep(pauseMs);
       await this.read();

@@ -34,6 +34,7 @@ export function commit(write: CommitWrite): Promise<number> {
 async function resolveUnacknowledged(write: CommitWrite, unsure: TroupeError): Promise<number> {
   const { bucket, key, base } = write;
   let last: unknown = unsure;
+  // Not retry(): each attempt first reads whether the write was stored, which can end the loop.
   for (let attempt = 1; ; attempt += 1) {
     const found = await findWrite(write).catch(() => 'pending' as const);
     if (typeof found === 'number') return found;

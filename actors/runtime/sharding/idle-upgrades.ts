@@ -55,6 +55,7 @@ export class IdleUpgrades {
     const { world, signal } = this.host;
     const plurals = this.outdatedKinds;
     this.isRunning = true;
+    // Not retry(): one back-off spans all shards, including those that arrive meanwhile.
     for (let failures = 0; this.pending.size > 0 && !signal.aborted; ) {
       const shards = new Set(this.pending);
       this.pending.clear();

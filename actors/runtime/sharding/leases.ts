@@ -114,6 +114,7 @@ export class Leases {
   private async watchLoop(onCurrent: () => void, onDenied: (error: Error) => void): Promise<void> {
     const { bucket, clock, trace, hostedKind } = this.options;
     const { signal } = this.stopping;
+    // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
     for (let failures = 0; !signal.aborted; failures += 1) {
       try {
         this.current = false;

@@ -144,6 +144,7 @@ export class Router {
     if (sender.traceparent) headers[HEADER.traceparent] = sender.traceparent;
     if (sender.user) headers[HEADER.user] = userHeader(sender.user);
     if (sender.options) headers[HEADER.options] = JSON.stringify(sender.options);
+    // Not retry(): the time left limits each attempt, and a failure without responders awaits the sender.
     for (let attempt = 0; ; attempt += 1) {
       const pauseMs = backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS);
       const isLast = () => clock.monotonic() + pauseMs + MIN_ATTEMPT_MS > until;

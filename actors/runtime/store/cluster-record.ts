@@ -3,16 +3,15 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
-import { backOff } from '../../../schemas/back-off.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { exponential, onCodes, retry } from '../../../messaging/retry.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { decodeRecord, encodeRecord } from './record.ts';
 import { DEFAULT_RETENTION } from './retention.ts';
 
 /** Longer than a NATS leader election. */
 const RETRY_TIMEOUT_MS = 15_000;
-const FIRST_RETRY_MS = 20;
-const MAX_RETRY_MS = 1_000;
+const RETRY_DELAY = exponential(20, 1_000);
 
 /** Cluster-wide settings. Once stored, they take precedence over the options of later hosts. */
 export interface ClusterSettings {
@@ -24,22 +23,15 @@ export interface ClusterSettings {
  * Stores the requested settings that are not stored yet, and resolves to the effective ones. It retries for a while,
  * because NATS may be electing a leader, as after a power cut. Errors: those of the store, `CONFLICT`.
  */
-export async function ensureCluster(
+export function ensureCluster(
   bucket: Bucket,
   world: World,
   cluster: string,
   wanted: ClusterSettings,
 ): Promise<ClusterSettings> {
-  const until = world.clock.monotonic() + RETRY_TIMEOUT_MS;
-  for (let attempt = 0; ; attempt += 1) {
-    try {
-      return await storeSettings(bucket, world, cluster, wanted);
-    } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION', 'UNSURE', 'UNAVAILABLE', 'TIMEOUT')) throw error;
-      if (world.clock.monotonic() >= until) throw error;
-    }
-    await world.clock.sleep(backOff(attempt, FIRST_RETRY_MS, MAX_RETRY_MS));
-  }
+  const retryIf = onCodes('STALE_REVISION', 'UNSURE', 'UNAVAILABLE', 'TIMEOUT');
+  const policy = { clock: world.clock, delayMs: RETRY_DELAY, withinMs: RETRY_TIMEOUT_MS, retryIf };
+  return retry(policy, undefined, () => storeSettings(bucket, world, cluster, wanted));
 }
 
 async function storeSettings(

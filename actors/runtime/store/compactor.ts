@@ -51,6 +51,7 @@ export class Compactor {
 
   private async run(): Promise<void> {
     const { clock, trace } = this.host.world;
+    // Not retry(): it runs until the host stops, and each pass resets the back-off.
     for (let failures = 0; !this.isStopped; ) {
       if (this.pause.signal.aborted) this.pause = new AbortController();
       try {

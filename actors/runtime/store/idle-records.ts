@@ -239,6 +239,7 @@ export class IdleRecords {
   private async loadWhileKept(plural: string, kind: IdleKind): Promise<void> {
     const { clock, trace } = this.host;
     const { stopped } = this.view;
+    // Not retry(): it gives up when nothing keeps the kind any more, which is checked after each delay.
     for (let failures = 0; ; failures += 1) {
       try {
         await this.read(`${plural}.>`, new AbortController());

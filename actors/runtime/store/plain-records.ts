@@ -3,7 +3,8 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, ReadOptions } from '../../../messaging/ports.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { updateWithRetry } from '../../../messaging/retry.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord, encodeRecord, type RecordOf } from './record.ts';
@@ -47,35 +48,29 @@ export function writePlainRecord(
 }
 
 /** Reads the record, applies `change` and writes the result. `change` runs again after a conflict, and may throw. */
-export async function updatePlainRecord<Plural extends string>(
+export function updatePlainRecord<Plural extends string>(
   bucket: Bucket,
   id: ActorId<Plural>,
   change: (before: RecordOf<Plural> | undefined) => RecordOf<Plural>,
 ): Promise<RecordOf<Plural>> {
-  for (let attempt = 0; ; attempt += 1) {
+  return updateWithRetry({ maxAttempts: MAX_RETRIES + 1, conflicts: ['STALE_REVISION'] }, async () => {
     const stored = await readPlainRecord(bucket, id);
     const record = change(stored?.record);
-    try {
-      await writePlainRecord(bucket, id, record, stored?.revision ?? 0);
-      return record;
-    } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION') || attempt >= MAX_RETRIES) throw error;
-    }
-  }
+    await writePlainRecord(bucket, id, record, stored?.revision ?? 0);
+    return record;
+  });
 }
 
 /** Errors: `NOT_FOUND`, with `missing` as its message. */
-export async function deletePlainRecord(bucket: Bucket, id: ActorId, missing: string): Promise<void> {
-  for (;;) {
-    const stored = await readPlainRecord(bucket, id);
-    if (!stored) throw new TroupeError('NOT_FOUND', missing);
-    try {
+export function deletePlainRecord(bucket: Bucket, id: ActorId, missing: string): Promise<void> {
+  return updateWithRetry(
+    { maxAttempts: Number.POSITIVE_INFINITY, conflicts: ['STALE_REVISION'] },
+    async () => {
+      const stored = await readPlainRecord(bucket, id);
+      if (!stored) throw new TroupeError('NOT_FOUND', missing);
       await bucket.delete(keyOf(id), stored.revision);
-      return;
-    } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION')) throw error;
-    }
-  }
+    },
+  );
 }
 
 /** Lists the current records of one kind. */

@@ -77,11 +77,11 @@ export class View {
   /** Starts the watcher, and resolves when all existing entries are loaded. */
   async start(): Promise<void> {
     void this.watchLoop();
+    // Not retry(): a large bucket loads slowly, so the wait goes on for as long as there is progress.
     for (let before = 0; ; before = this.received) {
       try {
         return await this.reach(0);
       } catch (error) {
-        // A large bucket loads slowly, so fail only if there was no progress.
         if (this.received === before) throw error;
       }
     }
@@ -197,6 +197,7 @@ export class View {
     const { bucket, clock, trace } = this.options;
     const { signal } = this.stopping;
     let resumable = false;
+    // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
     for (let failures = 0; !signal.aborted; failures += 1) {
       try {
         const fromRevision = resumable ? this.latest + 1 : undefined;

@@ -149,3 +149,13 @@ export function missingDocPaths(pages: readonly Page[], files: readonly string[]
       .map((word) => `${path}: names ${word}, which does not exist`),
   );
 }
+
+/** Retry loops without a comment directly above them that starts with "Not retry():" and gives a reason. */
+export function handWrittenRetries(sources: readonly Source[]): string[] {
+  const reason = /\/\/ Not retry\(\): \S.*\n(\s*\/\/.*\n)*$/;
+  return sources.flatMap(({ path, text, retryLoops }) =>
+    retryLoops
+      .filter((line) => !reason.test(`${text.split('\n', line - 1).join('\n')}\n`))
+      .map((line) => `${path}:${line}: use messaging/retry.ts, or add a comment "Not retry(): REASON"`),
+  );
+}

@@ -18,6 +18,8 @@ export interface Source {
   readonly functions: readonly { readonly line: number; readonly lines: number }[];
   /** Uses of names, in three forms: `Date.now`, `setTimeout()`, and `new Date()` if it has no arguments. */
   readonly references: readonly { readonly name: string; readonly line: number }[];
+  /** The first lines of the loops that repeat asynchronous work after a failure. */
+  readonly retryLoops: readonly number[];
 }
 
 /** The fields of swc's syntax nodes that are read here. */
@@ -32,6 +34,9 @@ interface SyntaxNode {
   readonly arguments?: readonly { readonly expression: SyntaxNode }[];
   readonly object?: SyntaxNode;
   readonly property?: SyntaxNode;
+  readonly body?: SyntaxNode;
+  readonly block?: SyntaxNode;
+  readonly handler?: SyntaxNode;
 }
 
 const PACKAGE_ENTRIES = new Map([
@@ -51,6 +56,9 @@ const FUNCTIONS = new Set([
   'SetterProperty',
 ]);
 
+const OPEN_LOOPS = new Set(['ForStatement', 'WhileStatement', 'DoWhileStatement']);
+const RETRY_COUNTER = /^(attempts?|failures|retries|tries|pauseMs)$/;
+
 export function parseSource(path: string, text: string): Source {
   // swc counts bytes from an arbitrary base. ASCII makes bytes and characters agree, and `;` puts a token at the base.
   const code = `;${text.replace(/^#!/, '//').replace(/[\u0080-\uffff]/g, '_')}`;
@@ -59,7 +67,9 @@ export function parseSource(path: string, text: string): Source {
   const imports: Import[] = [];
   const functions: Source['functions'][number][] = [];
   const references: Source['references'][number][] = [];
+  const retryLoops: number[] = [];
   walk(module, (node) => {
+    if (isRetryLoop(node)) retryLoops.push(lineAt(node.span.start));
     const specifier = specifierOf(node);
     if (specifier !== undefined) {
       const typeOnly = node.typeOnly === true || node.type === 'TsImportType';
@@ -72,7 +82,33 @@ export function parseSource(path: string, text: string): Source {
     const name = referenceOf(node);
     if (name !== undefined) references.push({ name, line: lineAt(node.span.start) });
   });
-  return { path, text, imports, functions, references };
+  return { path, text, imports, functions, references, retryLoops };
+}
+
+/**
+ * True for a loop that awaits, and counts its attempts, computes a back-off, or ends from within a `try` that has a
+ * `catch`. A `for…of` loop is not one, since its items limit it.
+ */
+function isRetryLoop(loop: SyntaxNode): boolean {
+  if (!OPEN_LOOPS.has(loop.type!) || !contains(loop, ({ type }) => type === 'AwaitExpression')) return false;
+  const isExit = ({ type }: SyntaxNode) => type === 'ReturnStatement' || type === 'BreakStatement';
+  return (
+    contains(
+      { ...loop, body: undefined },
+      ({ type, value }) => type === 'Identifier' && RETRY_COUNTER.test(value!),
+    ) ||
+    contains(loop, ({ callee }) => /back_?off/i.test(callee?.value ?? '')) ||
+    contains(loop, ({ block, handler }) => Boolean(handler) && contains(block!, isExit))
+  );
+}
+
+/** Does not look into nested functions. */
+function contains(value: object, matches: (node: SyntaxNode) => boolean): boolean {
+  const node = value as SyntaxNode;
+  if (FUNCTIONS.has(node.type!)) return false;
+  const isNested = (child: unknown) =>
+    typeof child === 'object' && child !== null && contains(child, matches);
+  return matches(node) || Object.values(value).some(isNested);
 }
 
 function walk(value: object, visit: (node: SyntaxNode) => void): void {

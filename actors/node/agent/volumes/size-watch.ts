@@ -25,6 +25,7 @@ export interface SizeWatch {
 export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
   const { node, signal, isStopped: isOver, usage, onExceeded } = watch;
   const limited = mountedVolumes(pod).filter(isLimited);
+  // Not retry(): it is a periodic check, with the same interval after a failure.
   while (limited.length > 0 && !isOver()) {
     await backgroundOf(node.clock).sleep(node.limits.volumeCheckMs, signal);
     if (isOver() || signal.aborted) return;
