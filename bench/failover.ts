@@ -16,7 +16,7 @@ import { type Figure, quantile } from './figures.ts';
 import { CLUSTER, createProcessGroup, openTestbed } from './testbed.ts';
 
 const KILLS = Number(process.env.KILLS ?? 20);
-/** Time limit for all kills. On a slow machine the benchmark makes fewer kills and prints a warning. */
+/** Time limit for all kills. On a slow computer the benchmark makes fewer kills and prints a warning. */
 const ALL_KILLS_MS = 600_000;
 const BASELINE_MS = 5_000;
 const LIMIT_MS = 60_000;

@@ -14,7 +14,7 @@ const SECONDS = Number(process.env.BENCH_SECONDS ?? 15);
 const INTERVAL_MS = 10;
 /** The quiet team opens them beforehand. Otherwise each stall would make it start a burst of TLS handshakes. */
 const CONNECTIONS = 8;
-/** The load's own CPU time would be spent on another machine. */
+/** The load's own CPU time would be spent on another computer. */
 const LOAD_NICE_INCREMENT = 10;
 const OWN_OBJECT = '/api/v1/namespaces/quiet/configmaps/small';
 

@@ -1,9 +1,9 @@
-// Measures how long a machine takes to join through the CLI. Containers are simulated, so only the join is measured.
+// Measures how long a computer takes to join through the CLI. Containers are simulated, so only the join is measured.
 import { execFile, spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { readMachineInfo } from '../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../actors/node/agent/real/real-computer.ts';
 import { programPath } from '../daemon/roles.ts';
 import { type Figure, quantile } from './figures.ts';
 
@@ -14,7 +14,7 @@ const LIMIT_MS = 120_000;
 
 /**
  * `join-time`: the median of 10 runs of `troupe node join`, until the node is Ready and the command has exited.
- * Baseline: the time from starting `troupe node` on the joined machine until it reports ready.
+ * Baseline: the time from starting `troupe node` on the joined computer until it reports ready.
  */
 export async function joinTime(): Promise<Figure[]> {
   const directory = await mkdtemp('/tmp/troupe-bench-');
@@ -22,7 +22,7 @@ export async function joinTime(): Promise<Figure[]> {
   const names = Array.from({ length: NODES }, (_, index) => `j${index + 1}`);
   const at = (name: string) => join(directory, name);
   try {
-    const { address } = await readMachineInfo();
+    const { address } = await readComputerInfo();
     const simulated = ['--runtime', 'simulated'];
     await troupe([
       'up',
@@ -68,7 +68,7 @@ function troupe(args: readonly string[], env: Readonly<Record<string, string>> =
   });
 }
 
-/** Starts the agent of a joined machine as its supervisor would, and terminates it once it is ready. */
+/** Starts the agent of a joined computer as its supervisor would, and terminates it once it is ready. */
 function runAgentUntilReady(directory: string, name: string): Promise<void> {
   const args = [
     'node',

@@ -1,5 +1,5 @@
 // Measures how many pods per second three hosts schedule, compared with one host in the same run. All components are
-// separate processes on the same machine, so the three hosts share its CPUs.
+// separate processes on the same computer, so the three hosts share its CPUs.
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
 import { openTestbed } from './testbed.ts';

@@ -1,4 +1,4 @@
-// Measures throughput and latency between pods on different lab machines. The baseline is two pods on one machine,
+// Measures throughput and latency between pods on different lab machines. The baseline is two pods on one computer,
 // whose packets only cross veth pairs and a bridge.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
@@ -32,7 +32,7 @@ interface PodEndpoint {
   readonly pid: number;
 }
 
-/** `pod-network-…`: between machines on one segment, and over VXLAN. Baseline: within one machine. */
+/** `pod-network-…`: between computers on one segment, and over VXLAN. Baseline: within one computer. */
 export async function podNetwork(): Promise<Figure[]> {
   const near = await measureLab(1);
   const far = await measureLab(2);

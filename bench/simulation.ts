@@ -26,7 +26,7 @@ function cpuSeconds(): number {
 
 /**
  * CPU seconds per seed, including warm-up, of this version and then the baseline. They alternate, so that they see the
- * same load on the machine.
+ * same load on the computer.
  */
 async function costs(versions: readonly KernelSeeds[], seeds: number, swarm: object): Promise<number[]> {
   const means = versions.map(() => 0);

@@ -27,7 +27,7 @@ const GATEWAY_FIRST_MS = 500;
 export interface HostProcessOptions {
   readonly name: string;
   readonly contextFile: string;
-  /** The state directory. If it contains the cluster's keys, this host admits joining machines. */
+  /** The state directory. If it contains the cluster's keys, this host admits joining computers. */
   readonly directory?: string;
   readonly syncAlways?: boolean;
   /** JetStream replicas. Default: the existing count, or as many as the servers support. */

@@ -1,4 +1,4 @@
-// Imports the keys that `troupe nats create` generated for NATS servers on separate machines. They are copied to where
+// Imports the keys that `troupe nats create` generated for NATS servers on separate computers. They are copied to where
 // a private nats-server keeps its keys, so local processes treat both setups alike.
 import { join, resolve } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
@@ -34,7 +34,7 @@ export async function readKeyDirectory(given: string): Promise<ClusterKeyDirecto
 
 /**
  * Errors: a UsageError if the state directory has different keys, because replacing them would lock out joined
- * machines.
+ * computers.
  */
 export async function importClusterKeys(
   { directory, servers }: ClusterKeyDirectory,

@@ -1,4 +1,4 @@
-// Parses `--listen` and similar flags: the address at which other machines reach a server on this one. A wildcard is
+// Parses `--listen` and similar flags: the address at which other computers reach a server on this one. A wildcard is
 // rejected, because the address is advertised to them and named in the server's certificate.
 import { isIP } from 'node:net';
 import type { ClusterPlan } from './state-directory.ts';

@@ -8,7 +8,7 @@ import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
-import { readMachineInfo } from '../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../actors/node/agent/real/real-computer.ts';
 import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import { joinWorld } from '../actors/node/agent/registration/joined-world.ts';
 import type { ReservedResources } from '../actors/node/agent/resources/reserved.ts';
@@ -193,7 +193,7 @@ async function startNodeAgent(options: AgentStartOptions): Promise<RunningAgent>
 async function startSimulatedAgent(options: AgentStartOptions, directory: string): Promise<RunningAgent> {
   const { cluster, name, world, shards, recordEvent, version, limits, nodeIp } = options;
   const { clock, random } = world;
-  const machine = await readMachineInfo(nodeIp);
+  const computer = await readComputerInfo(nodeIp);
   const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => ({
     exitAfterMs: completionMs(agent.pod(labels[LABEL.podUid]!), name),
   });
@@ -213,10 +213,10 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     recordEvent,
     limits,
     // Simulated pods consume no resources, so the node advertises a large capacity.
-    capacity: { ...machine.capacity, cpuMillis: 1_000_000, pods: 10_000 },
-    addresses: [{ type: 'InternalIP', address: machine.address }],
-    info: { ...machine.info, kubeletVersion: version },
-    identity: { boot: machine.info.bootID },
+    capacity: { ...computer.capacity, cpuMillis: 1_000_000, pods: 10_000 },
+    addresses: [{ type: 'InternalIP', address: computer.address }],
+    info: { ...computer.info, kubeletVersion: version },
+    identity: { boot: computer.info.bootID },
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   });
   return {

@@ -1,4 +1,4 @@
-// Finds a cluster's processes on this machine by their command lines, so that lost or stale pid files do not matter. A
+// Finds a cluster's processes on this computer by their command lines, so that lost or stale pid files do not matter. A
 // process belongs to the cluster only if its arguments name the state directory.
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

@@ -1,4 +1,4 @@
-// The request handlers of a host that holds the cluster's signing keys: they admit joining machines, renew and revoke
+// The request handlers of a host that holds the cluster's signing keys: they admit joining computers, renew and revoke
 // credentials, sign tokens and rotate keys. Hosts without the keys do not run them.
 import { JoinHandler } from '../actors/cluster/joining/join-handler.ts';
 import type { RevocationEntry } from '../actors/cluster/joining/revocation.ts';

@@ -1,5 +1,5 @@
-// Starts a cluster on this machine: writes the plan, spawns a background supervisor, and waits until the node is Ready.
-// A failed start is rolled back.
+// Starts a cluster on this computer: writes the plan, spawns a background supervisor, and waits until the node is
+// Ready. A failed start is rolled back.
 import { hostname } from 'node:os';
 import { durabilityLine } from '../messaging/nats/index.ts';
 import type { Clock, Durability } from '../messaging/ports.ts';
@@ -39,11 +39,11 @@ import { UsageError } from './usage-error.ts';
 export interface UpOptions {
   readonly directory: string;
   readonly cluster: string;
-  /** Default: this machine's hostname. */
+  /** Default: this computer's hostname. */
   readonly node?: string;
   /** The user's own NATS. Default: a private nats-server. */
   readonly external?: Pick<Context, 'server' | 'user' | 'pass' | 'system'>;
-  /** The keys of a cluster whose NATS servers run on separate machines. */
+  /** The keys of a cluster whose NATS servers run on separate computers. */
   readonly keys?: ClusterKeyDirectory;
   /** Default: as at the previous start. A new cluster syncs each write if nats-server can. */
   readonly syncAlways?: boolean;
@@ -204,7 +204,7 @@ export function buildClusterPlan(options: PlanOptions, previous: ClusterPlan | u
     registryMirrors: {},
     ...options.settings,
     cluster: options.cluster,
-    node: options.node ?? previous?.node ?? machineName(),
+    node: options.node ?? previous?.node ?? computerName(),
     privateServer: !external && !servers && !(previous && usesExternalServer(previous)),
     servers,
     syncAlways: options.syncAlways ?? false,
@@ -217,8 +217,8 @@ export function supervisorPid(directory: string): number | undefined {
   return roleProcesses(statePaths(directory).directory).find(({ role }) => role === 'up')?.pid;
 }
 
-/** Returns this machine's hostname as a valid object name. */
-export function machineName(): string {
+/** Returns this computer's hostname as a valid object name. */
+export function computerName(): string {
   const name = hostname()
     .toLowerCase()
     .replace(/[^a-z0-9.-]/g, '-')

@@ -1,4 +1,4 @@
-// A cluster's state directory on this machine: the paths of its files, and the plan that records how `up` started it.
+// A cluster's state directory on this computer: the paths of its files, and the plan that records how `up` started it.
 // The plan lets `down` clean up even after every process has exited. This module only reads and writes files.
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
@@ -32,7 +32,7 @@ export function statePaths(directory: string) {
     /** The context file of a process that has its own credential. */
     contextOf: (role: string) => at(`${role}-context.json`),
     plan: at('up.json'),
-    /** The kubeconfig for the Kubernetes API that this machine's host serves. */
+    /** The kubeconfig for the Kubernetes API that this computer's host serves. */
     kubeconfig: at('kubeconfig'),
     /** The API's port, which is reused after a restart. */
     apiPort: at('api.port'),
@@ -54,20 +54,20 @@ export type StateDirectory = ReturnType<typeof statePaths>;
 export interface ClusterPlan {
   readonly cluster: string;
   readonly node: string;
-  /** True if this machine runs a private nats-server from the state directory. */
+  /** True if this computer runs a private nats-server from the state directory. */
   readonly privateServer: boolean;
-  /** The private server's address, so that other machines can join. Default: loopback. */
+  /** The private server's address, so that other computers can join. Default: loopback. */
   readonly listen?: { readonly address: string; readonly port?: number };
   /** The address on which the Kubernetes API is exposed. Default: loopback. */
   readonly apiListen?: { readonly address: string; readonly port?: number };
-  /** Remote NATS servers that trust this machine's keys. Absent for a private server or servers with passwords. */
+  /** Remote NATS servers that trust this computer's keys. Absent for a private server or servers with passwords. */
   readonly servers?: {
     /** Server URLs, separated by commas. */
     readonly url: string;
     /** The servers' CA certificate, as PEM. */
     readonly ca: string;
   };
-  /** The role in which this machine joined a cluster. Absent on the machine that created the cluster. */
+  /** The role in which this computer joined a cluster. Absent on the computer that created the cluster. */
   readonly joined?: { readonly role: 'host' | 'node'; readonly name: string };
   readonly syncAlways: boolean;
   /** JetStream replicas. Default: the existing count, or as many as the servers support. */
@@ -77,7 +77,7 @@ export interface ClusterPlan {
   readonly criSocket?: string;
   /** The node's InternalIP. Default: the address of the default route. */
   readonly nodeIp?: string;
-  /** The capacity that the node advertises. Default: the machine's. */
+  /** The capacity that the node advertises. Default: the computer's. */
   readonly capacity?: { readonly cpuMillis: number; readonly memoryBytes: number };
   readonly registryMirrors: Readonly<Record<string, string>>;
   /** The absolute path of a registries.yaml. */
@@ -127,7 +127,7 @@ export function usesExternalServer({ privateServer, servers, joined }: ClusterPl
   return !privateServer && !servers && !joined;
 }
 
-/** Returns names that are unique to this directory, so that several clusters can run on one machine. */
+/** Returns names that are unique to this directory, so that several clusters can run on one computer. */
 export function nodeResourceNames(directory: string): Pick<ClusterPlan, 'bridge' | 'cgroupRoot'> {
   const bridge = bridgeName(join(resolve(directory), 'node', 'cni'));
   return { bridge, cgroupRoot: `/${bridge}` };

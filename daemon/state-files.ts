@@ -5,8 +5,8 @@ import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
 
-/** The part of a plan that decides which files a machine has. */
-export interface MachineMembership {
+/** The part of a plan that decides which files a computer has. */
+export interface ComputerMembership {
   readonly joined?: { readonly role: 'host' | 'node' };
 }
 
@@ -43,7 +43,7 @@ const credentialFiles = (role: string): RegExp =>
     `context.json ${role}.creds ${role}.nk ${role}-token.creds${role === 'host' ? ' system.creds' : ''}`,
   );
 
-function plannedFiles({ joined }: MachineMembership): RegExp[] {
+function plannedFiles({ joined }: ComputerMembership): RegExp[] {
   const byRole = { host: [HOST, STORE], node: [NODE, AGENT, STORAGE] };
   if (joined) return [SUPERVISOR, credentialFiles(joined.role), ...byRole[joined.role]];
   return [SUPERVISOR, ...byRole.host, ...byRole.node];
@@ -90,7 +90,7 @@ function matches(path: string, patterns: readonly RegExp[]): boolean {
 /** Relative paths of the files that Troupe created, and of all others. */
 export function stateFiles(
   directory: string,
-  plan?: MachineMembership,
+  plan?: ComputerMembership,
 ): { managed: string[]; unmanaged: string[] } {
   const patterns = [...recognizedFiles(directory), ...(plan ? plannedFiles(plan) : [])];
   const entries = entriesOf(directory);
@@ -101,7 +101,7 @@ export function stateFiles(
 }
 
 /** Call before the first plan is written. Errors: `SETUP` if a user's file has a name that the plan needs. */
-export function checkNamesAreFree(directory: string, plan: MachineMembership): void {
+export function checkNamesAreFree(directory: string, plan: ComputerMembership): void {
   const needed = plannedFiles(plan);
   const taken = stateFiles(directory)
     .unmanaged.filter((path) => SHARED_FOLDERS.includes(path) || matches(path, needed))
@@ -129,7 +129,7 @@ export function refuseTakenNames(directory: string, taken: readonly string[]): v
 /** Removes Troupe's files except `kept`, then empty folders. The plan is removed last, so that this can be retried. */
 export async function removeStateFiles(
   directory: string,
-  plan: MachineMembership | undefined,
+  plan: ComputerMembership | undefined,
   kept: readonly string[],
 ): Promise<void> {
   const paths = stateFiles(directory, plan).managed.filter((path) => !kept.includes(path));

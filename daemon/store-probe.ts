@@ -9,7 +9,7 @@ import type { NatsServer } from './nats-server/index.ts';
 
 const PROBE_INTERVAL_MS = 5_000;
 const PROBE_TIMEOUT_MS = 3_000;
-/** With the probe interval, this amounts to about 30 s, which is longer than a busy machine stalls. */
+/** With the probe interval, this amounts to about 30 s, which is longer than a busy computer stalls. */
 const MAX_FAILED_PROBES = 4;
 const INFO = '$JS.API.INFO';
 const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';

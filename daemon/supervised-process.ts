@@ -101,7 +101,9 @@ export function spawnRole(role: Role, args: readonly string[], paths: StateDirec
   return { pid: child.pid, exit, unref: () => child.unref() };
 }
 
-/** Returns the members that run on this machine: a host and a node on the first machine, otherwise the joined role. */
+/**
+ * Returns the members that run on this computer: a host and a node on the first computer, otherwise the joined role.
+ */
 export function localMembers({ node, joined }: ClusterPlan): readonly Member[] {
   if (joined) return [joined];
   return [

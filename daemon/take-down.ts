@@ -1,4 +1,4 @@
-// Stops a cluster on this machine, and erases it. Both operations work from any state, and can be repeated after an
+// Stops a cluster on this computer, and erases it. Both operations work from any state, and can be repeated after an
 // interruption.
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
@@ -43,7 +43,7 @@ export async function stopCluster(options: StopOptions): Promise<boolean> {
     step.done();
   }
   if (!plan) return true;
-  // The next start rewrites these files. A joined machine or an external server needs the context to reconnect, so it
+  // The next start rewrites these files. A joined computer or an external server needs the context to reconnect, so it
   // is kept.
   if (!plan.joined && !usesExternalServer(plan)) await removeContext(paths.context);
   if (plan.joined?.role !== 'node') await rm(paths.kubeconfig, { force: true });

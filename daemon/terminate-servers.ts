@@ -1,4 +1,4 @@
-// The planned stop of a machine's nats-server. A member's server hands over its leadership first.
+// The planned stop of a computer's nats-server. A member's server hands over its leadership first.
 import type { Clock } from '../messaging/ports.ts';
 import { previousDirectory } from './members/store-change.ts';
 import { serverPaths } from './nats-server/configuration.ts';

@@ -1,4 +1,4 @@
-// A volume provisioner as a NATS micro service. Volumes are directories on storage that all machines share, such as an
+// A volume provisioner as a NATS micro service. Volumes are directories on storage that all computers share, such as an
 // NFS mount. It appears in `nats micro ls`, and a StorageClass selects it with `provisioner: nats.troupe.dev/shared`.
 //
 // node dist/examples/nats-volumes.js --servers nats://127.0.0.1:4222 --creds FILE --directory /mnt/shared

@@ -8,7 +8,7 @@ import type { Agent } from '../actors/node/agent/agent.ts';
 import type { View } from '../actors/runtime/index.ts';
 import { Client, type ClientOptions } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
-import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';
+import type { EmbeddedComputer } from '../daemon/embedded-computer.ts';
 import { diskGauge } from '../daemon/nats-server/disk-space.ts';
 import { keyOf } from '../messaging/identity.ts';
 import type { JetStream } from '../messaging/jetstream.ts';
@@ -158,11 +158,11 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const random = options.random ?? (seed === undefined ? systemRandom() : seededRandom(seed));
   const closers: Closer[] = [];
   try {
-    let machine: EmbeddedMachine | undefined;
+    let computer: EmbeddedComputer | undefined;
     if (options.runtime === 'containerd') {
-      const { openMachine } = await import('../daemon/embedded-machine.ts');
+      const { openComputer } = await import('../daemon/embedded-computer.ts');
       const isEphemeral = (options.nats ?? 'memory') === 'memory';
-      machine = await openMachine({
+      computer = await openComputer({
         ...options,
         directory: options.directory!,
         cluster,
@@ -170,9 +170,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
         clock,
         trace,
       });
-      closers.push(machine.close);
+      closers.push(computer.close);
     }
-    const directory = machine?.natsDirectory ?? options.directory;
+    const directory = computer?.natsDirectory ?? options.directory;
     const transport = await openTransport({ ...options, directory }, { clock, random, trace });
     closers.push(() => transport.close());
     const tracing = await applicationTracing(cluster, trace);
@@ -191,7 +191,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     if (options.streams) await createStreams(jetStreamOf((await worldOf('streams')).store), options.streams);
     const targets = new Map<string, EmbeddedMember>();
     const faults = new ClusterFaults({ cluster, network: transport.network, members: targets, time });
-    const starting = startMembers(options, { cluster, targets, worldOf, closers, machine });
+    const starting = startMembers(options, { cluster, targets, worldOf, closers, computer });
     const members = await (time?.advanceUntil(starting) ?? starting);
     let kubeconfigPath: string | undefined;
     if (options.api) {
@@ -220,7 +220,7 @@ interface Startup {
   readonly targets: Map<string, EmbeddedMember>;
   readonly worldOf: (name: string) => Promise<World>;
   readonly closers: Closer[];
-  readonly machine: EmbeddedMachine | undefined;
+  readonly computer: EmbeddedComputer | undefined;
 }
 
 /**
@@ -229,7 +229,7 @@ interface Startup {
  */
 async function startMembers(
   options: ClusterOptions,
-  { cluster, targets, worldOf, closers, machine }: Startup,
+  { cluster, targets, worldOf, closers, computer }: Startup,
 ): Promise<Pick<Parts, 'hosts' | 'nodes'>> {
   const { definitions, limits, historyRetention, factRetention, services, loadBalancerPool, images } =
     options;
@@ -269,14 +269,14 @@ async function startMembers(
     await Promise.all(started.map(({ agent }) => agent.ready));
     await Promise.all(hosts.map((host) => untilNodesReady(host.kernel.view, started)));
   };
-  if (machine) {
-    const real = await machine.startNode({
+  if (computer) {
+    const real = await computer.startNode({
       ...shared,
       podNetwork: ranges.podNetwork,
       world: await worldOf('n1'),
     });
     closers.push(() => real.stop({ drain: false }));
-    await machine.withReadyTimeout(untilReady([real]));
+    await computer.withReadyTimeout(untilReady([real]));
     return { hosts, nodes: [] };
   }
   const nodes: SimulatedNode[] = [];

@@ -1,4 +1,4 @@
-// A simulated node: the real agent on an in-memory container runtime and disk. Only the machine is simulated.
+// A simulated node: the real agent on an in-memory container runtime and disk. Only the computer is simulated.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/reservations.ts';
 import type { RecordEvent } from '../actors/node/agent/scope.ts';
@@ -17,7 +17,7 @@ import type { PodRequest, PodResponse } from '../actors/node/ports/pod-requests.
 import type { Prober } from '../actors/node/ports/prober.ts';
 import type { World } from '../messaging/ports.ts';
 
-/** A mid-sized machine. */
+/** A mid-sized computer. */
 export const SIMULATED_CAPACITY: NodeCapacity = { cpuMillis: 8_000, memoryBytes: 32 * 2 ** 30, pods: 110 };
 
 export interface SimulatedNodeOptions {
@@ -36,12 +36,12 @@ export interface SimulatedNodeOptions {
   readonly recordEvent?: RecordEvent;
   /** @deprecated Use `recordEvent`. */
   readonly note?: RecordEvent;
-  /** The machine of a previous agent of this node, whose containers the new agent adopts. */
-  readonly machine?: SimulatedMachine;
+  /** The computer of a previous agent of this node, whose containers the new agent adopts. */
+  readonly machine?: SimulatedComputer;
 }
 
 /** The state that survives an agent restart: containers and disk. */
-export interface SimulatedMachine {
+export interface SimulatedComputer {
   readonly runtime: SimulatedRuntime;
   readonly files: MemoryFiles;
   readonly volumes: MemoryVolumes;
@@ -51,13 +51,13 @@ export interface SimulatedMachine {
 
 export interface SimulatedNode {
   readonly agent: Agent;
-  readonly machine: SimulatedMachine;
+  readonly machine: SimulatedComputer;
 }
 
 /** Starts a simulated node. It is ready when {@link Agent.ready} resolves. */
 export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
   const { world, cluster, node, shards, recordEvent, note, labels } = options;
-  const machine = options.machine ?? createSimulatedMachine(options);
+  const machine = options.machine ?? createSimulatedComputer(options);
   const drivers = simulatedDrivers({ ...options, machine });
   return {
     agent: await startAgent({ ...drivers, world, cluster, node, shards, recordEvent, note, labels }),
@@ -67,12 +67,12 @@ export async function startSimulatedNode(options: SimulatedNodeOptions): Promise
 
 type DriverOptions = Omit<SimulatedNodeOptions, 'cluster' | 'shards' | 'recordEvent' | 'note' | 'labels'>;
 
-/** The options of {@link startAgent} that describe a machine, all simulated. Replace those that you implement. */
+/** The options of {@link startAgent} that describe a computer, all simulated. Replace those that you implement. */
 export function simulatedDrivers(
   options: DriverOptions,
 ): Omit<AgentOptions, 'world' | 'cluster' | 'node' | 'shards'> {
   const { world, node } = options;
-  const { runtime, files, volumes, names } = options.machine ?? createSimulatedMachine(options);
+  const { runtime, files, volumes, names } = options.machine ?? createSimulatedComputer(options);
   const address = options.address ?? '127.0.0.1';
   return {
     runtime,
@@ -87,7 +87,7 @@ export function simulatedDrivers(
       { type: 'InternalIP', address },
       { type: 'Hostname', address: node },
     ],
-    // Its containers exit with this process, so a restarted node can safely reuse the same machine identity.
+    // Its containers exit with this process, so a restarted node can safely reuse the same computer identity.
     identity: { id: `simulated/${node}` },
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   };
@@ -101,7 +101,12 @@ async function simulatedResponse(prober: Prober, request: PodRequest): Promise<P
   return { status: answer.status, headers: {}, body: new TextEncoder().encode(answer.body) };
 }
 
-export function createSimulatedMachine({ world, images, latencyMs, fault }: DriverOptions): SimulatedMachine {
+export function createSimulatedComputer({
+  world,
+  images,
+  latencyMs,
+  fault,
+}: DriverOptions): SimulatedComputer {
   const { clock, random } = world;
   const files = new MemoryFiles();
   const volumes = new MemoryVolumes();

@@ -20,9 +20,9 @@ export const HEADER = {
   flow: 'Troupe-Flow',
   /** The revision of the sender's record. A receiver rejects a lower one than it has already seen. */
   fence: 'Troupe-Fence',
-  /** Between hosts and nodes: incremented each time another machine takes over the node's name. */
+  /** Between hosts and nodes: incremented each time another computer takes over the node's name. */
   epoch: 'Troupe-Epoch',
-  /** How many milliseconds the sender waits for the reply. It is a duration because clocks differ between machines. */
+  /** How many milliseconds the sender waits for the reply. It is a duration because clocks differ between computers. */
   timeout: 'Troupe-Timeout',
   /** Options of an API verb, a JSON object. */
   options: 'Troupe-Options',

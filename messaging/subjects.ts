@@ -43,7 +43,7 @@ function credentialSubjects(root: string) {
     trust: (verb: string) => `${root}.trust.${verb}`,
     trusts: `${root}.trust.*`,
     keyHolder: (host: string, verb: string) => `${root}.keys.${toToken(host)}.${verb}`,
-    /** Asks a joined machine to renew its credential now. */
+    /** Asks a joined computer to renew its credential now. */
     renewNow: (role: string, name: string) =>
       role === 'node' ? `${root}.node.${toToken(name)}.keys.renew` : `${root}.keys.${toToken(name)}.renew`,
     /** A node or host renews its credential under its own name. */

@@ -26,7 +26,7 @@ const SPECIAL: Readonly<Record<string, string>> = {
 const LOCAL_MULTICAST = 'may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)';
 
 /**
- * Rejects addresses that cannot be an endpoint because they are local to each machine: unspecified, loopback and
+ * Rejects addresses that cannot be an endpoint because they are local to each computer: unspecified, loopback and
  * link-local.
  */
 export function specialAddressErrors(text: string): readonly string[] {

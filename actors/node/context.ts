@@ -10,7 +10,7 @@ export interface NodeContext extends NodeNameGrant {
   /** The number of the last status report. */
   readonly report?: NodeReportNumber;
   readonly clientStatus?: NodeStatus;
-  /** CIDRs that the machine already routes, which the pod CIDR must avoid. */
+  /** CIDRs that the computer already routes, which the pod CIDR must avoid. */
   readonly avoidCidrs: readonly string[];
   /** When the node's readiness last changed, in epoch milliseconds. */
   readonly changedAt: number;

@@ -29,7 +29,7 @@ function cidrRecordId(cidr: string): ActorId<'podcidrs'> {
 export interface AllocateCidrParams {
   readonly podNetwork: string;
   readonly avoid: readonly string[];
-  /** Undefined while no machine holds the node name. */
+  /** Undefined while no computer holds the node name. */
   readonly machine?: string;
 }
 
@@ -66,9 +66,9 @@ const allocate: PerformEffect = async (params: AllocateCidrParams, scope) => {
  * Yields CIDRs in order of preference, according to this host's view:
  *
  * 1. The node's own.
- * 2. The one that its machine had before the Node was deleted, since the machine knows which addresses are in use.
+ * 2. The one that its computer had before the Node was deleted, since the computer knows which addresses are in use.
  * 3. Those that were never allocated.
- * 4. Those of deleted nodes, unless pods still use them. A machine may not yet know that its Node was deleted.
+ * 4. Those of deleted nodes, unless pods still use them. A computer may not yet know that its Node was deleted.
  */
 function* candidates(
   { podNetwork, avoid, machine }: AllocateCidrParams,

@@ -8,7 +8,7 @@ import { NodeClaim } from '../../schemas/protocols/node-holder.ts';
 const NodeReportNumber = t.type({ agentStartedAt: t.number, counter: t.number });
 export type NodeReportNumber = t.TypeOf<typeof NodeReportNumber>;
 
-/** The agent reports its machine's status: capacity, addresses, versions and conditions. */
+/** The agent reports its computer's status: capacity, addresses, versions and conditions. */
 export const NodeDescribed = t.intersection(
   [
     t.type({ type: t.literal('node.described'), status: MachineStatus }),

@@ -1,15 +1,15 @@
-// Tracks which machine holds a node's name. There is one holder at a time, identified by an increasing epoch. Messages
-// from a machine with an older epoch are rejected, and it ignores requests for a newer one. Another machine is refused
-// the name until the holder's heartbeats stop. Pure. Stored names: `heldAt` is when the holder got the name, and
-// `contested` is the last request from another machine.
+// Tracks which computer holds a node's name. There is one holder at a time, identified by an increasing epoch. Messages
+// from a computer with an older epoch are rejected, and it ignores requests for a newer one. Another computer is
+// refused the name until the holder's heartbeats stop. Pure. Stored names: `heldAt` is when the holder got the name,
+// and `contested` is the last request from another machine.
 import type { NodeNameGrant, NodeNameHolder } from '../../schemas/protocols/node-holder.ts';
 import type { EventDetails } from '../resources/index.ts';
 
 /**
- * How long a name conflict stays in effect after the other machine's last request. It retries well within this time.
+ * How long a name conflict stays in effect after the other computer's last request. It retries well within this time.
  */
 export const NAME_CONFLICT_MS = 60_000;
-/** Time that a new holder gets to become ready, so that two machines do not keep taking the name from each other. */
+/** Time that a new holder gets to become ready, so that two computers do not keep taking the name from each other. */
 const READY_WITHIN_MS = 10_000;
 
 export function isHolder({ holder }: NodeNameGrant, { machine, boot }: NodeNameHolder): boolean {
@@ -52,7 +52,7 @@ function holderOf({ machine, boot, address }: NodeNameHolder): NodeNameHolder {
   return { machine, boot, ...(address !== undefined && { address }) };
 }
 
-/** The Event for a takeover by another machine, or by the same one after a reboot. */
+/** The Event for a takeover by another computer, or by the same one after a reboot. */
 export function takeoverEvent(name: string, { holder }: NodeNameGrant, claim: NodeNameHolder): EventDetails {
   if (holder?.machine === claim.machine) {
     const message = `Node ${name} has been rebooted, boot id: ${claim.boot}`;

@@ -17,7 +17,7 @@ import { EVICTION_RATE_LIMITS, type EvictionRateLimits } from './zones.ts';
 export interface LivenessLimits extends EvictionRateLimits {
   /** A node without a heartbeat for this long becomes silent: Kubernetes' node-monitor-grace-period. */
   readonly silentMs: number;
-  /** The shorter timeout that applies while another machine requests the node's name. */
+  /** The shorter timeout that applies while another computer requests the node's name. */
   readonly contestedMs: number;
   /** Interval for checking heartbeats. */
   readonly checkMs: number;

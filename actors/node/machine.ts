@@ -2,7 +2,7 @@
 // while its heartbeats arrive. It performs no I/O.
 //
 // Stored and sent names: the agent reports its status in `node.described`, which is kept as `described`. `node.claim`
-// requests the node name, and `contested` records a request from another machine. The state `claiming` allocates the
+// requests the node name, and `contested` records a request from another computer. The state `claiming` allocates the
 // pod CIDR. The state `silent` follows a heartbeat timeout, until `node.heard`. `node.spare` stops eviction, and the
 // effects `note` and `noteReadiness` record Events.
 
@@ -59,14 +59,14 @@ const recordNameConflict = {
 };
 
 const GRANT_IF_UNHELD = { guard: 'isUnheld' as const, actions: 'grantName' as const };
-/** A new holder of the name gets time to become ready before another machine can replace it. */
+/** A new holder of the name gets time to become ready before another computer can replace it. */
 const GRANT_IF_HOLDER_IDLE = {
   'node.claim': [
     GRANT_IF_UNHELD,
     { guard: 'isOtherIdle' as const, actions: [recordTakeover, 'grantName' as const] },
   ],
 };
-/** While the node is silent, any machine that requests the name gets it. */
+/** While the node is silent, any computer that requests the name gets it. */
 const GRANT_TO_ANY = {
   'node.claim': [
     GRANT_IF_UNHELD,

@@ -1,5 +1,5 @@
 // Kubernetes' per-zone rate limits for evicting pods from nodes that are not ready. They keep a network partition from
-// being treated as many failed machines. Pure: the input is the nodes in a host's view.
+// being treated as many failed computers. Pure: the input is the nodes in a host's view.
 import type { KubeObject } from '../../schemas/object.ts';
 
 export interface EvictionRateLimits {

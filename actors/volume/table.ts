@@ -78,7 +78,7 @@ export interface StorageNode {
    */
   readonly topologies: Readonly<Record<string, string>>;
   readonly isReady: boolean;
-  /** Time at which the current boot of the current machine registered the Node, in epoch milliseconds. */
+  /** Time at which the current boot of the current computer registered the Node, in epoch milliseconds. */
   readonly registeredAt?: number;
   /** The node has the out-of-service taint, so it no longer writes to any volume. */
   readonly isOutOfService: boolean;

@@ -14,7 +14,7 @@ const LOADS = [
 
 type Load = (typeof LOADS)[number];
 
-/** Both sides run throughout and take turns, so that a change in the machine's load affects both. */
+/** Both sides run throughout and take turns, so that a change in the computer's load affects both. */
 async function compare(): Promise<Figure[]> {
   await using troupe = await startTroupeCounters();
   await using restate = await startRestate(JSON.parse(process.argv[2]!));

@@ -11,7 +11,7 @@ const ROUNDS = 3;
 const WARM_UP_PODS = 1_000;
 const SETTLE_MS = 30_000;
 
-/** Both sides run throughout and take turns in each round, so that a change in the machine's load affects both. */
+/** Both sides run throughout and take turns in each round, so that a change in the computer's load affects both. */
 export async function versusKubernetes(): Promise<Figure[]> {
   // Both sides stop their processes on exit.
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));

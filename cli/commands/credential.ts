@@ -1,6 +1,6 @@
-// `troupe credential`: issues credentials for services, and lists and revokes those of services, machines and users.
+// `troupe credential`: issues credentials for services, and lists and revokes those of services, computers and users.
 //
-// `signs` is true for a machine that holds the cluster's signing keys.
+// `signs` is true for a computer that holds the cluster's signing keys.
 
 import type { Command } from 'commander';
 import { CREDENTIALS, credentialFromRecord } from '../../actors/access/credentials.ts';
@@ -174,7 +174,7 @@ function list(session: Session, directory: string, flags: CredentialFlags): Prom
   });
 }
 
-/** Lists current and revoked credentials. A machine that joined again after a revocation appears twice. */
+/** Lists current and revoked credentials. A computer that joined again after a revocation appears twice. */
 async function listCredentialRows(bucket: Bucket, now: number): Promise<Row[]> {
   const members = (await listPlainRecords(bucket, 'members')).map(memberOf);
   const revoked = (await listPlainRecords(bucket, 'revocations'))

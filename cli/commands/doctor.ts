@@ -1,4 +1,4 @@
-// `troupe doctor`: checks this machine and its NATS servers for missing or unsafe settings, and prints one line per
+// `troupe doctor`: checks this computer and its NATS servers for missing or unsafe settings, and prints one line per
 // check with a fix.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';

@@ -1,5 +1,5 @@
-// `troupe down`: stops a cluster on this machine and erases its data. Persistent volumes are kept unless `--volumes` is
-// given.
+// `troupe down`: stops a cluster on this computer and erases its data. Persistent volumes are kept unless `--volumes`
+// is given.
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { Command } from 'commander';

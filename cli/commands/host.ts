@@ -1,11 +1,11 @@
 // `troupe host`: runs a host, the process that runs actors, in the foreground. `troupe up` starts one host, and more
-// can join from any machine.
+// can join from any computer.
 
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
-import { machineName } from '../../daemon/start.ts';
+import { computerName } from '../../daemon/start.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -45,7 +45,7 @@ export const command: CommandDefinition<HostFlags> = {
     if (action !== undefined) return runJoinCommand(session, 'host', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
-    const name = flags.name ?? `${machineName()}-host`;
+    const name = flags.name ?? `${computerName()}-host`;
     const trace = jsonTrace({ sink: io.stderr, clock });
     const plan = flags.directory ? readPlan(statePaths(flags.directory)) : undefined;
     const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;

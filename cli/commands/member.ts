@@ -1,4 +1,4 @@
-// `troupe member`: manages the machines that each run a nats-server, a host and an agent. It runs on a member.
+// `troupe member`: manages the computers that each run a nats-server, a host and an agent. It runs on a member.
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { ownRemoval, readMembership, removedError } from '../../daemon/members/list.ts';

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { runNode } from '../../daemon/node-process.ts';
-import { machineName } from '../../daemon/start.ts';
+import { computerName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
@@ -44,7 +44,7 @@ export const command: CommandDefinition<NodeFlags> = {
     const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
     const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
     const trace = jsonTrace({ sink: io.stderr, clock });
-    const name = flags.name ?? machineName();
+    const name = flags.name ?? computerName();
     const { criSocket, drain } = flags;
     const { signal } = io;
     const { registriesFile, sandboxImage } = parseRegistryFlags(flags, 'node');

@@ -1,4 +1,4 @@
-// `troupe stop`: terminates the cluster's processes and containers on this machine and keeps its data.
+// `troupe stop`: terminates the cluster's processes and containers on this computer and keeps its data.
 import type { Command } from 'commander';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';

@@ -1,4 +1,4 @@
-// `troupe token`: manages the tokens with which other machines join the cluster. Works on any machine that has
+// `troupe token`: manages the tokens with which other computers join the cluster. Works on any computer that has
 // administrator credentials. A token's secret is shown only once.
 
 import type { Command } from 'commander';

@@ -1,5 +1,5 @@
-// `troupe up`: starts a cluster on this machine. In the foreground it prints the supervisor's log, and Ctrl-C stops the
-// cluster and keeps its data. With --detach it leaves the cluster running.
+// `troupe up`: starts a cluster on this computer. In the foreground it prints the supervisor's log, and Ctrl-C stops
+// the cluster and keeps its data. With --detach it leaves the cluster running.
 
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';

@@ -1,5 +1,5 @@
 // `npm run demo`: starts a cluster in a temporary directory, applies examples/nginx-pod.yaml and fetches the pod's web
-// page. It then removes the cluster and verifies that the machine is unchanged.
+// page. It then removes the cluster and verifies that the computer is unchanged.
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,8 +15,8 @@ import { packageFile } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Progress } from '../up/progress.ts';
 import { nodeLine } from '../up/summary.ts';
+import { type ComputerState, computerState, type Difference, diffComputerState } from './computer-state.ts';
 import { startMirror } from './images.ts';
-import { type Difference, diffMachineState, type MachineState, machineState } from './machine-state.ts';
 import { containerProblem, simulatedDemo } from './simulated.ts';
 import { connectAndRunDemo } from './steps.ts';
 
@@ -52,7 +52,7 @@ export async function demo(options: DemoOptions): Promise<number> {
     return 0;
   }
   const directory = mkdtempSync(join(temporaryDirectory(), 'troupe-demo-'));
-  const before = await machineState(probe, directory);
+  const before = await computerState(probe, directory);
   let isKept = false;
   try {
     const up = await startDemoCluster(directory, options);
@@ -110,15 +110,15 @@ async function cleanUp(directory: string, { clock, progress, print }: DemoOption
   print('cleanup is complete');
 }
 
-/** Waits for the machine to return to its earlier state. Returns the differences that remain at the timeout. */
+/** Waits for the computer to return to its earlier state. Returns the differences that remain at the timeout. */
 async function waitUntilRestored(
-  before: MachineState,
+  before: ComputerState,
   directory: string,
   clock: Clock,
 ): Promise<Difference[]> {
   const until = clock.monotonic() + SETTLE_MS;
   for (;;) {
-    const remaining = diffMachineState(before, await machineState(realProbe(), directory));
+    const remaining = diffComputerState(before, await computerState(realProbe(), directory));
     if (remaining.length === 0 || clock.monotonic() >= until) return remaining;
     await clock.sleep(POLL_MS);
   }

@@ -1,8 +1,8 @@
-// The demo for machines that cannot run containers: the same manifest on an in-process cluster with a simulated node.
+// The demo for computers that cannot run containers: the same manifest on an in-process cluster with a simulated node.
 
-import type { MachineProbe } from '../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../daemon/checks/check.ts';
 import { startCluster } from '../../library/cluster.ts';
-import { machineChecks } from '../doctor/machine-checks.ts';
+import { computerChecks } from '../doctor/computer-checks.ts';
 import { type DemoStepOptions, runDemoSteps } from './steps.ts';
 
 /** The checks of `troupe doctor` without which no container starts. */
@@ -16,15 +16,15 @@ const REQUIRED_CHECKS = [
   'nftables',
 ];
 
-/** Returns why this machine cannot run containers, or undefined if it can. */
+/** Returns why this computer cannot run containers, or undefined if it can. */
 export async function containerProblem(
-  probe: MachineProbe,
+  probe: ComputerProbe,
   platform: string,
   uid: number | undefined,
 ): Promise<string | undefined> {
   if (platform !== 'linux') return 'they need Linux';
   if (uid !== 0) return 'they need root';
-  const checks = await machineChecks(probe, { nodeVersion: process.version, uid, directory: '/' });
+  const checks = await computerChecks(probe, { nodeVersion: process.version, uid, directory: '/' });
   const failed = checks.find(({ name, verdict }) => verdict === 'missing' && REQUIRED_CHECKS.includes(name));
   return failed && `${failed.name}: ${failed.found.split(/[;\n]/)[0]}`;
 }

@@ -1,23 +1,23 @@
 // Runs all checks of `troupe doctor` and formats their results.
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
-import type { Check, MachineProbe } from '../../daemon/checks/check.ts';
+import type { Check, ComputerProbe } from '../../daemon/checks/check.ts';
 import { nodeChecks } from '../../daemon/checks/preflight.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { backupChecks } from './backup-check.ts';
+import { computerChecks } from './computer-checks.ts';
 import { leftoverChecks } from './leftovers.ts';
-import { machineChecks } from './machine-checks.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
 import { socketCheck } from './socket-check.ts';
 
 const VERDICT_LABELS = { ok: 'ok', warning: 'WARNING', missing: 'MISSING' } as const;
 
-export async function runDoctorChecks(probe: MachineProbe, input: NatsInput): Promise<Check[]> {
+export async function runDoctorChecks(probe: ComputerProbe, input: NatsInput): Promise<Check[]> {
   const { directory } = input;
-  const machine = { nodeVersion: process.version, uid: process.getuid?.(), directory };
+  const computer = { nodeVersion: process.version, uid: process.getuid?.(), directory };
   return [
-    ...(await machineChecks(probe, machine)),
+    ...(await computerChecks(probe, computer)),
     ...(await nodeChecks(probe, directory, readPlan(statePaths(directory)) ?? {}, input.clock)),
     await socketCheck(directory),
     ...(await natsChecks(probe, input)),

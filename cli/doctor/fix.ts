@@ -1,11 +1,11 @@
 // `troupe doctor --fix`: installs the missing packages with apt-get, after printing every command that it will run.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import type { MachineProbe } from '../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../daemon/checks/check.ts';
 import { installedVersion } from '../../daemon/nats-server/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import type { Io } from '../io.ts';
-import { missingPackages } from './machine-checks.ts';
+import { missingPackages } from './computer-checks.ts';
 
 const COMMAND_TIMEOUT_MS = 30 * 60_000;
 const APT_GET = ['env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-o', 'DPkg::Lock::Timeout=120'];
@@ -13,12 +13,12 @@ const APT_GET = ['env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-o',
 type CommandLine = readonly string[];
 
 export interface FixOptions {
-  readonly probe: MachineProbe;
+  readonly probe: ComputerProbe;
   readonly io: Io;
   readonly uid: number | undefined;
   /** Do not ask for confirmation. */
   readonly yes: boolean;
-  readonly run?: MachineProbe['run'];
+  readonly run?: ComputerProbe['run'];
 }
 
 /** Writes to standard error. Resolves to false if it was declined or a command failed. Errors: `SETUP`. */
@@ -72,16 +72,16 @@ async function runUntilFailure(
   return true;
 }
 
-const runSlowly: MachineProbe['run'] = (program, args) =>
+const runSlowly: ComputerProbe['run'] = (program, args) =>
   runProgram(program, args, undefined, COMMAND_TIMEOUT_MS);
 
-async function isDebianFamily(probe: MachineProbe): Promise<boolean> {
+async function isDebianFamily(probe: ComputerProbe): Promise<boolean> {
   const release = (await probe.read('/etc/os-release')) ?? '';
   return /^ID(_LIKE)?=.*\b(debian|ubuntu)\b/m.test(release) && (await probe.program('apt-get')) !== undefined;
 }
 
 /** Troupe runs private servers, so a package's own service is turned off. A unit that exists already is the user's. */
-async function isUnknownToSystemd(probe: MachineProbe, service: string): Promise<boolean> {
+async function isUnknownToSystemd(probe: ComputerProbe, service: string): Promise<boolean> {
   if ((await probe.mode('/run/systemd/system')) === undefined) return false;
   const { stdout } = await probe.run('systemctl', ['show', '--property=LoadState', `${service}.service`]);
   return stdout.trim() === 'LoadState=not-found';

@@ -1,16 +1,16 @@
-// Finds labs on this machine by the network namespaces of their switches. A switch without processes is a leftover,
+// Finds labs on this computer by the network namespaces of their switches. A switch without processes is a leftover,
 // because a lab's registry runs there for as long as the lab is up.
 
-import { type Check, type MachineProbe, ok, warning } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { labOfSwitch, namespaceOf, SWITCH } from '../../lab/machines/plan.ts';
 
-export async function labChecks(probe: MachineProbe): Promise<Check[]> {
+export async function labChecks(probe: ComputerProbe): Promise<Check[]> {
   const { stdout } = await probe.run('ip', ['netns', 'list']);
   const labs = stdout.split('\n').flatMap((line) => labOfSwitch(line.split(' ')[0]!) ?? []);
   return Promise.all(labs.map((name) => labCheck(probe, name)));
 }
 
-async function labCheck(probe: MachineProbe, name: string): Promise<Check> {
+async function labCheck(probe: ComputerProbe, name: string): Promise<Check> {
   const inside = await probe.run('ip', ['netns', 'pids', namespaceOf(name, SWITCH)]);
   if (inside.stdout.trim() !== '') return ok('running', `lab "${name}"`);
   return warning(

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
-import { type Check, type MachineProbe, ok, warning } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, ok, warning } from '../../daemon/checks/check.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { labPaths } from '../../lab/machines/plan.ts';
@@ -13,8 +13,8 @@ import { labChecks } from './lab-checks.ts';
 
 const TROUPE_NAME = /^troupe[0-9a-f]{9}$/;
 
-/** Troupe's resources on this machine, recognized by their names. */
-export interface MachineResources {
+/** Troupe's resources on this computer, recognized by their names. */
+export interface ComputerResources {
   /** State directories that appear in Troupe's command lines and mounts. */
   readonly directories: readonly string[];
   readonly bridges: readonly string[];
@@ -25,8 +25,8 @@ export interface MachineResources {
   readonly cgroups: readonly string[];
 }
 
-export async function leftoverChecks(probe: MachineProbe, roots: readonly string[]): Promise<Check[]> {
-  const resources = await findMachineResources(probe);
+export async function leftoverChecks(probe: ComputerProbe, roots: readonly string[]): Promise<Check[]> {
+  const resources = await findComputerResources(probe);
   // A private nats-server or containerd that `troupe up` did not start has no saved cluster plan, and is not a
   // leftover.
   const named = resources.directories.filter((directory) => planIn(directory) !== undefined);
@@ -50,7 +50,7 @@ function directoryCheck(
   directory: string,
   bridge: string,
   plan: ClusterPlan | undefined,
-  resources: MachineResources,
+  resources: ComputerResources,
 ): Check | undefined {
   const has = (names: readonly string[], description: string) =>
     names.some((name) => bridgeIn(name) === bridge) ? description : '';
@@ -69,7 +69,7 @@ function directoryCheck(
 
 /** Reports resources with a Troupe name whose state directory no longer exists. Skips bridges that pods still use. */
 function orphanChecks(
-  { bridges, tables, cgroups, inUse }: MachineResources,
+  { bridges, tables, cgroups, inUse }: ComputerResources,
   knownBridges: ReadonlySet<string>,
 ): Check[] {
   const orphaned = (names: readonly string[]) =>
@@ -97,7 +97,7 @@ function bridgeIn(name: string): string {
   return name.split('-')[0]!;
 }
 
-export async function findMachineResources(probe: MachineProbe): Promise<MachineResources> {
+export async function findComputerResources(probe: ComputerProbe): Promise<ComputerResources> {
   const links = (await probe.run('ip', ['-o', 'link'])).stdout;
   const tables = (await probe.run('nft', ['list', 'tables'])).stdout;
   const cgroups = new Set<string>();
@@ -117,7 +117,7 @@ export async function findMachineResources(probe: MachineProbe): Promise<Machine
 }
 
 /** Finds state directories in the command lines of Troupe, private nats-servers, containerd and its shims. */
-async function processDirectories(probe: MachineProbe): Promise<string[]> {
+async function processDirectories(probe: ComputerProbe): Promise<string[]> {
   const found: string[] = [];
   for (const name of await probe.list('/proc')) {
     if (!/^\d+$/.test(name)) continue;
@@ -143,13 +143,13 @@ export function stateDirectoryInCommand(argv: readonly string[]): string | undef
   return undefined;
 }
 
-async function mountDirectories(probe: MachineProbe): Promise<string[]> {
+async function mountDirectories(probe: ComputerProbe): Promise<string[]> {
   const mounts = visibleMounts((await probe.read('/proc/self/mountinfo')) ?? '');
   return mounts.flatMap(({ point }) => /^(\/.+)\/node\/(?:containerd|agent)\//.exec(point)?.[1] ?? []);
 }
 
 /** Finds the directories directly below `roots` that contain a saved cluster plan. */
-async function plannedDirectories(probe: MachineProbe, roots: readonly string[]): Promise<string[]> {
+async function plannedDirectories(probe: ComputerProbe, roots: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   for (const root of roots) {
     for (const name of await probe.list(root)) {

@@ -1,7 +1,7 @@
-// Checks NATS: the nats-server binary on this machine, and the reachability and durability of the server in the context
-// file.
+// Checks NATS: the nats-server binary on this computer, and the reachability and durability of the server in the
+// context file.
 
-import { type Check, type MachineProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { durabilityFix } from '../../daemon/checks/durability-fix.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
@@ -37,7 +37,7 @@ export interface NatsInput {
   readonly signal: AbortSignal;
 }
 
-export async function natsChecks(probe: MachineProbe, input: NatsInput): Promise<Check[]> {
+export async function natsChecks(probe: ComputerProbe, input: NatsInput): Promise<Check[]> {
   const checks = [await programCheck(input.env)];
   const contextFile = input.contextFile ?? contextPath(input.cluster, input.env);
   if (input.explicitContext) return serverChecks(contextFile, input);

@@ -1,4 +1,4 @@
-// `--api-listen`: the address on which the Kubernetes API is exposed to other machines.
+// `--api-listen`: the address on which the Kubernetes API is exposed to other computers.
 import type { Command } from 'commander';
 import { parseListenFlag } from '../../daemon/listen.ts';
 import type { ClusterPlan } from '../../daemon/state-directory.ts';

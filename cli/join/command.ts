@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { startJoined } from '../../daemon/join/start.ts';
-import { machineName } from '../../daemon/start.ts';
+import { computerName } from '../../daemon/start.ts';
 import { type PlanSettings, readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { collectRepeated } from '../command.ts';
@@ -88,5 +88,5 @@ function parseRuntime({ runtime = 'containerd' }: JoinFlags, role: JoinRole): Pl
 }
 
 function defaultName(role: JoinRole): string {
-  return role === 'host' ? `${machineName()}-host` : machineName();
+  return role === 'host' ? `${computerName()}-host` : computerName();
 }

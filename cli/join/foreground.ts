@@ -1,6 +1,6 @@
 // Joins the cluster from a foreground process, such as one that systemd or a lab machine starts at every boot. It uses
 // the token on the first start and the saved credential afterwards. It retries until the cluster is reachable, because
-// machines boot in any order.
+// computers boot in any order.
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';

@@ -1,5 +1,5 @@
 // Reads a join token from a flag, a file, standard input or the environment. The flag is the least safe source, because
-// every user of the machine can read command lines.
+// every user of the computer can read command lines.
 
 import { type JoinToken, parseJoinToken } from '../../daemon/join/token-text.ts';
 import { TroupeError } from '../../schemas/errors.ts';

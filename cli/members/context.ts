@@ -1,4 +1,4 @@
-// What the actions of `troupe member` share: the member on this machine, and a client of its cluster.
+// What the actions of `troupe member` share: the member on this computer, and a client of its cluster.
 
 import { type Client, clientOf } from '../../client/index.ts';
 import { connectWithContext } from '../../daemon/connect.ts';

@@ -1,6 +1,6 @@
 // `troupe member invite`: prepares the cluster for more members, and prints the command with which they join.
 import { existsSync } from 'node:fs';
-import { defaultAddress, ipv4Routes } from '../../actors/node/agent/real/real-machine.ts';
+import { defaultAddress, ipv4Routes } from '../../actors/node/agent/real/real-computer.ts';
 import { createToken } from '../../daemon/join/tokens.ts';
 import { parseListenFlag } from '../../daemon/listen.ts';
 import { checkQuorum } from '../../daemon/members/health.ts';
@@ -65,7 +65,7 @@ export async function invite(session: Session, local: LocalMember, flags: Invite
       );
       const theirs = `${CLIENT_PORT} and ${ROUTE_PORT} on each new member`;
       session.warn(`Open TCP ports ${port} and ${routePort} on ${address}, and ${theirs}.`);
-      // The other machines most likely resemble this one. If they do not, --systemd fails before it uses the token.
+      // The other computers most likely resemble this one. If they do not, --systemd fails before it uses the token.
       const hasSystemd = canInstallUnit();
       if (hasSystemd && !existsSync(UNIT_PATH))
         session.warn('To start this machine at boot too, run "troupe up --systemd" here.');
@@ -74,7 +74,7 @@ export async function invite(session: Session, local: LocalMember, flags: Invite
   );
 }
 
-/** The supervisor checks nats-server, moves it to an address that other machines reach, and creates the list. */
+/** The supervisor checks nats-server, moves it to an address that other computers reach, and creates the list. */
 async function prepare(session: Session, { paths, plan }: LocalMember, flags: InviteFlags): Promise<void> {
   const { clock, io } = session;
   if (plan.replicas !== undefined) {

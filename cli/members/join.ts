@@ -5,7 +5,7 @@ import { CLUSTER_FLAGS } from '../../daemon/members/invitation.ts';
 import { finishJoin, joinAsMember, type MemberJoinOptions, undoJoin } from '../../daemon/members/join.ts';
 import { type MemberList, ownRemoval, readMembership } from '../../daemon/members/list.ts';
 import { hostPort } from '../../daemon/nats-server/index.ts';
-import { machineName } from '../../daemon/start.ts';
+import { computerName } from '../../daemon/start.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Session } from '../session.ts';
@@ -24,11 +24,11 @@ export interface JoinAndStart<Flags, Started> {
   readonly directory: string;
   readonly flags: Flags;
   readonly progress: Progress;
-  /** Starts the machine with its own flags and those of the cluster. */
+  /** Starts the computer with its own flags and those of the cluster. */
   readonly start: (flags: Flags) => Promise<Started>;
 }
 
-/** A machine that has already joined only starts, so the command can be repeated. */
+/** A computer that has already joined only starts, so the command can be repeated. */
 export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
   { clock, io }: Session,
   { token, directory, flags, progress, start }: JoinAndStart<Flags, Started>,
@@ -36,7 +36,7 @@ export async function joinAndStart<Flags extends MemberJoinFlags, Started>(
   const options: MemberJoinOptions = {
     token,
     directory,
-    name: flags.node ?? machineName(),
+    name: flags.node ?? computerName(),
     listen: flags.listen === undefined ? undefined : parseListenFlag(flags.listen),
     check: (list) => checkFlags(flags, list),
     clock,

@@ -79,7 +79,7 @@ export async function list(
   return members.every(({ status }) => status === 'Healthy') ? 0 : 1;
 }
 
-/** This machine's copy is out of date while its supervisor is stopped. */
+/** This computer's copy is out of date while its supervisor is stopped. */
 async function newest({ store }: LocalMember, membership: Membership): Promise<Membership> {
   try {
     await using admin = await connectAdmin(store, serverUrls(membership));

@@ -7,7 +7,7 @@ import {
   type ImageThresholds,
   thresholdProblem,
 } from '../../actors/node/agent/images/thresholds.ts';
-import { nodeIpProblem } from '../../actors/node/agent/real/real-machine.ts';
+import { nodeIpProblem } from '../../actors/node/agent/real/real-computer.ts';
 import {
   parseReserved,
   type ReservedResources,

@@ -70,7 +70,7 @@ export function parseSettings(
   };
 }
 
-/** Errors: `SETUP` if this user or machine cannot run the chosen runtime. */
+/** Errors: `SETUP` if this user or computer cannot run the chosen runtime. */
 export async function checkRuntime({ runtime, proxy }: PlanSettings): Promise<void> {
   if (runtime !== 'containerd') return;
   if (process.getuid?.() !== 0)

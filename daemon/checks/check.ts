@@ -1,4 +1,4 @@
-// The result type of machine checks, and the port through which they inspect the machine. Checks are read-only. The
+// The result type of computer checks, and the port through which they inspect the computer. Checks are read-only. The
 // fields of a check are also the JSON output of `troupe doctor`.
 
 /** `missing`: Troupe cannot run. `warning`: it runs, but the user should be informed. */
@@ -13,8 +13,8 @@ export interface Check {
   readonly cure?: string;
 }
 
-/** Read-only access to the machine. */
-export interface MachineProbe {
+/** Read-only access to the computer. */
+export interface ComputerProbe {
   /** Returns a file's text, or undefined if it cannot be read. */
   read(path: string): Promise<string | undefined>;
   /** Returns the names in a directory, or an empty list if it cannot be read. */

@@ -1,8 +1,8 @@
-// Checks whether the machine's firewall drops traffic from or to pods. Docker and ufw set a default drop policy. Troupe
-// never edits other programs' tables, so it reports the problem with the command that fixes it.
+// Checks whether the computer's firewall drops traffic from or to pods. Docker and ufw set a default drop policy.
+// Troupe never edits other programs' tables, so it reports the problem with the command that fixes it.
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
-import { type Check, type MachineProbe, ok, warning } from './check.ts';
+import { type Check, type ComputerProbe, ok, warning } from './check.ts';
 
 /** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 const LEGACY_TABLES = '/proc/net/ip_tables_names';
@@ -40,7 +40,7 @@ interface DropPolicyChain {
 
 /** Returns no check if the rules cannot be read, for lack of nftables or of privileges. */
 export async function firewallChecks(
-  probe: MachineProbe,
+  probe: ComputerProbe,
   podNetwork: string = POD_NETWORK,
 ): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
@@ -113,7 +113,7 @@ interface Expression {
 const parseNftJson = (text: string) => (JSON.parse(text) as { nftables: readonly NftEntry[] }).nftables;
 
 /** Finds the chains with a drop policy in nftables, which includes those of iptables-nft. */
-async function nftDropChains(probe: MachineProbe, chains: string): Promise<DropPolicyChain[]> {
+async function nftDropChains(probe: ComputerProbe, chains: string): Promise<DropPolicyChain[]> {
   const found: DropPolicyChain[] = [];
   for (const { chain } of parseNftJson(chains)) {
     const { family = '', table = '', name = '', hook = '', policy } = chain ?? {};
@@ -143,7 +143,7 @@ function parseRule(chain: string, all: readonly Expression[]): Rule {
 const LEGACY = 'iptables-legacy';
 const LEGACY_RULE = /^-A (\S+)(?: -([sd]) (\S+))?( .+)? -[jg] (\S+)/;
 
-async function legacyDropChains(probe: MachineProbe): Promise<DropPolicyChain[]> {
+async function legacyDropChains(probe: ComputerProbe): Promise<DropPolicyChain[]> {
   const tables = (await probe.read(LEGACY_TABLES)) ?? '';
   if (!/^filter$/m.test(tables)) return [];
   const { exitCode, stdout } = await probe.run(LEGACY, ['-S']);

@@ -11,7 +11,7 @@ import { networksOf } from '../../actors/service/cluster-ranges.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type ClusterPlan, statePaths } from '../state-directory.ts';
-import { type Check, type MachineProbe, missing, ok } from './check.ts';
+import { type Check, type ComputerProbe, missing, ok } from './check.ts';
 import { firewallChecks } from './firewall-checks.ts';
 import { realProbe } from './probe.ts';
 import { routeChecks } from './route-checks.ts';
@@ -34,7 +34,7 @@ export async function preflight(directory: string, setup: NodeSetup, clock: Cloc
 }
 
 export async function nodeChecks(
-  probe: MachineProbe,
+  probe: ComputerProbe,
   directory: string,
   setup: NodeSetup,
   clock: Clock,
@@ -53,7 +53,7 @@ export async function nodeChecks(
   ];
 }
 
-async function privateRuntimeCheck(probe: MachineProbe): Promise<Check> {
+async function privateRuntimeCheck(probe: ComputerProbe): Promise<Check> {
   try {
     return ok('runtime', (await selectOciRuntimes(probe)).summary);
   } catch (error) {
@@ -63,7 +63,7 @@ async function privateRuntimeCheck(probe: MachineProbe): Promise<Check> {
   }
 }
 
-async function existingRuntimeCheck(probe: MachineProbe, socket: string, clock: Clock): Promise<Check> {
+async function existingRuntimeCheck(probe: ComputerProbe, socket: string, clock: Clock): Promise<Check> {
   try {
     const driver = await cgroupDriverOf({ socket, clock });
     const found = `${socket} uses the ${driver} cgroup driver`;

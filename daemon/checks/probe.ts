@@ -1,11 +1,11 @@
-// Implements the checks' probe on the real machine.
+// Implements the checks' probe on the real computer.
 import { readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import type { MachineProbe } from './check.ts';
+import type { ComputerProbe } from './check.ts';
 
-export function realProbe(): MachineProbe {
+export function realProbe(): ComputerProbe {
   return {
     read: (path) => readFile(path, 'utf8').catch(() => undefined),
     list: (path) => readdir(path).catch(() => []),

@@ -1,12 +1,12 @@
-// Finds routes of the machine, such as those of a VPN, that overlap the pod or Service network.
+// Finds routes of the computer, such as those of a VPN, that overlap the pod or Service network.
 
-import { isDefaultRoute } from '../../actors/node/agent/real/real-machine.ts';
+import { isDefaultRoute } from '../../actors/node/agent/real/real-computer.ts';
 import { type KernelRoute, routeText } from '../../actors/node/drivers/network/foreign-routes.ts';
 import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { NODE_PREFIX } from '../../actors/node/effects.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';
 import { overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
-import { type Check, type MachineProbe, missing, ok, warning } from './check.ts';
+import { type Check, type ComputerProbe, missing, ok, warning } from './check.ts';
 
 /** Candidates for a free network to suggest. Docker allocates from 172.17.0.0 upwards. */
 const SPARE_NETWORKS = ['172.28.0.0/14', '10.240.0.0/12', '100.64.0.0/10', '198.18.0.0/15'];
@@ -15,7 +15,7 @@ const ROUTES_SHOWN = 3;
 
 /** If `hasPodCidr` is true, the node already has its pod range, so an overlap cannot prevent it from starting. */
 export async function routeChecks(
-  probe: MachineProbe,
+  probe: ComputerProbe,
   { podNetwork, serviceNetwork }: ClusterNetworks,
   hasPodCidr: boolean,
 ): Promise<Check[]> {
@@ -57,7 +57,7 @@ function freeRanges(network: string, prefix: number, taken: readonly string[]): 
   return [...subnetsOf(network, prefix)].filter((range) => !inside.some((other) => overlaps(other, range)));
 }
 
-/** Leaves out the routes of every Troupe node on this machine. */
+/** Leaves out the routes of every Troupe node on this computer. */
 function withoutTroupe(routes: readonly KernelRoute[]): KernelRoute[] {
   const bridges = routes.map(({ dev = '' }) => dev).filter((dev) => TROUPE_BRIDGE.test(dev));
   const metrics = bridges.map(routeMetric);

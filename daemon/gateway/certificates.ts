@@ -1,6 +1,6 @@
 // The certificates of the Kubernetes API and its clients. Their authority is derived from the cluster's keys, so every
 // host with those keys gets the same one: one kubeconfig works for all hosts, and no further secret is distributed. It
-// is separate from the NATS servers' authority, so their certificates and the machines' credentials are not accepted
+// is separate from the NATS servers' authority, so their certificates and the computers' credentials are not accepted
 // here.
 import { existsSync, readFileSync } from 'node:fs';
 import { ADMINISTRATORS } from '../../schemas/access/user.ts';
@@ -44,7 +44,7 @@ export function deriveApiAuthority(
 }
 
 /**
- * Returns the secret from which the authority is derived, or undefined if this machine has no cluster keys. Errors:
+ * Returns the secret from which the authority is derived, or undefined if this computer has no cluster keys. Errors:
  * `SETUP`.
  */
 export function apiAuthoritySecret(
@@ -53,7 +53,7 @@ export function apiAuthoritySecret(
 ): ApiSecret | undefined {
   const seeds = readSeeds(nats);
   if (seeds) return seeds.apiCa ?? seeds.operator;
-  // With password-based NATS servers there are no cluster keys, so the first machine generates a secret instead.
+  // With password-based NATS servers there are no cluster keys, so the first computer generates a secret instead.
   if (!plan || plan.joined) return undefined;
   if (!existsSync(apiKey)) writePrivate(apiKey, newCredentials().pass);
   return readFileSync(apiKey, 'utf8');

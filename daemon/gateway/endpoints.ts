@@ -1,4 +1,4 @@
-// Maintains the Endpoints of the `kubernetes` Service, which list the gateways that pods and other machines can reach.
+// Maintains the Endpoints of the `kubernetes` Service, which list the gateways that pods and other computers can reach.
 // Each gateway adds its own address and periodically restores it. It also removes unresponsive gateways, because a
 // killed host cannot remove itself. The EndpointSlices are mirrored from the Endpoints.
 import { lookup } from 'node:dns/promises';

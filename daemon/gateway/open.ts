@@ -20,7 +20,7 @@ import { CertificateRenewer } from './renewer.ts';
 import { runSigner } from './signer.ts';
 
 const LOOPBACK = '127.0.0.1';
-/** Kubernetes' standard port, the default when the API is exposed to other machines. */
+/** Kubernetes' standard port, the default when the API is exposed to other computers. */
 const PORT = 6443;
 const RETRY_DELAY = exponential(250, 30_000);
 /** If the previous port is still in use after this many attempts, a new one is chosen. */
@@ -50,7 +50,7 @@ export interface OpenGateway {
   reload(): Promise<void>;
 }
 
-/** Returns undefined if this machine has no cluster keys. Never throws, because a host can run without a gateway. */
+/** Returns undefined if this computer has no cluster keys. Never throws, because a host can run without a gateway. */
 export function openGateway(options: OpenGatewayOptions): OpenGateway | undefined {
   const { directory, cluster, world, signal } = options;
   if (directory === undefined) return undefined;

@@ -1,5 +1,5 @@
-// Saves the credentials issued to a joined machine: its own and, for a host, a second one for the NATS system account.
-// Both belong to the machine's one key.
+// Saves the credentials issued to a joined computer: its own and, for a host, a second one for the NATS system account.
+// Both belong to the computer's one key.
 import { dirname } from 'node:path';
 import type { JoinReply } from '../../actors/cluster/joining/join-handler.ts';
 import { credsText, readCreds } from '../../messaging/nats/trust.ts';

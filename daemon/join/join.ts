@@ -1,6 +1,6 @@
-// Joins this machine to a cluster with a token. It generates a key that never leaves the machine, requests a credential
-// for that key, and saves the credential and the context in private files for the host or agent. A machine that joined
-// before, or was interrupted while joining, reuses its key, which proves that it owns its name.
+// Joins this computer to a cluster with a token. It generates a key that never leaves the computer, requests a
+// credential for that key, and saves the credential and the context in private files for the host or agent. A computer
+// that joined before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';

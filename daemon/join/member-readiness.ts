@@ -1,5 +1,5 @@
-// Waits until a machine that joined is active in the cluster: its node is Ready, or its host is serving. The checks use
-// the machine's own credential and permissions.
+// Waits until a computer that joined is active in the cluster: its node is Ready, or its host is serving. The checks
+// use the computer's own credential and permissions.
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';

@@ -1,4 +1,4 @@
-// Checks a joining machine against the address ranges of its cluster, which it learns with its new credential.
+// Checks a joining computer against the address ranges of its cluster, which it learns with its new credential.
 
 import { fetchClusterShape } from '../../actors/node/agent/registration/cluster-shape.ts';
 import type { ClusterNetworks } from '../../actors/resources/index.ts';

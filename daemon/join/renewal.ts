@@ -16,7 +16,7 @@ import { saveIssuedCredentials, systemCredsBeside } from './credential-files.ts'
 const REQUEST_TIMEOUT_MS = 5_000;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 60_000;
-/** The longest single sleep, so that a machine that was suspended notices a due renewal. */
+/** The longest single sleep, so that a computer that was suspended notices a due renewal. */
 const MAX_SLEEP_MS = 3_600_000;
 const SERVER_CHECK_MS = 5_000;
 
@@ -69,7 +69,7 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
   }
 }
 
-/** A key rotation asks every joined machine to renew at once. */
+/** A key rotation asks every joined computer to renew at once. */
 function renewOnRequest({ bus, context, member, signal }: RenewalOptions, renew: () => Promise<void>): void {
   const subject = subjectsOf(context.cluster).renewNow(member.role, member.name);
   const subscription = bus.subscribe(subject, (message) => {

@@ -1,4 +1,4 @@
-// Starts a joining machine: requests the credential, writes a plan, starts a background supervisor for the host or
+// Starts a joining computer: requests the credential, writes a plan, starts a background supervisor for the host or
 // agent, and waits until it is active in the cluster. `down` removes it again.
 
 import { existsSync } from 'node:fs';
@@ -27,7 +27,7 @@ import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
 export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'> {
-  /** Not needed if this machine has joined before. */
+  /** Not needed if this computer has joined before. */
   readonly token: JoinToken | undefined;
   readonly directory: string;
   readonly plan: PlanSettings;
@@ -38,7 +38,7 @@ export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'>
 
 export interface JoinResult {
   readonly cluster: string;
-  /** True if the machine had joined before and reused its credential. */
+  /** True if the computer had joined before and reused its credential. */
   readonly isRejoin: boolean;
 }
 

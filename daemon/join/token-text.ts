@@ -1,5 +1,5 @@
-// Encodes a join token as one line of text that a user copies to another machine. It holds the cluster's addresses, the
-// CA certificate, and a credential that permits only a join request. Anyone who has it can join, so it is a secret.
+// Encodes a join token as one line of text that a user copies to another computer. It holds the cluster's addresses,
+// the CA certificate, and a credential that permits only a join request. Anyone who has it can join, so it is a secret.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface JoinToken {

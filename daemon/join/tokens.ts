@@ -1,4 +1,4 @@
-// Creates, lists and deletes join tokens, from any machine with administrator credentials. A token's secret is
+// Creates, lists and deletes join tokens, from any computer with administrator credentials. A token's secret is
 // generated here, returned once and never stored. A host with the cluster's signing keys signs it.
 import { createHash } from 'node:crypto';
 import { type Token, type TokenSpec, tokenKey, tokenOf } from '../../actors/cluster/joining/token.ts';
@@ -40,7 +40,7 @@ export async function listTokens(bucket: Bucket): Promise<Token[]> {
   return tokens.sort((left, right) => left.createdAt.localeCompare(right.createdAt));
 }
 
-/** Prevents further joins with the token. Machines that already joined are unaffected. Errors: `NOT_FOUND`. */
+/** Prevents further joins with the token. Computers that already joined are unaffected. Errors: `NOT_FOUND`. */
 export async function deleteToken(bucket: Bucket, id: string): Promise<void> {
   const missing = `tokens "${id}" not found`;
   if (!/^[0-9a-f]{1,64}$/.test(id)) throw new TroupeError('NOT_FOUND', missing);

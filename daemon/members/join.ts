@@ -1,5 +1,5 @@
-// Makes this machine a member: obtains the key files with a token, and adds the machine to the member list. `troupe up`
-// then starts it like any other member, and the running members replicate the store to it.
+// Makes this computer a member: obtains the key files with a token, and adds the computer to the member list. `troupe
+// up` then starts it like any other member, and the running members replicate the store to it.
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
@@ -54,9 +54,9 @@ export interface MemberJoinOptions {
   readonly token: JoinToken;
   readonly directory: string;
   readonly name: string;
-  /** Default: the address from which this machine reaches the cluster. */
+  /** Default: the address from which this computer reaches the cluster. */
   readonly listen: ClusterPlan['listen'];
-  /** Throws if this machine's flags do not fit the cluster. Nothing has changed in the cluster yet. */
+  /** Throws if this computer's flags do not fit the cluster. Nothing has changed in the cluster yet. */
   readonly check: (list: MemberList) => void;
   readonly clock: Clock;
   readonly progress: Progress;

@@ -1,4 +1,4 @@
-// The member list: the machines that each run a nats-server, a host and an agent. It is stored in a bucket of its own,
+// The member list: the computers that each run a nats-server, a host and an agent. It is stored in a bucket of its own,
 // so that a backup never restores it. Each member keeps a copy, from which it starts its server without a quorum.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,11 +33,11 @@ export interface MemberList {
   readonly encrypted: boolean;
 }
 
-/** This machine's copy of the list. */
+/** This computer's copy of the list. */
 export interface Membership {
-  /** The name of this machine's nats-server. */
+  /** The name of this computer's nats-server. */
   readonly self: string;
-  /** False while this machine runs a standalone server. */
+  /** False while this computer runs a standalone server. */
   readonly replicated: boolean;
   readonly list: MemberList;
   /** The revision of the list in its bucket. */
@@ -86,7 +86,7 @@ export const otherMembers = ({ self, list }: Own): ClusterMember[] =>
 export const urlOf = ({ address, port }: ClusterMember): string =>
   `${isLoopback(address) ? 'nats' : 'tls'}://${hostPort(address, port)}`;
 
-/** The URLs for clients: this machine's server, and those of the members that have finished joining. */
+/** The URLs for clients: this computer's server, and those of the members that have finished joining. */
 export function serverUrls(membership: Membership): string[] {
   const own = ownEntry(membership);
   return [...(own ? [own] : []), ...otherMembers(membership).filter(({ joining }) => !joining)].map(urlOf);

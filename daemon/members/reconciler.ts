@@ -1,5 +1,5 @@
-// Follows the member list for a supervisor: keeps this machine's copy current, completes or cancels a join, and removes
-// the Raft peers of removed members.
+// Follows the member list for a supervisor: keeps this computer's copy current, completes or cancels a join, and
+// removes the Raft peers of removed members.
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { fetchServerInfo, hostPort } from '../nats-server/index.ts';
 import type { PrivateStore } from '../store/maintenance.ts';

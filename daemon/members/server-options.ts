@@ -21,7 +21,7 @@ export const ROUTE_PORT = 6222;
 
 const routeKeyPath = (nats: string): string => join(nats, 'route.key');
 
-/** Errors: `SETUP` if this machine's nats-server is missing or too old. */
+/** Errors: `SETUP` if this computer's nats-server is missing or too old. */
 export async function checkCanReplicate(): Promise<void> {
   const program = findServer(process.env);
   const version = await natsServerVersion(program);
@@ -34,7 +34,7 @@ export async function checkCanReplicate(): Promise<void> {
   );
 }
 
-/** Uses NATS' standard ports where they are free. Errors: `SETUP` if this machine does not have the address. */
+/** Uses NATS' standard ports where they are free. Errors: `SETUP` if this computer does not have the address. */
 export async function newMember(name: string, address: string, port?: number): Promise<ClusterMember> {
   const prefer = async (standard: number) =>
     standard !== port && (await isPortFree(address, standard)) ? standard : freePort(address);

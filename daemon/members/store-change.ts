@@ -1,5 +1,5 @@
 // Replaces a stopped store with one of the other kind, standalone or replicated. The old store is set aside until the
-// new one is complete, so a failure or a crash leaves the machine as it was.
+// new one is complete, so a failure or a crash leaves the computer as it was.
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -61,7 +61,7 @@ export class MemberSupervision {
     this.#reconciler = new MemberReconciler(this.#store);
   }
 
-  /** Aborted when this machine learns that it is no longer a member. */
+  /** Aborted when this computer learns that it is no longer a member. */
   get removed(): AbortSignal {
     return this.#removed.signal;
   }

@@ -1,4 +1,4 @@
-// Finds the nats-server binary on this machine and reads its version.
+// Finds the nats-server binary on this computer and reads its version.
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -43,7 +43,7 @@ export function natsServerVersion(program: string): Promise<string> {
   });
 }
 
-/** Undefined if this machine has no working nats-server. */
+/** Undefined if this computer has no working nats-server. */
 export async function installedVersion(environment: NodeJS.ProcessEnv): Promise<string | undefined> {
   try {
     return await natsServerVersion(findServer(environment));

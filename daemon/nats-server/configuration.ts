@@ -103,7 +103,7 @@ export function serverPaths(directory: string) {
   };
 }
 
-/** Returns true if only this machine can reach the address, so that its traffic needs no TLS. */
+/** Returns true if only this computer can reach the address, so that its traffic needs no TLS. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.');
 }
@@ -178,7 +178,7 @@ export const SYNC_ALWAYS_SETTING = 'sync_interval: always';
  */
 const CLIENT_PINGS = 'ping_interval: "5s"\nping_max: 3\n';
 
-/** `paths` are the file locations on the server's own machine. */
+/** `paths` are the file locations on the server's own computer. */
 export function configurationText(paths: ServerPaths, input: ConfigurationInput): string {
   const sync = input.syncAlways ? `\n  ${SYNC_ALWAYS_SETTING}` : '';
   const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';

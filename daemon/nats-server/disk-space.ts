@@ -21,7 +21,7 @@ export function diskGauge(directory: string, clock: Clock): () => number {
     try {
       sample = { bytes: freeBytes(directory), atMs };
     } catch {
-      // There is no store on this machine, or its disk cannot be measured.
+      // There is no store on this computer, or its disk cannot be measured.
       sample = { bytes: Number.POSITIVE_INFINITY, atMs };
     }
     return sample.bytes;

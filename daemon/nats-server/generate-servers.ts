@@ -1,5 +1,5 @@
-// Generates the files for NATS servers on separate machines: one directory with the cluster's keys, and one per server
-// to copy to its machine. A server's directory has everything that it needs, and none of the signing keys. Starts
+// Generates the files for NATS servers on separate computers: one directory with the cluster's keys, and one per server
+// to copy to its computer. A server's directory has everything that it needs, and none of the signing keys. Starts
 // nothing.
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ export interface ServerFilesOptions {
   readonly hosts: readonly string[];
   readonly port: number;
   readonly routePort: number;
-  /** The path of a server's directory on its own machine. */
+  /** The path of a server's directory on its own computer. */
   readonly installDirectory: string;
   readonly syncAlways: boolean;
   /** The servers' version, if it is known. */
@@ -34,7 +34,7 @@ export interface GeneratedServerFiles {
   readonly ca: string;
 }
 
-/** Errors: `SETUP` if the directory already has keys, because they signed the credentials of every joined machine. */
+/** Errors: `SETUP` if the directory already has keys, because they signed the credentials of every joined computer. */
 export async function generateServerFiles(options: ServerFilesOptions): Promise<GeneratedServerFiles> {
   const { directory, cluster, hosts, port, routePort, installDirectory, syncAlways, now } = options;
   const keys = serverPaths(join(directory, 'keys'));

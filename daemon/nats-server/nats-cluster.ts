@@ -1,4 +1,4 @@
-// Runs a cluster of private nats-servers on this machine, for specs, benchmarks and labs. Each server has its own
+// Runs a cluster of private nats-servers on this computer, for specs, benchmarks and labs. Each server has its own
 // directory. They use passwords, or signed credentials whose keys are stored next to them. One private file keeps their
 // shared settings between starts. Startup completes when all routes are connected and JetStream has a leader.
 import { mkdirSync, readFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 // Runs a private nats-server with JetStream, for users who have no NATS of their own. It has its own directory and
-// credentials, and listens on loopback, or with TLS on an address that other machines can reach. A server that is
+// credentials, and listens on loopback, or with TLS on an address that other computers can reach. A server that is
 // already running from the same directory is adopted instead of started again.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';

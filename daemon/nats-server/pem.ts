@@ -1,7 +1,7 @@
 // Reads PEM certificates, without the library that issues them.
 import { X509Certificate } from 'node:crypto';
 
-/** Certificates are backdated by this much, for machines whose clocks are behind. */
+/** Certificates are backdated by this much, for computers whose clocks are behind. */
 export const CLOCK_SKEW_MS = 3_600_000;
 
 export function splitCertificates(bundle: string): string[] {

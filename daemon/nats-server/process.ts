@@ -108,7 +108,7 @@ export async function freePort(host: string): Promise<number> {
   }
 }
 
-/** False too if this machine does not have the address. */
+/** False too if this computer does not have the address. */
 export async function isPortFree(host: string, port: number): Promise<boolean> {
   return (await tryListen(host, port)) === undefined;
 }

@@ -1,4 +1,4 @@
-// Reissues the certificates of NATS servers on separate machines, with the keys saved at their creation. If a server's
+// Reissues the certificates of NATS servers on separate computers, with the keys saved at their creation. If a server's
 // address changes, all configurations are updated. The server keeps its name, by which the others identify its
 // JetStream data.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';

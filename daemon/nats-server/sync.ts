@@ -5,7 +5,9 @@ import { compareVersions } from '../../messaging/nats/features.ts';
 import { installedVersion } from './binary.ts';
 import { SYNC_ALWAYS_SETTING, serverPaths } from './configuration.ts';
 
-/** False only if this machine's nats-server is known to be too old. A missing server is reported when it is started. */
+/**
+ * False only if this computer's nats-server is known to be too old. A missing server is reported when it is started.
+ */
 export async function canSyncAlways(environment: NodeJS.ProcessEnv = process.env): Promise<boolean> {
   const version = await installedVersion(environment);
   return version === undefined || compareVersions(version, '2.10.0') >= 0;

@@ -1,6 +1,6 @@
-// Stores a cluster's keys on the machine that created it: the NKey seeds, the certificate authority, and the
+// Stores a cluster's keys on the computer that created it: the NKey seeds, the certificate authority, and the
 // credentials of local users. All files are private, because they grant full control of the cluster. Only a rotation
-// replaces the keys, since they signed the credentials of every joined machine.
+// replaces the keys, since they signed the credentials of every joined computer.
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -51,7 +51,7 @@ export function loadOrCreateSeeds(paths: ServerPaths): Seeds {
   return seeds;
 }
 
-/** Reads the seeds in a server's directory. Returns undefined if this machine has no signing keys. */
+/** Reads the seeds in a server's directory. Returns undefined if this computer has no signing keys. */
 export function readSeeds(directory: string): Keyring | undefined {
   const paths = serverPaths(directory);
   if (!existsSync(paths.seeds)) return undefined;

@@ -10,7 +10,7 @@ import type { Validity } from '../nats-server/pem.ts';
 
 const DAY_MS = 86_400_000;
 const MAX_NOTICE_MS = 90 * DAY_MS;
-/** A machine's expired credential is reported for this long. */
+/** A computer's expired credential is reported for this long. */
 const KEEP_EXPIRED_MS = 7 * DAY_MS;
 
 /** True in the last fifth of the lifetime, but at most 90 days ahead. Automatic renewals are due before that. */
@@ -49,7 +49,7 @@ export function certificateWarnings(holders: readonly HolderCertificates[], now:
 
 /** Leaves out a user's credential if that user has another that is valid for longer. */
 export async function credentialWarnings(bucket: Bucket, now: number): Promise<Check[]> {
-  const machines = (await listPlainRecords(bucket, 'members'))
+  const computers = (await listPlainRecords(bucket, 'members'))
     .map(memberOf)
     .filter(({ expiresAt }) => expiresAt + KEEP_EXPIRED_MS > now)
     .flatMap(({ role, name, expiresAt, credentialMs }) => {
@@ -70,5 +70,5 @@ export async function credentialWarnings(bucket: Bucket, now: number): Promise<C
     const fix = `troupe ${one.service ? 'credential' : 'kubeconfig'} create`;
     return check(`the credential of "${one.username}"`, one, now, fix);
   });
-  return [...machines, ...users];
+  return [...computers, ...users];
 }

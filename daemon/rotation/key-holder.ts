@@ -50,7 +50,7 @@ export interface HolderStatus extends Pick<Keyring, 'rotations'> {
   /** Identifies the keyring without revealing it. */
   readonly digest: string;
   readonly ownsServer: boolean;
-  /** The names in this machine's copy of the member list. */
+  /** The names in this computer's copy of the member list. */
   readonly members: readonly string[];
   readonly needsRestart: boolean;
   readonly serverPid?: number;
@@ -67,7 +67,7 @@ export interface HolderRequests {
   readonly export: { readonly sealTo: string };
   /** Copies the keyring of that host if it is newer, and applies it. */
   readonly sync: { readonly from: string };
-  /** Replaces this machine's revoked credentials. */
+  /** Replaces this computer's revoked credentials. */
   readonly reissue: object;
   /** Sends the account JWTs to the NATS servers. */
   readonly publish: object;
@@ -202,7 +202,7 @@ export class KeyHolder {
       const theirs = JSON.parse(seal.open(text, by)) as Keyring;
       if ((theirs.version ?? 0) > (this.#keyring().version ?? 0)) await this.#save(theirs);
     }
-    // On a busy machine, retries would otherwise queue up faster than they are served.
+    // On a busy computer, retries would otherwise queue up faster than they are served.
     const digest = sha256(JSON.stringify(this.#keyring()));
     if (digest === this.#appliedDigest) return;
     // A reload disconnects some clients, so only a new authority causes one.

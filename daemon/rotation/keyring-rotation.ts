@@ -11,7 +11,7 @@ import {
   ABSENT_AFTER_MS,
   askHolder,
   findHolders,
-  joinedMachines,
+  joinedComputers,
   type KeysConnection,
   objectsBucket,
   persist,
@@ -43,9 +43,11 @@ export function keyringRotator(connection: KeysConnection, key: KeyringKey): Rot
     async dependents() {
       if (key === 'api-ca' || (await stage()) !== 'active') return [];
       const { activatedAt = 0 } = newest(await converge(connection)).rotations?.[key] ?? {};
-      const machines = await renewMachines(connection);
+      const computers = await renewComputers(connection);
       // The servers' certificates stay valid for clients that know only an earlier authority.
-      return key === 'nats' ? [...machines, ...(await usersSignedBefore(connection, activatedAt))] : machines;
+      return key === 'nats'
+        ? [...computers, ...(await usersSignedBefore(connection, activatedAt))]
+        : computers;
     },
     async retire() {
       const holders = await converge(connection);
@@ -56,7 +58,7 @@ export function keyringRotator(connection: KeysConnection, key: KeyringKey): Rot
         );
       if (stageOf(holders[0]!, key) !== 'active') return false;
       await advance(connection, holders, key);
-      if (key === 'nats-ca') await renewMachines(connection);
+      if (key === 'nats-ca') await renewComputers(connection);
       return true;
     },
   };
@@ -123,10 +125,10 @@ async function restartServer(connection: KeysConnection, { host, serverPid }: Ho
   await waitForReplicas(connection);
 }
 
-/** Asks each joined machine to renew its credential and CA certificates. Describes those that did not. */
-async function renewMachines(connection: KeysConnection): Promise<string[]> {
+/** Asks each joined computer to renew its credential and CA certificates. Describes those that did not. */
+async function renewComputers(connection: KeysConnection): Promise<string[]> {
   const subjects = subjectsOf(connection.cluster);
-  return inBatches(await joinedMachines(connection), ({ role, name }) =>
+  return inBatches(await joinedComputers(connection), ({ role, name }) =>
     persist(connection, ABSENT_AFTER_MS, () => request(connection, subjects.renewNow(role, name), {})).then(
       () => [],
       () => [`${role} "${name}" has not renewed its credential: start or upgrade it`],

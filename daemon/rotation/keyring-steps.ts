@@ -14,7 +14,7 @@ const NEXT_STAGE = { retired: 'staged', staged: 'active', active: 'retired' } as
 export interface StepContext {
   readonly cluster: string;
   readonly now: number;
-  /** The NATS servers' authority, if this machine has its key. */
+  /** The NATS servers' authority, if this computer has its key. */
   readonly natsCa: NatsAuthority | undefined;
   /** Troupe runs the NATS servers, so it can restart them with another operator. */
   readonly ownsServers: boolean;

@@ -15,7 +15,7 @@ import { localServerPid } from './local-server.ts';
 
 const SELF_ISSUED = /^(admin|system|host(?=-)|node(?=-))(?:-(.+))?\.creds$/;
 
-/** The credentials that this machine has signed for itself. Those that were issued to it expire, and are renewed. */
+/** The credentials that this computer has signed for itself. Those that were issued to it expire, and are renewed. */
 export function selfIssuedCredentials({
   nats,
 }: StateDirectory): (SelfIssued & { path: string; seed: string })[] {
@@ -46,7 +46,7 @@ export async function reissueCredentials(
   }
 }
 
-/** Makes this machine's NATS server and clients use the current authority. Call it only after a rotation of it. */
+/** Makes this computer's NATS server and clients use the current authority. Call it only after a rotation of it. */
 export async function applyNatsAuthority(paths: StateDirectory, cluster: string, now: number): Promise<void> {
   const server = serverPaths(paths.nats);
   const ca = readAuthority(server)!.certificate;

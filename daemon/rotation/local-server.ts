@@ -1,5 +1,5 @@
-// Restarts this machine's nats-server, which cannot reload its operator or its encryption key. The supervisor starts it
-// again with the current keys.
+// Restarts this computer's nats-server, which cannot reload its operator or its encryption key. The supervisor starts
+// it again with the current keys.
 import { existsSync, readFileSync } from 'node:fs';
 import { buildTrustConfig, operatorTrust } from '../../messaging/nats/trust.ts';
 import type { Clock } from '../../messaging/ports.ts';

@@ -1,4 +1,4 @@
-// The requests of `troupe keys` to key holders and machines. They are retried, because a rotation makes clients
+// The requests of `troupe keys` to key holders and computers. They are retried, because a rotation makes clients
 // reconnect and restarts NATS servers.
 
 import { listKeyHolders } from '../../actors/cluster/joining/key-holder.ts';
@@ -15,7 +15,7 @@ import type { HolderRequests, HolderStatus } from './key-holder.ts';
 const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_DELAY_MS = 200;
 const PING_MS = 250;
-/** How long a machine may take to respond before it counts as absent. */
+/** How long a computer may take to respond before it counts as absent. */
 export const ABSENT_AFTER_MS = 5_000;
 /** How long one step of a rotation may take, including the restart of a server. */
 export const STEP_MS = 120_000;
@@ -64,8 +64,8 @@ export function askHolder<Verb extends Exclude<keyof HolderRequests, 'export'>>(
   return persist(connection, withinMs, () => request(connection, subject, body) as Promise<HolderStatus>);
 }
 
-/** The machines that joined with a token and whose credentials are valid. */
-export async function joinedMachines(connection: KeysConnection): Promise<MemberSpec[]> {
+/** The computers that joined with a token and whose credentials are valid. */
+export async function joinedComputers(connection: KeysConnection): Promise<MemberSpec[]> {
   const list = async () => listPlainRecords(await objectsBucket(connection), 'members');
   const members = (await persist(connection, STEP_MS, list)).map(memberOf);
   return members.filter(({ expiresAt }) => expiresAt > connection.world.clock.now());
@@ -81,7 +81,7 @@ export async function findHolders(
     listKeyHolders(await objectsBucket(connection)),
   );
   // A signing host that has not registered runs an earlier release, or has not started yet.
-  const joined = (await joinedMachines(connection)).filter(({ signs }) => signs).map(({ name }) => name);
+  const joined = (await joinedComputers(connection)).filter(({ signs }) => signs).map(({ name }) => name);
   const names = [...new Set([...registered.map(({ host }) => host), ...joined, ...expected])].sort();
   const statuses = await Promise.all(
     names.map((host) => askHolder(connection, host, 'status', {}, withinMs).catch(() => undefined)),
@@ -90,7 +90,7 @@ export async function findHolders(
   return { holders, absent: names.filter((_name, index) => !statuses[index]) };
 }
 
-// COMPAT(0.1.0): the first machine's host did not register, and has no member record.
+// COMPAT(0.1.0): the first computer's host did not register, and has no member record.
 /** The names of the running hosts that sign credentials. */
 export async function pingSigningHosts({
   world: { bus, clock },

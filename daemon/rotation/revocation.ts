@@ -21,7 +21,7 @@ export async function revokeCertificates({ world, context }: Connection, usernam
 }
 
 /**
- * Revokes the NATS credential of a machine or of the administrator. `reissuedBy` lists the running key holders that
+ * Revokes the NATS credential of a computer or of the administrator. `reissuedBy` lists the running key holders that
  * have replaced it.
  */
 export async function revokeNatsCredential(

@@ -1,4 +1,4 @@
-// Replaces the key that encrypts this machine's store. The supervisor converts the store while nats-server is stopped.
+// Replaces the key that encrypts this computer's store. The supervisor converts the store while nats-server is stopped.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { TroupeError } from '../../schemas/errors.ts';

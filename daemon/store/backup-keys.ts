@@ -1,4 +1,4 @@
-// The files that a backup carries so that existing kubeconfigs and joined machines work after a restore: the cluster's
+// The files that a backup carries so that existing kubeconfigs and joined computers work after a restore: the cluster's
 // keys, and the ports that clients know.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -7,9 +7,9 @@ import { writeDurably } from '../nats-server/durable-file.ts';
 import { isKeyFile, readKeyFiles } from '../nats-server/key-files.ts';
 import { readPlan, type StateDirectory } from '../state-directory.ts';
 
-/** A machine has the cluster's keys if it has one of these: the NATS seeds, or the API's secret on your own NATS. */
+/** A computer has the cluster's keys if it has one of these: the NATS seeds, or the API's secret on your own NATS. */
 const ROOT_KEY_FILES = ['nats/trust.json', 'api.key'];
-/** The ports that kubeconfigs and joined machines have stored. */
+/** The ports that kubeconfigs and joined computers have stored. */
 const PORT_FILES = ['nats/access.json', 'api.port'];
 /** Without the password of the routes, former members cannot connect to a restored cluster. */
 const ROUTE_KEY = 'nats/route.key';

@@ -23,7 +23,7 @@ export interface BackupSchedule {
   readonly keys: boolean;
 }
 
-/** The backups of one machine. Other machines and clusters can share the directory. */
+/** The backups of one computer. Other computers and clusters can share the directory. */
 export interface BackupSeries extends BackupSchedule {
   readonly directory: string;
   readonly prefix: string;

@@ -1,4 +1,4 @@
-// Reads the standard OTEL_* variables. They may be set for the whole machine, so one that Troupe cannot honour is a
+// Reads the standard OTEL_* variables. They may be set for the whole computer, so one that Troupe cannot honour is a
 // warning and never stops a cluster. Warnings quote no endpoint or header, which can hold credentials.
 import { accessSync, constants } from 'node:fs';
 import { isAbsolute } from 'node:path';

@@ -28,7 +28,7 @@ export function checkRequest({ method, headers: { host = '', origin } }: Incomin
 
 /**
  * Protects cluster data. The token is not a cookie, because browsers would send a cookie to every other server on this
- * machine. Errors: `UNAUTHORIZED`.
+ * computer. Errors: `UNAUTHORIZED`.
  */
 export function checkToken({ headers }: IncomingMessage, token: string): void {
   const [given, expected] = [Buffer.from(headers.authorization ?? ''), Buffer.from(`Bearer ${token}`)];

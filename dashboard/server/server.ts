@@ -13,7 +13,7 @@ import { namespaceIn, QUERIES } from './queries.ts';
 import type { Source } from './source.ts';
 
 export interface Dashboard extends AsyncDisposable {
-  /** The link to open. It contains the token, so anyone on this machine who has it sees what you can see. */
+  /** The link to open. It contains the token, so anyone on this computer who has it sees what you can see. */
   readonly url: string;
   close(): Promise<void>;
 }

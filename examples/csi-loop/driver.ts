@@ -1,4 +1,4 @@
-// A small, working CSI driver. Volumes are image files on this machine's disk, attached as loop devices, and snapshots
+// A small, working CSI driver. Volumes are image files on this computer's disk, attached as loop devices, and snapshots
 // are copies of these files. It registers with the node through the kubelet plugin registration protocol.
 //
 // node dist/examples/csi-loop/driver.js --data /var/lib/csi-loop --registry /var/lib/troupe/dev/node/plugins_registry
@@ -15,7 +15,7 @@ import {
   releaseImage,
 } from '../../actors/node/drivers/storage/real-images.ts';
 import { pathKind } from '../../actors/node/drivers/storage/real-kinds.ts';
-import type { MachineVolume } from '../../actors/node/ports/storage.ts';
+import type { NodeVolume } from '../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
 import { assertDetached, attach, detach } from './attachment.ts';
@@ -120,7 +120,7 @@ async function snapshotOf(settings: Settings, snapshotId: string): Promise<Messa
 }
 
 function node(settings: Settings): RpcHandlers {
-  const volumeOf = ({ volumeId, volumeCapability }: Message): MachineVolume => ({
+  const volumeOf = ({ volumeId, volumeCapability }: Message): NodeVolume => ({
     name: volumeId,
     source: {
       local: { path: imageOf(settings, volumeId), fsType: fsTypeOf(volumeCapability) },

@@ -1,4 +1,4 @@
-// Detects dead clients. A machine that loses power or its network does not close its connections.
+// Detects dead clients. A computer that loses power or its network does not close its connections.
 import type { Clock } from '../../messaging/ports.ts';
 import type { TLSSocket } from '../server.ts';
 import { STREAM_LIMITS } from './limits.ts';

@@ -1,7 +1,7 @@
 // Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which reserves the
 // chosen address ranges.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
-import { ipv4Routes, readMachineInfo, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
+import { ipv4Routes, readComputerInfo, routedCidrs } from '../../actors/node/agent/real/real-computer.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -35,7 +35,7 @@ export async function createLab(
 }
 
 async function writeLabPlan(options: Omit<LabPlanOptions, 'isRouted' | 'systemCapacity'>): Promise<LabPlan> {
-  const { capacity: systemCapacity } = await readMachineInfo();
+  const { capacity: systemCapacity } = await readComputerInfo();
   const routes = routedCidrs(await ipv4Routes());
   const isRouted = (cidr: string) => routes.some((other) => overlaps(other, cidr));
   const plan = labPlan({ ...options, systemCapacity, isRouted });

@@ -23,7 +23,7 @@ export class OperatorProcess {
   output = '';
   readonly #child: ChildProcess;
   readonly #ended: Promise<void>;
-  /** Whether each process of the machine belongs to the group, by PID. */
+  /** Whether each process of the computer belongs to the group, by PID. */
   #membership = new Map<string, boolean>();
 
   constructor({ command, cwd, env }: Launch, kubeconfigPath: string) {

@@ -1,7 +1,7 @@
 // One run of an operator on a new cluster, and the decision that the operator is idle.
 //
 // Idle time is counted in ticks of the cluster's virtual clock, which waits for the cluster's own work. A tick counts
-// only if no request is in flight and every thread of the operator is asleep. A busy machine therefore makes a run
+// only if no request is in flight and every thread of the operator is asleep. A busy computer therefore makes a run
 // longer, but does not shorten the time that the operator gets.
 import { type Cluster, startCluster } from '../../library/cluster.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';

@@ -34,8 +34,8 @@ export interface Image {
 
 export type Architecture = 'amd64' | 'arm64';
 
-/** This machine's architecture by its OCI name. Throws `SETUP` if it is not supported. */
-export function machineArchitecture(): Architecture {
+/** This computer's architecture by its OCI name. Throws `SETUP` if it is not supported. */
+export function computerArchitecture(): Architecture {
   if (process.arch === 'x64') return 'amd64';
   if (process.arch === 'arm64') return 'arm64';
   throw new TroupeError(
@@ -53,7 +53,7 @@ export function digestOf(bytes: Uint8Array): string {
 export async function buildImage(
   root: string,
   config: ImageConfig,
-  architecture = machineArchitecture(),
+  architecture = computerArchitecture(),
 ): Promise<Image> {
   const tar = await tarOfDirectory(root);
   const layer = await promisify(gzip)(tar, { level: 6 });

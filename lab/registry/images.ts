@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { chmod, copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
-import { buildImage, type Image, machineArchitecture } from './image.ts';
+import { buildImage, computerArchitecture, type Image } from './image.ts';
 import { librariesOf } from './libraries.ts';
 import { pauseProgram } from './pause.ts';
 import { storedImage, storeImage } from './store.ts';
@@ -55,7 +55,7 @@ export interface BuildOptions {
 export async function buildNginx(directory: string, options: BuildOptions = {}): Promise<Image> {
   const libraries = await librariesOf('nginx', (names) => apt('apt-cache', ['depends', ...names]));
   const packages = [...NGINX_PACKAGES, ...libraries];
-  const key = `nginx-${machineArchitecture()}-${await packagesKey(packages)}`;
+  const key = `nginx-${computerArchitecture()}-${await packagesKey(packages)}`;
   const cached = options.cache === undefined ? undefined : await storedImage(options.cache, key);
   if (cached !== undefined) return cached;
   options.progress?.('building image nginx from Debian’s package');
@@ -93,7 +93,7 @@ export async function buildBusybox(directory: string): Promise<Image> {
 /** Builds the pause image, whose process holds a pod's namespaces open. */
 export async function buildPause(directory: string): Promise<Image> {
   return withTempDirectory(directory, 'pause', async (root) => {
-    await writeFile(join(root, 'pause'), pauseProgram(machineArchitecture()));
+    await writeFile(join(root, 'pause'), pauseProgram(computerArchitecture()));
     await chmod(join(root, 'pause'), 0o755);
     return buildImage(root, { Entrypoint: ['/pause'] });
   });

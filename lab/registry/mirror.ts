@@ -1,4 +1,4 @@
-// A local mirror for machines that cannot reach the public registries. It builds the images of a first pod from
+// A local mirror for computers that cannot reach the public registries. It builds the images of a first pod from
 // Debian's packages, and serves them from docker-registry on loopback under their public names. The container runtime
 // then pulls `nginx` as usual. `stop` removes everything except the cache.
 import { existsSync } from 'node:fs';

@@ -1,5 +1,5 @@
 // Writes a directory as a reproducible tar archive: owner 0, time 0, entries in byte order. It depends only on names,
-// modes, links and contents, so the same directory gives the same digest on every machine. Symlinks are not followed.
+// modes, links and contents, so the same directory gives the same digest on every computer. Symlinks are not followed.
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';

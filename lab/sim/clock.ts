@@ -7,7 +7,7 @@ import type { Timeline, TimerClass } from './timeline.ts';
 export const START_MS = 1_767_225_600_000;
 
 export class ProcessClock implements Clock {
-  /** How far this machine's wall clock is ahead. */
+  /** How far this computer's wall clock is ahead. */
   skewMs = 0;
   readonly background: Clock = {
     now: () => this.now(),

@@ -29,7 +29,7 @@ export interface SimClusterOptions {
   readonly skipIdleTime?: boolean;
   /** The trace keeps its events, not only its hash. */
   readonly recordsEvents?: boolean;
-  /** The trace names the states of these kinds as their machines do, whatever version is stored. */
+  /** The trace names the states of these kinds as their computers do, whatever version is stored. */
   readonly definitions?: readonly ActorDefinition[];
 }
 

@@ -57,18 +57,18 @@ export function injectFault(world: SimWorld, fault: WorldFault, injection: Injec
     default:
       if (fault.type === 'disk-full' && target!.kind === 'Host')
         return world.addRule(fullStoreRule(target!.name, hit));
-      return injectMachineFault(world, fault, injection);
+      return injectComputerFault(world, fault, injection);
   }
 }
 
-function injectMachineFault(world: SimWorld, fault: WorldFault, injection: Injection): Heal {
+function injectComputerFault(world: SimWorld, fault: WorldFault, injection: Injection): Heal {
   const { target, hit } = injection;
   const { name, kind } = target!;
   const [host, node] = [world.simHosts.get(name), world.simNodes.get(name)];
   const member = kind === 'Host' ? host : node;
-  // A manifest can create a Node that has no machine.
+  // A manifest can create a Node that has no computer.
   if (!member) return () => {};
-  // Even if the machine is down already, the fault keeps it from recovering.
+  // Even if the computer is down already, the fault keeps it from recovering.
   hit(name);
   const withIsolation = (undo: Heal): Heal => {
     const reconnect = addWithUndo(world.runtimes.isolations, (other) => other === name);

@@ -1,7 +1,7 @@
 // A simulated CSI driver for the disks of a cloud provider. A disk belongs to a zone, and takes time to attach and
 // detach. A claim for several nodes gets a file share, which every node can mount at once.
 import { checkPath } from '../../actors/node/drivers/files/paths.ts';
-import type { MachineVolume, Storage, VolumeUse } from '../../actors/node/ports/storage.ts';
+import type { NodeVolume, Storage, VolumeUse } from '../../actors/node/ports/storage.ts';
 import { IGNORE_ATTACHMENTS } from '../../actors/pod/scheduling/volumes.ts';
 import { isServiceProvisioner } from '../../actors/volume/provisioners.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -53,7 +53,7 @@ export interface NetworkDisksOptions {
   readonly zone: string | undefined;
 }
 
-const isShared = ({ accessModes }: Pick<MachineVolume, 'accessModes'>): boolean =>
+const isShared = ({ accessModes }: Pick<NodeVolume, 'accessModes'>): boolean =>
   accessModes.some((mode) => mode.endsWith('Many'));
 
 export class NetworkDisks implements Storage {
@@ -105,7 +105,7 @@ export class NetworkDisks implements Storage {
     return { done: true, capacityBytes: request.sizeBytes };
   }
 
-  async stage(volume: MachineVolume): Promise<void> {
+  async stage(volume: NodeVolume): Promise<void> {
     const isDisk = this.#isRemote(volume) && volume.source.csi && !volume.isOfPod && !isShared(volume);
     if (isDisk && !this.#attached.has(volume.name)) {
       await this.#options.clock.sleep(ATTACH_MS);
@@ -114,11 +114,11 @@ export class NetworkDisks implements Storage {
     await this.#local.stage(this.#asLocal(volume));
   }
 
-  publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void> {
+  publish(volume: NodeVolume, path: string, use: VolumeUse): Promise<void> {
     return this.#local.publish(this.#asLocal(volume), path, use);
   }
 
-  async unstage(volume: MachineVolume): Promise<void> {
+  async unstage(volume: NodeVolume): Promise<void> {
     await this.#local.unstage(this.#asLocal(volume));
     if (this.#attached.delete(volume.name)) await this.#options.clock.sleep(DETACH_MS);
   }
@@ -127,12 +127,12 @@ export class NetworkDisks implements Storage {
     return this.#options.provisioners.includes(provisioner as string);
   }
 
-  #isRemote({ source }: MachineVolume): boolean {
+  #isRemote({ source }: NodeVolume): boolean {
     return this.#options.mountsAll ? !!(source.csi ?? source.nfs) : this.#serves(source.csi?.driver);
   }
 
   /** Simulated containers store no data, so each node can mount a directory of its own. */
-  #asLocal(volume: MachineVolume): MachineVolume {
+  #asLocal(volume: NodeVolume): NodeVolume {
     if (!this.#isRemote(volume)) return volume;
     return { ...volume, source: { hostPath: { path: `/network-disks/${checkPath(volume.name)}` } } };
   }

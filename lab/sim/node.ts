@@ -1,4 +1,4 @@
-// A production agent in a simulated process, on a machine whose containers and disk outlive that process. Among the
+// A production agent in a simulated process, on a computer whose containers and disk outlive that process. Among the
 // agent's ports, `names` are the DNS sockets, and `levels` are the free resources that decide evictions.
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
 import { MemoryDnsSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
@@ -13,7 +13,7 @@ import {
 import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
-import type { Levels } from '../../actors/node/ports/machine.ts';
+import type { Levels } from '../../actors/node/ports/computer.ts';
 import type { Storage } from '../../actors/node/ports/storage.ts';
 import { simulatedDrivers } from '../../library/simulated-node.ts';
 import type { Clock, World } from '../../messaging/ports.ts';
@@ -31,12 +31,12 @@ const DISK_BYTES = 100 * 2 ** 30;
 
 export interface SimNodeOptions {
   readonly name: string;
-  /** Default: the node name. Two machines can use the same node name. */
+  /** Default: the node name. Two computers can use the same node name. */
   readonly machine?: string;
   readonly address: string;
   readonly agent: Partial<AgentOptions>;
   readonly runtime: Pick<SimulatedRuntimeOptions, 'images' | 'describeImage' | 'onEvent'>;
-  /** Adds to the machine's local storage. */
+  /** Adds to the computer's local storage. */
   readonly wrapStorage?: (local: Storage, clock: Clock) => Storage;
   /** Creates the Event recorder of an agent process. Default: the agent records no Events. */
   readonly eventRecorder?: (world: World) => AgentOptions['recordEvent'];

@@ -119,8 +119,8 @@ export class SimProcess {
   }
 
   /**
-   * Wraps an external dependency, such as the machine's container runtime. The dependency outlives the process, but its
-   * results are deferred while the process is paused and dropped after a crash.
+   * Wraps an external dependency, such as the computer's container runtime. The dependency outlives the process, but
+   * its results are deferred while the process is paused and dropped after a crash.
    */
   wrapExternal<T extends object>(dependency: T): T {
     return new Proxy(dependency, {

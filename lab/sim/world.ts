@@ -114,7 +114,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   }
 
   inject(fault: WorldFault, injection: Injection): Heal {
-    // A machine that is off misses only its own messages, and its agent resynchronizes when it starts.
+    // A computer that is off misses only its own messages, and its agent resynchronizes when it starts.
     if (fault.type === 'node-kill') return injectFault(this, fault, injection);
     const noteHealed = this.timeline.idle.noteFault();
     const heal = injectFault(this, fault, injection);

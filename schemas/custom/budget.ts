@@ -1,5 +1,5 @@
 // Limits the work that users' schemas, patterns and expressions can cause. Work is counted, not timed, so a verdict
-// does not depend on the machine's load. A charge must never depend on what an earlier pass left in a cache.
+// does not depend on the computer's load. A charge must never depend on what an earlier pass left in a cache.
 import type { Findings } from '../findings.ts';
 
 /** For one pass over an object. A unit is about one character read. */

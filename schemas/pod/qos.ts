@@ -36,7 +36,7 @@ export function isCritical({ priority = 0, priorityClassName }: PodSpec): boolea
   return priority >= CRITICAL_PRIORITY || priorityClassName === 'system-node-critical';
 }
 
-/** The `oom_score_adj` of a container's processes on a machine with `memoryBytes` of memory. */
+/** The `oom_score_adj` of a container's processes on a computer with `memoryBytes` of memory. */
 export function oomScoreAdjustOf(spec: PodSpec, container: Container, memoryBytes: number): number {
   if (isCritical(spec)) return GUARANTEED_ADJUST;
   const qos = qosClassOf(spec);

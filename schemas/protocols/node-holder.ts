@@ -1,9 +1,9 @@
-// The protocol that grants a node name to one machine: the agent's request, and the part of the Node's record that
+// The protocol that grants a node name to one computer: the agent's request, and the part of the Node's record that
 // stores the grant.
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
 
-/** A machine's request to register under this node name. */
+/** A computer's request to register under this node name. */
 export const NodeClaim = t.intersection(
   [
     t.type({
@@ -18,7 +18,7 @@ export const NodeClaim = t.intersection(
 export type NodeClaim = t.TypeOf<typeof NodeClaim>;
 
 /**
- * The reply to `node.claim`. A machine that holds the name sends its epoch in the `Troupe-Epoch` header of every
+ * The reply to `node.claim`. A computer that holds the name sends its epoch in the `Troupe-Epoch` header of every
  * request.
  */
 export const NodeClaimAnswer = t.intersection(
@@ -27,7 +27,7 @@ export const NodeClaimAnswer = t.intersection(
 );
 export type NodeClaimAnswer = t.TypeOf<typeof NodeClaimAnswer>;
 
-/** A machine and its boot ID. After a reboot, none of its earlier containers are running. */
+/** A computer and its boot ID. After a reboot, none of its earlier containers are running. */
 export interface NodeNameHolder {
   readonly machine: string;
   readonly boot: string;
@@ -39,6 +39,6 @@ export interface NodeNameGrant {
   readonly epoch?: number;
   /** Epoch milliseconds of the grant. */
   readonly heldAt?: number;
-  /** Another machine has requested the name, which shortens the holder's heartbeat timeout. */
+  /** Another computer has requested the name, which shortens the holder's heartbeat timeout. */
   readonly contested?: NodeNameHolder & { readonly at: number };
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
-import type { Files } from '../../actors/node/ports/machine.ts';
+import type { Files } from '../../actors/node/ports/computer.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { MemoryCgroups } from '../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
-import type { CgroupLimits } from '../../actors/node/ports/machine.ts';
+import type { CgroupLimits } from '../../actors/node/ports/computer.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 const GROUP = `/troupe-spec-${process.pid}`;

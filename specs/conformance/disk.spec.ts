@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { memoryDisk } from '../../actors/node/drivers/disk/memory.ts';
 import { realDisk } from '../../actors/node/drivers/disk/real.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import type { DiskUsage } from '../../actors/node/ports/machine.ts';
+import type { DiskUsage } from '../../actors/node/ports/computer.ts';
 import { selectSides } from '../support/sides.ts';
 
 const MIB = 1024 ** 2;

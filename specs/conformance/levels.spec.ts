@@ -1,14 +1,14 @@
-// Conformance spec for the real and in-memory MachineLevels adapters.
+// Conformance spec for the real and in-memory ComputerLevels adapters.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MemoryLevels } from '../../actors/node/drivers/pressure/memory.ts';
 import { realLevels } from '../../actors/node/drivers/pressure/real.ts';
-import type { Level, MachineLevels } from '../../actors/node/ports/machine.ts';
+import type { ComputerLevels, Level } from '../../actors/node/ports/computer.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {
-  readonly levels: MachineLevels;
+  readonly levels: ComputerLevels;
   /** Uses up an inode and some bytes of the node's file system. */
   write(): Promise<void>;
   close(): Promise<void>;

@@ -10,7 +10,7 @@ import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { detachLoopDevicesBelow } from '../../actors/node/drivers/storage/real-images.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/ports/storage.ts';
+import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import type { VolumeSource } from '../../schemas/protocols/volume.ts';
@@ -86,7 +86,7 @@ const sides: Record<string, () => Promise<Side>> = {
   },
 };
 
-const volumeOf = (name: string, source: VolumeSource, more: Partial<MachineVolume> = {}): MachineVolume => ({
+const volumeOf = (name: string, source: VolumeSource, more: Partial<NodeVolume> = {}): NodeVolume => ({
   name,
   source,
   isBlock: false,
@@ -112,7 +112,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     ...more,
   });
 
-  async function provision(provisioner: string, more: object = {}): Promise<MachineVolume> {
+  async function provision(provisioner: string, more: object = {}): Promise<NodeVolume> {
     const result = await side.storage.provision(request(provisioner, more));
     if (!result.done) throw new Error('a built-in provisioner answers when it is done');
     expect(result).toMatchObject({ capacityBytes: 8 * MIB, isOnNode: true });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { mount, mountsBelow, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import { LOCAL_PATH, LOOP, type MachineVolume } from '../../actors/node/ports/storage.ts';
+import { LOCAL_PATH, LOOP, type NodeVolume } from '../../actors/node/ports/storage.ts';
 import { storageParts } from '../support/storage-process.ts';
 
 // Under emulation, each program takes about 0.1 s.
@@ -48,7 +48,7 @@ async function open(directory: string): Promise<Parts> {
 /** Stages and publishes the volume while `work` runs. */
 async function withVolume(
   { machine, volumes }: Parts,
-  volume: MachineVolume,
+  volume: NodeVolume,
   work: (path: string) => Promise<void>,
 ): Promise<void> {
   const path = 'claims/a/data';
@@ -87,7 +87,7 @@ describe('NFS volumes', () => {
   });
 
   test('shares files between pods on different nodes', async () => {
-    const shared: MachineVolume = {
+    const shared: NodeVolume = {
       name: 'shared',
       source: { nfs: { server: '127.0.0.1', path: '/' } },
       isBlock: false,
@@ -108,7 +108,7 @@ describe('NFS volumes', () => {
   });
 });
 
-async function provision({ machine }: Parts, provisioner: string, sizeBytes: number): Promise<MachineVolume> {
+async function provision({ machine }: Parts, provisioner: string, sizeBytes: number): Promise<NodeVolume> {
   const accessModes = ['ReadWriteOnce'];
   const request = { name: 'pvc-1', provisioner, parameters: {}, sizeBytes, accessModes };
   const result = await machine.provision({ ...request, volumeMode: 'Filesystem' });

@@ -9,7 +9,7 @@ import { type Client, clientOf } from '../../client/index.ts';
 import { saveContext } from '../../daemon/context.ts';
 import { type NatsCluster, type NatsServer, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import {
-  createSimulatedMachine,
+  createSimulatedComputer,
   type SimulatedNode,
   simulatedDrivers,
 } from '../../library/simulated-node.ts';
@@ -102,7 +102,7 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
     for (let index = 1; index <= (options.nodes ?? 2); index += 1) {
       const node = `n${index}`;
       const options = { world: await connect(node), cluster, node, shards: SHARDS };
-      const machine = createSimulatedMachine(options);
+      const machine = createSimulatedComputer(options);
       // A host that is killed after a forced deletion sends no stop request. The node's next report removes the pod.
       const limits = { confirmMs: 10_000 };
       const drivers = simulatedDrivers({ ...options, machine });

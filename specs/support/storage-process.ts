@@ -10,8 +10,8 @@ import { Attachments } from '../../actors/node/agent/storage/attachments.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import type { Files } from '../../actors/node/ports/machine.ts';
-import type { MachineVolume } from '../../actors/node/ports/storage.ts';
+import type { Files } from '../../actors/node/ports/computer.ts';
+import type { NodeVolume } from '../../actors/node/ports/storage.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const PROGRAMS = ['mkfs.ext4', 'fallocate', 'losetup', 'e2fsck', 'mount', 'umount'];
@@ -39,7 +39,7 @@ export async function storageParts(root: string, onStep: (step: string) => void 
     trace,
     limits: AGENT_LIMITS,
     signal: new AbortController().signal,
-    machine,
+    driver: machine,
     files: loggingFiles,
     client: {
       sendEvent: (_id, event) => after((event as { type: string }).type, Promise.resolve({ granted: true })),
@@ -52,7 +52,7 @@ export async function storageParts(root: string, onStep: (step: string) => void 
 export async function provisionTestVolume(
   { machine }: Awaited<ReturnType<typeof storageParts>>,
   provisioner: string,
-): Promise<MachineVolume> {
+): Promise<NodeVolume> {
   const accessModes = ['ReadWriteOnce'];
   const request = { name: NAME, provisioner, parameters: {}, sizeBytes: 2 ** 20, accessModes };
   const answer = await machine.provision({ ...request, volumeMode: 'Filesystem' });
@@ -60,7 +60,7 @@ export async function provisionTestVolume(
   return { name: NAME, source, isBlock: false, mountOptions: [], accessModes };
 }
 
-export const attachment = (uid: string, volume: MachineVolume) => ({
+export const attachment = (uid: string, volume: NodeVolume) => ({
   pod: { uid, namespace: 'default', name: uid },
   volume,
   path: `claims/${uid}/data`,

@@ -10,7 +10,7 @@ import { processPolling } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import type { MachineVolume, Storage } from '../../actors/node/ports/storage.ts';
+import type { NodeVolume, Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { poll } from '../../messaging/retry.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
@@ -70,7 +70,7 @@ const provisionRequest = (name: string, more: object = {}) => ({
   ...more,
 });
 
-async function provisionVolume(name: string, more: object = {}): Promise<MachineVolume> {
+async function provisionVolume(name: string, more: object = {}): Promise<NodeVolume> {
   const answer = await storage.provision(provisionRequest(name, more));
   expect(answer).toMatchObject({ done: true, capacityBytes: 8 * MIB, topology: [storage.topology] });
   const source = answer.done ? answer.source : {};
@@ -78,7 +78,7 @@ async function provisionVolume(name: string, more: object = {}): Promise<Machine
   return { name, source, isBlock, mountOptions: [], accessModes: ['ReadWriteOnce'] };
 }
 
-async function withPublished(volume: MachineVolume, work: (path: string) => Promise<void>): Promise<void> {
+async function withPublished(volume: NodeVolume, work: (path: string) => Promise<void>): Promise<void> {
   const path = 'claims/a/data';
   await storage.stage(volume);
   await storage.publish(volume, path, { isReadOnly: false });
@@ -198,7 +198,7 @@ test('detaches a volume from a lost node before attaching it here or deleting it
 
 test('an inline ephemeral volume exists only as long as its pod', async () => {
   const volumeAttributes = { 'csi.storage.k8s.io/ephemeral': 'true', size: '8Mi' };
-  const inlineVolume: MachineVolume = {
+  const inlineVolume: NodeVolume = {
     name: 'uid-web-scratch',
     source: { csi: { driver: DRIVER, volumeHandle: 'uid-web-scratch', volumeAttributes } },
     isBlock: false,

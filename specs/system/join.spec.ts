@@ -2,7 +2,7 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { TokenSpec } from '../../actors/cluster/joining/token.ts';
-import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { errorText } from '../../cli/errors.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { joinCluster } from '../../daemon/join/join.ts';
@@ -31,7 +31,7 @@ const secrets: string[] = [];
 
 beforeAll(async () => {
   machines = await mkdtemp('/tmp/troupe-join-');
-  const { address } = await readMachineInfo();
+  const { address } = await readComputerInfo();
   cluster = await startRealCluster({ runtime: 'simulated', flags: ['--listen', address] });
 }, 120_000);
 

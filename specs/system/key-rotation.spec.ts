@@ -2,7 +2,7 @@
 // that holds the keys, and a joined node. Two clients write throughout. Containers are simulated.
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
 import { splitCertificates } from '../../daemon/nats-server/pem.ts';
@@ -51,7 +51,7 @@ async function join(role: string, name: string, flags: string, joinFlags: string
 
 beforeAll(async () => {
   scratch = mkdtempSync('/tmp/troupe-keys-');
-  const flags = ['--listen', (await readMachineInfo()).address, '--encryption-key-file', keyFile('old.key')];
+  const flags = ['--listen', (await readComputerInfo()).address, '--encryption-key-file', keyFile('old.key')];
   cluster = await startRealCluster({
     runtime: 'simulated',
     flags: [...flags, ...WAIT],

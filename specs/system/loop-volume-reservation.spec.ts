@@ -7,7 +7,7 @@ import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
-import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/ports/storage.ts';
+import { LOCAL_PATH, LOOP, type NodeVolume, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
@@ -44,7 +44,7 @@ async function succeed(program: string, ...args: readonly string[]): Promise<voi
   expect(await runProgram(program, args)).toMatchObject({ exitCode: 0 });
 }
 
-async function provisionVolume(name: string, more: Partial<MachineVolume> = {}): Promise<MachineVolume> {
+async function provisionVolume(name: string, more: Partial<NodeVolume> = {}): Promise<NodeVolume> {
   const accessModes = ['ReadWriteOnce'];
   const volumeMode = more.isBlock ? ('Block' as const) : ('Filesystem' as const);
   const request = { name, provisioner: LOOP, parameters: {}, sizeBytes: 64 * MIB, accessModes, volumeMode };
@@ -53,7 +53,7 @@ async function provisionVolume(name: string, more: Partial<MachineVolume> = {}):
   return { name, source, isBlock: false, mountOptions: [], accessModes, ...more };
 }
 
-async function withPublished(volume: MachineVolume, work: (path: string) => Promise<void>): Promise<void> {
+async function withPublished(volume: NodeVolume, work: (path: string) => Promise<void>): Promise<void> {
   await storage.stage(volume);
   await storage.publish(volume, TARGET_PATH, { isReadOnly: false });
   await work(volumes.absolute(TARGET_PATH));

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hostKinds } from 'troupe';
 import { parse } from 'yaml';
-import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { freePort } from '../../daemon/nats-server/process.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { Order } from '../../examples/kinds/order.ts';
@@ -40,7 +40,7 @@ beforeAll(async () => {
     OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment.name=spec',
     OTEL_BSP_SCHEDULE_DELAY: '100',
   };
-  const flags = ['--listen', (await readMachineInfo()).address];
+  const flags = ['--listen', (await readComputerInfo()).address];
   cluster = await startRealCluster({ runtime: 'containerd', flags, env });
   for (const [role, name] of Object.entries(JOINED)) {
     const created = await cluster.troupe(

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
 import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { connectNats, type NatsWorld, pushAccountClaims } from '../../messaging/nats/index.ts';
@@ -33,7 +33,7 @@ const open: NatsWorld[] = [];
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-cluster-trust-'));
-  const { address } = await readMachineInfo();
+  const { address } = await readComputerInfo();
   cluster = await startNatsCluster({
     directory,
     host: address,

@@ -9,7 +9,7 @@ import { type RunningHost, startHost } from '../../actors/host.ts';
 import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';
 import { batchedEventSink } from '../../actors/node/agent/api/event-batches.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
-import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { EventRecorder } from '../../actors/resources/index.ts';
 import { natsChecks } from '../../cli/doctor/nats-checks.ts';
 import { clientOf } from '../../client/index.ts';
@@ -362,7 +362,7 @@ test('a server upgrades from password to JWT authentication without losing data'
 }, 30_000);
 
 test("a non-loopback address requires TLS with the cluster's CA, and the certificate is renewed", async () => {
-  const { address } = await readMachineInfo();
+  const { address } = await readComputerInfo();
   let aheadMs = -70 * 86_400_000;
   const remote = await startTrustedServer(address, { ...clock, now: () => clock.now() + aheadMs });
   try {

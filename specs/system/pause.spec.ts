@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { machineArchitecture } from '../../lab/registry/image.ts';
+import { computerArchitecture } from '../../lab/registry/image.ts';
 import { pauseProgram } from '../../lab/registry/pause.ts';
 
 /** SIGCHLD in the mask of ignored signals that /proc/PID/status shows. */
@@ -15,7 +15,7 @@ let program: string;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'troupe-pause-'));
   program = join(directory, 'pause');
-  await writeFile(program, pauseProgram(machineArchitecture()), { mode: 0o700 });
+  await writeFile(program, pauseProgram(computerArchitecture()), { mode: 0o700 });
 });
 
 afterEach(async () => {

@@ -2,7 +2,7 @@
 // and the CLI.
 import { get } from 'node:http';
 import { hostname } from 'node:os';
-import { readMachineInfo } from '../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const WITHIN = { withinMs: 30_000 };
@@ -69,7 +69,7 @@ test("a hostNetwork pod uses the host's IP, hostname and ports", async () => {
   const command = ['sh', '-c', `hostname; ${SERVE} 18080`];
   await cluster.client.create(busybox('onhost', command, { hostNetwork: true }));
   const { status } = await running('onhost');
-  const { address } = await readMachineInfo();
+  const { address } = await readComputerInfo();
   expect(status).toMatchObject({ podIP: address, hostIP: address });
   expect(await logOf('onhost', 'main', /\n/)).toBe(`${hostname()}\n`);
   expect(await until('the page comes', () => fetchPage(address, 18_080).catch(() => undefined))).toBe(
@@ -86,7 +86,7 @@ test('a hostPort routes to the pod, and a second pod with the same hostPort is U
   };
   await cluster.client.create(podWithHostPort('port-a'));
   await running('port-a');
-  const { address } = await readMachineInfo();
+  const { address } = await readComputerInfo();
   expect(await until('the page comes', () => fetchPage(address, 18_081).catch(() => undefined))).toBe(
     'page\n',
   );

@@ -3,7 +3,7 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import type { View } from '../../runtime/index.ts';
 
-/** The node's epoch, which increases each time a machine registers with its name. Undefined if none has. */
+/** The node's epoch, which increases each time a computer registers with its name. Undefined if none has. */
 export function nodeEpoch(view: View, node: string): number | undefined {
   const key = keyOf({ plural: 'nodes', namespace: '', name: node });
   const { epoch } = (view.get(key)?.record.actor.context ?? {}) as { epoch?: unknown };

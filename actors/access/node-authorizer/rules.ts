@@ -84,7 +84,7 @@ async function authorizeRequest(
   node: string,
   request: Parameters<NodeRules['authorizeRequest']>[1],
 ): Promise<void> {
-  // A machine that has no epoch yet may use the API, but may not send events to actors.
+  // A computer that has no epoch yet may use the API, but may not send events to actors.
   if (request.epoch !== undefined) checkEpoch(view, node, request.epoch);
   switch (request.plural) {
     case 'nodes':
@@ -146,7 +146,7 @@ function isDriverSecret(view: View, claims: readonly string[], { namespace, name
   });
 }
 
-/** Of two machines with the same node name, only the one with the latest epoch is accepted. */
+/** Of two computers with the same node name, only the one with the latest epoch is accepted. */
 function checkEpoch(view: View, node: string, epoch = 0): void {
   const newest = nodeEpoch(view, node);
   if (newest === undefined || epoch >= newest) return;

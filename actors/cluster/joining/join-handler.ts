@@ -121,7 +121,7 @@ export class JoinHandler {
     );
     const node =
       role === 'node' ? await readPlainRecord(bucket, { plural: 'nodes', namespace: '', name }) : undefined;
-    // A machine whose credential was revoked has lost the node name, even if its last heartbeat is recent.
+    // A computer whose credential was revoked has lost the node name, even if its last heartbeat is recent.
     // A key holder may have replaced its credential instead.
     const revoked = previous ? [] : revocationsOf((await readPlainRecord(bucket, revokedKey))?.record);
     const isRevoked = revoked.some((one) => one.role === role && one.name === name && one.until !== NEVER);
@@ -133,8 +133,8 @@ export class JoinHandler {
         'sealTo: a signing host must provide a public key to encrypt the signing key for',
       );
     }
-    // Another machine used this name. Its disk may hold a valid credential, which would give access to the new
-    // machine's pods.
+    // Another computer used this name. Its disk may hold a valid credential, which would give access to the new
+    // computer's pods.
     const isOtherMachine =
       previous !== undefined && previous.publicKey !== publicKey && previous.expiresAt > clock.now();
     if (isOtherMachine) await applyRevocation(this.options, previous);

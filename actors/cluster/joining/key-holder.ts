@@ -1,5 +1,5 @@
-// Key holder records. Each host that has the cluster's keys keeps one, with the credentials that its machine has issued
-// to itself. They have no member record and never expire, so this is how they are found and revoked.
+// Key holder records. Each host that has the cluster's keys keeps one, with the credentials that its computer has
+// issued to itself. They have no member record and never expire, so this is how they are found and revoked.
 import { decodeReply, encode } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
@@ -54,13 +54,13 @@ export interface SelfIssuedSelector {
   readonly role: string;
   readonly name: string;
   /**
-   * Revokes only these public keys, and lets their machines issue new credentials. A retry therefore leaves the new
+   * Revokes only these public keys, and lets their computers issue new credentials. A retry therefore leaves the new
    * ones valid.
    */
   readonly replace?: readonly string[];
 }
 
-/** A host's name also selects the system and administrator credentials of its machine. */
+/** A host's name also selects the system and administrator credentials of its computer. */
 export function selectSelfIssued(
   { host, credentials }: KeyHolderSpec,
   { role, name, replace }: SelfIssuedSelector,
@@ -87,7 +87,7 @@ export async function revokeSelfIssued(
     const selected = selectSelfIssued(holder, selector);
     if (selected.length === 0) return;
     for (const { publicKey, issuedAt } of selected) {
-      // A machine signs its keys again at each start. One that was offline needs that for the administrator's key.
+      // A computer signs its keys again at each start. One that was offline needs that for the administrator's key.
       const credentialMs = role === 'admin' ? NEVER - issuedAt : 0;
       const revoked = { role, name, publicKey, expiresAt: NEVER, credentialMs };
       await updatePlainRecord(bucket, revokedKey, (before) => withRevoked(before, revoked, clock.now()));

@@ -1,5 +1,5 @@
-// Member records. Each binds the name of a joined machine to the public key that its credentials are signed for, which
-// reserves the name for that machine. Pure.
+// Member records. Each binds the name of a joined computer to the public key that its credentials are signed for, which
+// reserves the name for that computer. Pure.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
@@ -111,7 +111,7 @@ export function readTokenRequest(value: unknown): TokenRequest {
 const NODE_STARTUP_MS = 60_000;
 
 /**
- * Throws ALREADY_EXISTS unless the name is unused, belongs to the same key, or belongs to a machine that is no longer
+ * Throws ALREADY_EXISTS unless the name is unused, belongs to the same key, or belongs to a computer that is no longer
  * alive. `node` is the Node with that name, if one exists.
  */
 export function checkMemberNameFree(

@@ -23,7 +23,7 @@ export interface CertificateRevocation {
   readonly upTo: number;
 }
 
-/** The credential of a machine or a user. */
+/** The credential of a computer or a user. */
 export type Revocable = Omit<MemberSpec, 'role'> & { readonly role: string };
 
 declare module '../../../schemas/kind-types.ts' {

@@ -14,7 +14,7 @@ export type TokenSpec = {
   readonly role: JoinRole | 'member';
   /** Epoch milliseconds. */
   readonly expiresAt: number;
-  /** Number of machines that may join with the token. */
+  /** Number of computers that may join with the token. */
   readonly uses: number;
   /** Lifetime of the credentials issued for the token. Members renew them before they expire. */
   readonly credentialMs: number;
@@ -75,7 +75,7 @@ export function withMemberUse(
 
 /**
  * Throws UNAUTHORIZED, with the reason, unless the token permits a join in this role. `isRetry` marks a retry by a
- * machine whose use has already been counted.
+ * computer whose use has already been counted.
  */
 export function checkToken(token: Token | undefined, role: string, now: number, isRetry = false): Token {
   const refuse = (why: string) => new TroupeError('UNAUTHORIZED', `the token ${why}: ask for a new one`);

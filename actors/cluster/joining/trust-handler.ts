@@ -1,5 +1,5 @@
 // Handles administrators' requests to sign tokens and revoke credentials. It runs on every signing host, so it works
-// from any machine while one such host is up. NATS permissions deny these subjects to nodes and tokens.
+// from any computer while one such host is up. NATS permissions deny these subjects to nodes and tokens.
 import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseTrust } from '../../../messaging/subjects.ts';

@@ -1,12 +1,12 @@
-// The options of an agent: its ports to the machine and the cluster, the machine's capacity, and limits. Each optional
-// field documents its default.
+// The options of an agent: its ports to the computer and the cluster, the computer's capacity, and limits. Each
+// optional field documents its default.
 import type { World } from '../../../messaging/ports.ts';
 import type { AnnouncedAddresses } from '../drivers/network/announced-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
+import type { Cgroups, ComputerLevels, DiskUsage, Files } from '../ports/computer.ts';
 import type { DnsSockets } from '../ports/dns-sockets.ts';
 import type { Firewall } from '../ports/firewall.ts';
 import type { HealthServers } from '../ports/health-check.ts';
-import type { Cgroups, DiskUsage, Files, MachineLevels } from '../ports/machine.ts';
 import type { PendingConnections } from '../ports/pending-connections.ts';
 import type { PodRequests } from '../ports/pod-requests.ts';
 import type { Prober } from '../ports/prober.ts';
@@ -19,11 +19,11 @@ import type { Threshold } from './eviction/thresholds.ts';
 import type { ImageThresholds } from './images/thresholds.ts';
 import type { AgentLimits } from './limits.ts';
 import type { Resolver } from './pod/dns.ts';
-import type { MachineIdentity } from './registration/membership.ts';
+import type { ComputerIdentity } from './registration/membership.ts';
 import type { NodeAddress, NodeInfo } from './registration/registration.ts';
 import type { NodeCapacity } from './resources/reservations.ts';
 import type { ReservedResources } from './resources/reserved.ts';
-import type { MachineUse } from './resources/usage.ts';
+import type { ComputerUse } from './resources/usage.ts';
 import type { RecordEvent } from './scope.ts';
 
 export interface AgentOptions extends DeprecatedAgentOptions {
@@ -43,8 +43,8 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   /** Disk usage thresholds for image garbage collection. Default: kubelet's 85 and 80 percent. */
   readonly imageThresholds?: ImageThresholds;
   readonly capacity: NodeCapacity;
-  /** Measures the machine's available resources. Default: the node is never under pressure. */
-  readonly levels?: MachineLevels;
+  /** Measures the computer's available resources. Default: the node is never under pressure. */
+  readonly levels?: ComputerLevels;
   /** Hard eviction thresholds. Default: kubelet's evictionHard. */
   readonly evictionHard?: readonly Threshold[];
   /** Resources reserved for processes other than pods. Default: none. */
@@ -55,10 +55,10 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly shards: number;
   readonly labels?: Readonly<Record<string, string>>;
   readonly info?: Partial<NodeInfo>;
-  /** Distinguishes this machine from another with the same node name. */
-  readonly identity?: MachineIdentity;
+  /** Distinguishes this computer from another with the same node name. */
+  readonly identity?: ComputerIdentity;
   readonly limits?: Partial<AgentLimits> & DeprecatedAgentLimits;
-  /** CIDRs that this machine already routes, which the pod CIDR must avoid. */
+  /** CIDRs that this computer already routes, which the pod CIDR must avoid. */
   readonly avoidCidrs?: readonly string[];
   /** Prepares the pod network; awaited before pods are accepted, called again at each start. */
   readonly onPodCIDR?: (cidr: string) => Promise<void> | void;
@@ -84,9 +84,9 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly cgroupRoot?: string;
   /** Enforces pod-level limits and removes leftover cgroups. Default: limits are recorded but not enforced. */
   readonly cgroups?: Cgroups;
-  /** Measures the usage of the whole machine. Default: the sum of its containers. */
-  readonly machineUse?: () => Promise<MachineUse | undefined>;
-  /** Serves cluster DNS to pods. If absent, pods use the machine's resolver. */
+  /** Measures the usage of the whole computer. Default: the sum of its containers. */
+  readonly machineUse?: () => Promise<ComputerUse | undefined>;
+  /** Serves cluster DNS to pods. If absent, pods use the computer's resolver. */
   readonly names?: DnsSockets;
   /** DNS resolver settings for pods. Default: only the agent's DNS server. */
   readonly resolver?: Partial<Resolver>;

@@ -110,7 +110,7 @@ class RunningAgent implements Agent {
       hostIP: addresses.find(({ type }) => type === 'InternalIP')?.address ?? '',
       runtime: new RuntimeLink({ runtime: this.telemetry.traced(runtime), clock, limits, signal, onFailure }),
       volumes: options.volumes,
-      storage: new Attachments({ ...own, machine: options.storage, client }),
+      storage: new Attachments({ ...own, driver: options.storage, client }),
       references: this.references,
       requestToken: options.mountsTokens ? client.requestToken : undefined,
       services: this.services,
@@ -266,7 +266,7 @@ class RunningAgent implements Agent {
   }
 
   /**
-   * Subscribes to the node's requests while this machine holds the node name, and unsubscribes otherwise. With `isNew`
+   * Subscribes to the node's requests while this computer holds the node name, and unsubscribes otherwise. With `isNew`
    * (a new registration), also sends a heartbeat and checks for orphans immediately.
    */
   private onMembershipChange(isNew: boolean): void {

@@ -66,7 +66,7 @@ export interface AgentLimits {
   readonly runtimeRetryMaxMs: number;
   /** Interval for relisting the runtime's containers, in case an event was missed. */
   readonly relistMs: number;
-  /** Maximum processes and threads per pod. If undefined, only the machine's limit applies. */
+  /** Maximum processes and threads per pod. If undefined, only the computer's limit applies. */
   readonly podProcesses: number | undefined;
   /** How long `ErrImagePull` or `RunContainerError` stays in the status before the back-off reason replaces it. */
   readonly errorDisplayMs: number;

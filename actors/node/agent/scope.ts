@@ -7,7 +7,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { TokenRequest, TokenRequestSpec } from '../../../schemas/service-account.ts';
 import { Stepper } from '../../machines/index.ts';
 import type { EventDetails, InvolvedObject } from '../../resources/index.ts';
-import type { Cgroups, Files } from '../ports/machine.ts';
+import type { Cgroups, Files } from '../ports/computer.ts';
 import type { Prober } from '../ports/prober.ts';
 import type { References } from '../ports/references.ts';
 import type { ServiceView } from '../ports/services.ts';

@@ -7,7 +7,7 @@ import { LogRotationTracker, LogRotator } from './logs/log-rotation.ts';
 import { LogStreams } from './logs/logs.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { EphemeralStorageMonitor } from './resources/ephemeral-storage.ts';
-import { type MachineUse, UsageSampler } from './resources/usage.ts';
+import { type ComputerUse, UsageSampler } from './resources/usage.ts';
 import type { NodeScope } from './scope.ts';
 import { StorageRequestHandler } from './storage/request-handler.ts';
 import { StreamAcceptor } from './streams/acceptor.ts';
@@ -24,8 +24,8 @@ export interface SubsystemOptions {
   readonly podWorkers: PodWorkers;
   readonly bus: Bus;
   readonly random: Random;
-  readonly machineUse: (() => Promise<MachineUse | undefined>) | undefined;
-  /** Undefined if the machine's available resources are not measured. */
+  readonly machineUse: (() => Promise<ComputerUse | undefined>) | undefined;
+  /** Undefined if the computer's available resources are not measured. */
   readonly pressure: Omit<PressureOptions, 'node' | 'podWorkers'> | undefined;
 }
 

@@ -9,11 +9,11 @@ export interface FirewallRules {
 
 export interface Firewall {
   /**
-   * Replaces all rules atomically. Resolves to the reason why this machine cannot enforce all of them, if there is
+   * Replaces all rules atomically. Resolves to the reason why this computer cannot enforce all of them, if there is
    * one. Errors: `SETUP`; the previous rules then stay.
    */
   apply(rules: FirewallRules): Promise<string | undefined>;
-  /** False when the rules have to be applied again, because another program changed them or the machine. */
+  /** False when the rules have to be applied again, because another program changed them or the computer. */
   isIntact(): Promise<boolean>;
 }
 

@@ -8,7 +8,7 @@ export interface HealthResponse {
 }
 
 export interface HealthServers {
-  /** Answers every request to this port on all addresses of the machine. Rejects with SETUP if the port is in use. */
+  /** Answers every request to this port on all addresses of the computer. Rejects with SETUP if the port is in use. */
   open(port: number, answer: () => HealthResponse): Promise<HealthServer>;
 }
 

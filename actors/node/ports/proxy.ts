@@ -1,5 +1,5 @@
-// The Service routes of one node, and the port that installs them on the machine. Their addresses and names are already
-// validated and safe to use in packet filter rules.
+// The Service routes of one node, and the port that installs them on the computer. Their addresses and names are
+// already validated and safe to use in packet filter rules.
 
 /** The address and port of one endpoint, usually a pod. */
 export interface Target {

@@ -151,7 +151,7 @@ export interface ContainerSecurity {
   /** Default: RuntimeDefault, or Unconfined when privileged. */
   readonly seccomp?: SeccompProfile;
   readonly seLinux?: SELinuxLabel;
-  /** Default: RuntimeDefault if the machine has AppArmor. Without AppArmor, the runtime accepts only Unconfined. */
+  /** Default: RuntimeDefault if the computer has AppArmor. Without AppArmor, the runtime accepts only Unconfined. */
   readonly appArmor?: { readonly type: SeccompProfile['type']; readonly localhostProfile?: string };
 }
 

@@ -30,7 +30,7 @@ export const BUILT_IN_TOPOLOGY_KEYS = {
 export const TOKENS_ATTRIBUTE = 'csi.storage.k8s.io/serviceAccount.tokens';
 
 /** The fields of a PersistentVolume that a node needs. */
-export interface MachineVolume {
+export interface NodeVolume {
   readonly name: string;
   readonly source: VolumeSource;
   /** Pods get the raw block device instead of a file system. */
@@ -62,7 +62,7 @@ export interface VolumeUse {
 
 /**
  * All operations are idempotent. `path` is a path of the `Volumes` port, where containers find the directory or device.
- * Errors: VolumeProblem, with a message for users. Any other error is a failure of the machine.
+ * Errors: VolumeProblem, with a message for users. Any other error is a failure of the computer.
  */
 export interface Storage {
   /** The provisioners that are currently available, in a stable order. */
@@ -75,7 +75,7 @@ export interface Storage {
   readonly topologyKeys: Readonly<Record<string, readonly string[]>>;
   /** `max_volumes_per_node` of each CSI driver that reports one. */
   readonly volumeLimits?: Readonly<Record<string, number>>;
-  /** The registered CSI drivers. Absent on a machine that cannot run any. */
+  /** The registered CSI drivers. Absent on a computer that cannot run any. */
   readonly csiDrivers?: readonly CsiNodeDriver[];
   /** Calls `changed` when one of the properties above changes. Returns a function that unsubscribes. */
   follow(changed: () => void): () => void;
@@ -93,21 +93,21 @@ export interface Storage {
   snapshot(request: TakeSnapshot): Promise<SnapshotAnswer>;
   unsnapshot(request: RemoveSnapshot): Promise<void>;
   /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
-  nameFor(volume: MachineVolume): string | undefined;
+  nameFor(volume: NodeVolume): string | undefined;
   /** True if the volume must be attached through a VolumeAttachment. Default: false. */
-  needsAttacher?(volume: MachineVolume): boolean;
+  needsAttacher?(volume: NodeVolume): boolean;
   /** Force-detaches the volume from lost nodes, which cannot release it themselves. */
-  takeFrom(lostMachines: readonly string[], volume: MachineVolume): Promise<void>;
+  takeFrom(lostMachines: readonly string[], volume: NodeVolume): Promise<void>;
   /** Prepares the volume on the node, once for all its pods. */
-  stage(volume: MachineVolume): Promise<void>;
+  stage(volume: NodeVolume): Promise<void>;
   /** Makes a staged volume available to a pod. */
-  publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void>;
+  publish(volume: NodeVolume, path: string, use: VolumeUse): Promise<void>;
   /** False if a container would get a directory on the node's disk at this path instead of a volume. */
   isPublished(path: string): Promise<boolean>;
   /** Returns the usage of the volume published at `path`, or undefined if it is unknown, as for a block device. */
-  usedBytes(volume: MachineVolume, path: string): Promise<number | undefined>;
-  unpublish(volume: MachineVolume, path: string): Promise<void>;
+  usedBytes(volume: NodeVolume, path: string): Promise<number | undefined>;
+  unpublish(volume: NodeVolume, path: string): Promise<void>;
   /** Releases the volume from the node after the last pod. Never deletes its data. */
-  unstage(volume: MachineVolume): Promise<void>;
+  unstage(volume: NodeVolume): Promise<void>;
   close(): void;
 }

@@ -30,13 +30,13 @@ export type HostPathType =
   | 'CharDevice'
   | 'BlockDevice';
 
-/** A directory of the machine to mount at `name` inside another mount. */
+/** A directory of the computer to mount at `name` inside another mount. */
 export interface HostMount {
   readonly name: string;
   readonly source: string;
 }
 
-/** A volume setup failure, with a message for users. Any other error is a failure of the machine. */
+/** A volume setup failure, with a message for users. Any other error is a failure of the computer. */
 export class VolumeProblem extends Error {
   override readonly name = 'VolumeProblem';
 }

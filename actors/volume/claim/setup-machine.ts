@@ -163,7 +163,7 @@ export const claimSetup = setup({
     isFirstHandover: ({ context: { order, repeats, passedOnAt }, event }) =>
       eventOf(event, 'claim.passedOn').from === order?.node && passedOnAt !== repeats,
     isCurrentHandover: ({ context, event }) => eventOf(event, 'claim.passedOn').from === context.order?.node,
-    /** Waits, because the agent of a running machine recreates its deleted Node once its pods have terminated. */
+    /** Waits, because the agent of a running computer recreates its deleted Node once its pods have terminated. */
     hasNodeTimedOut: ({ context: { order, missing, repeats }, event }) =>
       eventOf(event, 'claim.unmade').node === order?.node &&
       missing?.repeats === repeats - 1 &&

@@ -10,11 +10,11 @@ export interface Attachment {
   readonly isReadOnly: boolean;
   /** Time of the attachment, in epoch milliseconds. */
   readonly since?: number;
-  /** The Node was deleted before it detached the volume, so the machine may still be writing. */
+  /** The Node was deleted before it detached the volume, so the computer may still be writing. */
   readonly isLost?: boolean;
-  /** The attachment was lost because another machine took over the node's name. */
+  /** The attachment was lost because another computer took over the node's name. */
   readonly isReplaced?: boolean;
-  /** The CSI node ID of the machine, if the volume's driver attaches volumes. */
+  /** The CSI node ID of the computer, if the volume's driver attaches volumes. */
   readonly machine?: string;
   /** The node needs a VolumeAttachment. */
   readonly needsAttacher?: boolean;

@@ -57,13 +57,13 @@ export const VolumeExpanded = t.intersection(
   'VolumeExpanded',
 );
 
-/** These Nodes were deleted. Their machines may still be running and writing until they detach the volume. */
+/** These Nodes were deleted. Their computers may still be running and writing until they detach the volume. */
 export const VolumeNodesDeleted = t.type(
   { type: t.literal('volume.nodesDeleted'), nodes: t.array(t.string) },
   'VolumeNodesDeleted',
 );
 
-/** Another machine took over this Node's name. The previous machine may still be writing. */
+/** Another computer took over this Node's name. The previous computer may still be writing. */
 export const VolumeNodeReplaced = t.type(
   {
     type: t.literal('volume.nodeReplaced'),

@@ -4,7 +4,7 @@
 // Events: `volume.claim` requests a binding. `volume.look` verifies the claim in the store, with the result
 // `volume.kept` (it exists), `volume.unwanted` (it never used this volume) or `volume.released`. `volume.stuck` reports
 // a failed deletion, which the delay `again` retries. `volume.nodesGone` reports nodes that are out of service, and
-// `volume.nodesBack` recreated ones. In `volume.attach`, `takenFrom` lists the lost machines from which the driver has
+// `volume.nodesBack` recreated ones. In `volume.attach`, `takenFrom` lists the lost nodes from which the driver has
 // detached the volume.
 
 import { assign, enqueueActions, setup } from 'xstate';
@@ -37,7 +37,7 @@ import { expandedTo, PROVISIONED_BY, volumeSpecOf, withClaimRef, withoutClaimRef
 export interface VolumeContext extends AttacherContext {
   /** An external provisioner deletes the backing storage. */
   readonly isDelegated?: boolean;
-  /** CSI node IDs of force-detached machines, on which the driver may still consider the volume attached. */
+  /** CSI node IDs of force-detached nodes, on which the driver may still consider the volume attached. */
   readonly lostMachines?: readonly string[];
   /** Consecutive failed attempts to delete the backing storage. */
   readonly attempts: number;
@@ -64,7 +64,7 @@ export function volumeBindRefusal(
 
 const isProvisioned = ({ metadata }: KubeObject) => metadata.annotations?.[PROVISIONED_BY] !== undefined;
 
-/** Removes the selected attachments. A machine that still has the volume for another pod does not count as lost. */
+/** Removes the selected attachments. A node that still has the volume for another pod does not count as lost. */
 function forceDetach(context: VolumeContext, isSelected: (one: Attachment) => boolean) {
   const attachments = withoutAttachments(context.attachments, (_pod, one) => isSelected(one));
   const machines = [...(context.lostMachines ?? []), ...csiNodeIdsOf(context.attachments)];

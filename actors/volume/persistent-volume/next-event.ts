@@ -46,7 +46,8 @@ function nextNodeEvent(
   if (outOfService.length > 0) return { type: 'volume.nodesGone', nodes: outOfService };
   const deleted = nodesWhere(({ node, isLost }) => !isLost && !table.node(node));
   if (deleted.length > 0) return { type: 'volume.nodesDeleted', nodes: deleted };
-  // Another machine may have taken over the Node. Only a pod that still exists there shows that it is the same machine.
+  // Another computer may have taken over the Node. Only a pod that still exists there shows that it is the same
+  // computer.
   const exists = (uid: string, node: string) =>
     table.node(node) !== undefined &&
     table.usersOf(claim).some((pod) => pod.uid === uid && pod.node === node);

@@ -1,6 +1,6 @@
 // The pure parts of the demo: the comparison of the machine before and after, and the formatting of messages.
 
-import { diffMachineState, parseRuleset } from '../../../cli/demo/machine-state.ts';
+import { diffComputerState, parseRuleset } from '../../../cli/demo/computer-state.ts';
 import { formatMessageLog, summarizeMessage } from '../../../cli/demo/message-log.ts';
 import { pageTitle } from '../../../cli/demo/page.ts';
 import { formatDemoFact } from '../../../cli/demo/steps.ts';
@@ -83,11 +83,11 @@ test('lists nftables rules by table and chain, without counters and empty chains
 
 test('reports resources that were added or removed', () => {
   const before = { link: ['lo', 'eth0'], mount: ['/'] };
-  expect(diffMachineState(before, { link: ['lo', 'cni0'], mount: ['/'] })).toEqual([
+  expect(diffComputerState(before, { link: ['lo', 'cni0'], mount: ['/'] })).toEqual([
     { resourceType: 'link', name: 'cni0', change: 'left' },
     { resourceType: 'link', name: 'eth0', change: 'gone' },
   ]);
-  expect(diffMachineState(before, before)).toEqual([]);
+  expect(diffComputerState(before, before)).toEqual([]);
 });
 
 test("formats a fact, and extracts a page's title", () => {

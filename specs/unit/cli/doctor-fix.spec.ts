@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { findProgram } from '../../../actors/node/drivers/runtime/processes.ts';
 import { installMissingPackages } from '../../../cli/doctor/fix.ts';
 import type { Io } from '../../../cli/io.ts';
-import type { MachineProbe } from '../../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 
 const APT_GET = 'env DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120';
 const install = (name: string) => `${APT_GET} install -y --no-install-recommends --no-remove ${name}`;
@@ -40,7 +40,7 @@ async function fix(machine: Machine) {
     mode: async () => 0o755,
     program: async (name: string) => (absent.includes(name) ? undefined : `/bin/${name}`),
     run: async () => ({ exitCode: 0, stdout: `LoadState=${unit}\n`, stderr: '' }),
-  } as unknown as MachineProbe;
+  } as unknown as ComputerProbe;
   let output = '';
   let shownFirst = '';
   const isTty = machine.answer !== undefined;
@@ -54,7 +54,7 @@ async function fix(machine: Machine) {
     signal: new AbortController().signal,
   } as unknown as Io;
   const ran: string[] = [];
-  const run: MachineProbe['run'] = async (program, args) => {
+  const run: ComputerProbe['run'] = async (program, args) => {
     shownFirst ||= output;
     ran.push([program, ...args].join(' '));
     return { exitCode: ran.at(-1) === machine.failing ? 100 : 0, stdout: '', stderr: 'E: no such package' };

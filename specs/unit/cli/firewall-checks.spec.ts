@@ -1,19 +1,19 @@
 // The firewall checks of `troupe doctor`, on output from nft 1.0.6 and iptables 1.8.9.
-import type { MachineProbe } from '../../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { firewallChecks } from '../../../daemon/checks/firewall-checks.ts';
 
 const PODS = '10.244.0.0/16';
 const OK_CHECKS = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];
 
 /** A fake machine with the output of each command line. Any other command is not installed. */
-function machine(outputs: Readonly<Record<string, string>>, legacyTables?: string): MachineProbe {
+function machine(outputs: Readonly<Record<string, string>>, legacyTables?: string): ComputerProbe {
   return {
     read: async (path: string) => (path === '/proc/net/ip_tables_names' ? legacyTables : undefined),
     run: async (program: string, args: readonly string[]) => {
       const stdout = outputs[[program, ...args].join(' ')];
       return { exitCode: stdout === undefined ? 127 : 0, stdout: stdout ?? '', stderr: '' };
     },
-  } as unknown as MachineProbe;
+  } as unknown as ComputerProbe;
 }
 
 const META =
@@ -39,7 +39,7 @@ const matchPrefix = (field: string, addr = '10.244.0.0', len = 16) =>
   `{"match": {"op": "==", "left": {"payload": {"protocol": "ip", "field": "${field}"}}, "right": {"prefix": {"addr": "${addr}", "len": ${len}}}}}`;
 
 /** A machine whose table `ip filter` has these rules and a drop policy on FORWARD. */
-function machineWithDropPolicy(...rules: string[]): MachineProbe {
+function machineWithDropPolicy(...rules: string[]): ComputerProbe {
   const chains = [
     baseChain('ip filter', 'FORWARD', 'forward', 'drop'),
     baseChain('ip filter', 'INPUT', 'input', 'accept'),

@@ -1,13 +1,13 @@
 import { labChecks } from '../../../cli/doctor/lab-checks.ts';
-import type { MachineProbe } from '../../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 
 /** A fake machine with the output of each `ip` command line. */
-function machine(outputs: Readonly<Record<string, string>>): MachineProbe {
+function machine(outputs: Readonly<Record<string, string>>): ComputerProbe {
   const run = async (program: string, args: readonly string[]) => {
     const stdout = outputs[[program, ...args].join(' ')];
     return { exitCode: stdout === undefined ? 1 : 0, stdout: stdout ?? '', stderr: '' };
   };
-  return { run } as MachineProbe;
+  return { run } as ComputerProbe;
 }
 
 test('a lab is running if its switch has processes, and is a leftover otherwise', async () => {

@@ -1,20 +1,20 @@
 // `--node-ip` must be an address of the machine, and becomes the address that the node reports.
-import { readMachineInfo } from '../../../actors/node/agent/real/real-machine.ts';
+import { readComputerInfo } from '../../../actors/node/agent/real/real-computer.ts';
 import { parseNodeIpFlag } from '../../../cli/up/node-flags.ts';
 import { parseSettings } from '../../../cli/up/settings.ts';
 
 test('accepts an address of the machine, and saves it in the settings of a joining node', async () => {
-  const { address: nodeIp } = await readMachineInfo();
+  const { address: nodeIp } = await readComputerInfo();
   expect(parseNodeIpFlag({ nodeIp }, 'up')).toBe(nodeIp);
   expect(parseSettings({ nodeIp }, 'node', 'containerd')).toMatchObject({ nodeIp });
-  expect(await readMachineInfo(nodeIp)).toMatchObject({ address: nodeIp });
+  expect(await readComputerInfo(nodeIp)).toMatchObject({ address: nodeIp });
   expect(parseNodeIpFlag({}, 'up')).toBeUndefined();
 });
 
 test.each(['203.0.113.9', '127.0.0.1', 'n1', ''])(
   "rejects %j and lists the machine's addresses",
   async (nodeIp) => {
-    const { address } = await readMachineInfo();
+    const { address } = await readComputerInfo();
     const reason = "not found in the host's network interfaces: it has ";
     const errorPattern = (before: string) =>
       new RegExp(`^${before} ${reason}.*\\b${address.replaceAll('.', '\\.')}\\b`);
@@ -22,7 +22,7 @@ test.each(['203.0.113.9', '127.0.0.1', 'n1', ''])(
       errorPattern(`invalid argument "${nodeIp}" for "--node-ip" flag:`),
     );
     // The address may have been removed since the flag was checked.
-    await expect(readMachineInfo(nodeIp)).rejects.toMatchObject({
+    await expect(readComputerInfo(nodeIp)).rejects.toMatchObject({
       code: 'SETUP',
       message: expect.stringMatching(errorPattern(`node IP: "${nodeIp}"`)),
     });

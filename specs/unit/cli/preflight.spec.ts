@@ -1,12 +1,12 @@
 // The runtime and route checks of `doctor`, `up` and `node join`, on fake machines.
 import { routeMetric } from '../../../actors/node/drivers/network/real-routes.ts';
-import type { Check, MachineProbe } from '../../../daemon/checks/check.ts';
+import type { Check, ComputerProbe } from '../../../daemon/checks/check.ts';
 import { nodeChecks } from '../../../daemon/checks/preflight.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 /** `texts` holds the output of each installed program and the content of each file, by base name. */
 async function checks(name: string, texts: Record<string, string | undefined>): Promise<Check[]> {
-  const probe: MachineProbe = {
+  const probe: ComputerProbe = {
     read: async (path) => texts[path.split('/').at(-1)!],
     list: async () => [],
     program: async (program) => texts[program] && program,

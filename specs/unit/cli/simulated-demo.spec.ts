@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { containerProblem, simulatedDemo } from '../../../cli/demo/simulated.ts';
 import { Progress } from '../../../cli/up/progress.ts';
-import type { MachineProbe } from '../../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { realProbe } from '../../../daemon/checks/probe.ts';
 import { packageFile, systemClock } from '../../../messaging/system/index.ts';
 
-function machine(capabilities: string, absent?: string): MachineProbe {
+function machine(capabilities: string, absent?: string): ComputerProbe {
   const files: Record<string, string> = {
     '/proc/self/status': `CapEff:\t${capabilities}\n`,
     '/proc/self/mountinfo': '2 1 0:2 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n',

@@ -1,10 +1,10 @@
 // The pure parts of up, down and doctor: process command lines, registry mirrors, and checks on a fake machine.
 
+import { computerChecks, nodeCheck } from '../../../cli/doctor/computer-checks.ts';
 import { leftoverChecks, stateDirectoryInCommand } from '../../../cli/doctor/leftovers.ts';
-import { machineChecks, nodeCheck } from '../../../cli/doctor/machine-checks.ts';
 import { parseRegistryMirrors } from '../../../cli/up/mirrors.ts';
 import { commandName } from '../../../cli/up/summary.ts';
-import type { MachineProbe } from '../../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../../daemon/checks/check.ts';
 import { roleOfCommandLine } from '../../../daemon/roles.ts';
 
 const MAIN = '/opt/troupe/dist/cli/main.js';
@@ -44,7 +44,7 @@ test('reports all nftables tables of a node whose directory was deleted, and no 
       stdout: program === 'nft' ? tables.map((name) => `table ip ${name}\n`).join('') : '',
       stderr: '',
     }),
-  } as unknown as MachineProbe;
+  } as unknown as ComputerProbe;
   expect((await leftoverChecks(probe, [])).map(({ cure }) => cure)).toEqual(
     tables.slice(0, 3).map((name) => `nft delete table ip ${name}`),
   );
@@ -78,7 +78,7 @@ test('requires Node.js 20.11 or newer', () => {
 });
 
 /** A fake machine that has only these files. */
-function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number): MachineProbe {
+function bareMachine(files: Readonly<Record<string, string>>, freeBytes: number): ComputerProbe {
   return {
     read: async (path) => files[path],
     list: async () => [],
@@ -97,7 +97,7 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
     '/proc/sys/net/ipv4/ip_forward': '0\n',
   };
   const input = { nodeVersion: 'v20.20.0', uid: 0, directory: '/var/lib/troupe/dev' };
-  const checks = await machineChecks(bareMachine(files, 1024 ** 3), input);
+  const checks = await computerChecks(bareMachine(files, 1024 ** 3), input);
   const found = new Map(checks.map((check) => [check.name, check]));
   expect(found.get('root')).toMatchObject({ verdict: 'missing' });
   expect(found.get('root')!.found).toContain('without CAP_CHOWN, ');
@@ -115,7 +115,7 @@ test('suggests a fix for each missing requirement on a bare machine', async () =
     verdict: 'warning',
     found: '1.0 GiB free at /var/lib/troupe/dev',
   });
-  const user = await machineChecks(bareMachine(files, 1), { ...input, uid: 1000 });
+  const user = await computerChecks(bareMachine(files, 1), { ...input, uid: 1000 });
   expect(user.find(({ name }) => name === 'root')).toMatchObject({ found: 'running as uid 1000' });
   expect(user.find(({ name }) => name === 'disk')).toMatchObject({ verdict: 'missing' });
 });

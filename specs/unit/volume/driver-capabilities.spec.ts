@@ -1,5 +1,5 @@
 // The control plane's side of CSI volume limits and deferred expansion.
-import { machineVolumeOf } from '../../../actors/node/agent/storage/claims.ts';
+import { nodeVolumeOf } from '../../../actors/node/agent/storage/claims.ts';
 import type { FakeAgent } from '../../support/fake-agent.ts';
 import { claim, podUsing, StorageWorld, storageClass } from '../../support/storage-world.ts';
 
@@ -51,7 +51,7 @@ test.each([true, false])(
       agent.storage.handle = () => answer;
       await world.patch('persistentvolumeclaims', 'a', { spec: { resources: { requests: { storage } } } });
       await world.advanceSeconds(10);
-      return machineVolumeOf(name, await world.volume(name)).nodeExpansionBytes;
+      return nodeVolumeOf(name, await world.volume(name)).nodeExpansionBytes;
     };
     expect(await expand('2Gi', { done, isInUse: !done, isNodeExpansionDeferred: true })).toBe(2 ** 31);
     expect((await world.claim('a')).status?.capacity).toEqual({ storage: done ? '2Gi' : '1Gi' });

@@ -13,9 +13,9 @@ import type { AgentLimits } from '../limits.ts';
 
 export class AgentClient {
   readonly subjects: Subjects;
-  /** The epoch of this machine's registration. Undefined while it does not hold the node name. */
+  /** The epoch of this computer's registration. Undefined while it does not hold the node name. */
   epoch: number | undefined;
-  /** Called when another machine has taken over the node name. */
+  /** Called when another computer has taken over the node name. */
   onNodeNameTaken: () => void = () => {};
   /** Observes each event for an actor, and returns its traceparent. */
   onSend: (event: object) => string | undefined = () => undefined;

@@ -26,9 +26,9 @@ export interface InboxOptions {
   readonly usage: () => Promise<NodeUse>;
   readonly storage: StorageRequestHandler;
   readonly telemetry: AgentTelemetry;
-  /** The epoch of this machine's registration. It increases each time another machine takes over the node name. */
+  /** The epoch of this computer's registration. It increases each time another computer takes over the node name. */
   readonly epoch: () => number | undefined;
-  /** Called when another machine has taken over the node name. */
+  /** Called when another computer has taken over the node name. */
   readonly onNodeNameTaken: () => void;
 }
 

@@ -3,7 +3,7 @@
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import { seccompPath } from '../pod/sandbox.ts';
 
 /** Throws an error that names the profile if the container's profile cannot be used. */

@@ -16,7 +16,7 @@ export interface ImageUser {
   readonly userName?: string | undefined;
 }
 
-/** Paths in /proc and /sys that expose information about the machine. */
+/** Paths in /proc and /sys that expose information about the computer. */
 const MASKED_PATHS = [
   '/proc/acpi',
   '/proc/asound',
@@ -31,7 +31,7 @@ const MASKED_PATHS = [
   '/sys/devices/virtual/powercap',
   '/sys/firmware',
 ];
-/** Paths through which a write would reconfigure the machine. */
+/** Paths through which a write would reconfigure the computer. */
 const READONLY_PATHS = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 
 export function securityOf(

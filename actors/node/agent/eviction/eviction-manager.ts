@@ -1,11 +1,11 @@
-// The eviction manager: monitors the machine's resources, reports the node's pressure conditions, and evicts one pod
+// The eviction manager: monitors the computer's resources, reports the node's pressure conditions, and evicts one pod
 // per check while a threshold is met. Under disk pressure, dead containers and unused images are removed first. A
 // condition persists for a transition period, so that evicted pods are not scheduled straight back.
 
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import { containersOf } from '../../../../schemas/pod/containers.ts';
 import { podRequest, requestOf } from '../../../../schemas/pod/resource-amounts.ts';
-import type { MachineLevels } from '../../ports/machine.ts';
+import type { ComputerLevels } from '../../ports/computer.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
 import { removeDeadContainers, saveRemovedRuns } from '../pod/dead-containers.ts';
 import { EVICTION_GRACE_SECONDS, evict, isPodTerminating } from '../pod/eviction.ts';
@@ -22,7 +22,7 @@ const POLL_MS = 1_000;
 export interface PressureOptions {
   readonly node: NodeScope;
   readonly podWorkers: PodWorkers;
-  readonly levels: MachineLevels;
+  readonly levels: ComputerLevels;
   readonly thresholds: readonly Threshold[];
   /** Removes unused images. Returns true if any space was freed. */
   readonly reclaimImageSpace: () => Promise<boolean>;

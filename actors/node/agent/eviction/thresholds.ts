@@ -1,6 +1,6 @@
 // Eviction thresholds with kubelet's signals and defaults, and the node condition for each signal. Pure.
 import { bytesOf, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
-import type { Level, Levels, Signal } from '../../ports/machine.ts';
+import type { Level, Levels, Signal } from '../../ports/computer.ts';
 
 /** Met when the signal falls below an amount or a percentage of the capacity. */
 export interface Threshold {

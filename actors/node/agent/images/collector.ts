@@ -2,7 +2,7 @@
 // Never removes an image that a container uses or is about to use, that is pinned, or that is being pulled.
 
 import { parseImageName } from '../../../../schemas/pod/image-name.ts';
-import type { DiskSpace, DiskUsage } from '../../ports/machine.ts';
+import type { DiskSpace, DiskUsage } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
 import { byLastUse, bytesAbove, type ImageThresholds, usedPercent } from './thresholds.ts';

@@ -1,5 +1,5 @@
 // A node's image manager: pulls images, tracks their use, garbage-collects them and reports them.
-import type { DiskUsage } from '../../ports/machine.ts';
+import type { DiskUsage } from '../../ports/computer.ts';
 import type { ImageManager, NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
 import { ImagePuller, type ImagePullRequest, type ImagePullResult } from './puller.ts';

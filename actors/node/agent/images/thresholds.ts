@@ -1,6 +1,6 @@
 // Disk usage thresholds and removal order for image garbage collection. Pure.
 
-import type { DiskSpace } from '../../ports/machine.ts';
+import type { DiskSpace } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
 import type { ImageUse } from './usage-tracker.ts';
 

@@ -1,7 +1,7 @@
 // Tracks when each image was first seen and last used. The times are stored in a private file, so that the garbage
 // collection order survives an agent restart.
 import type { Clock } from '../../../../messaging/ports.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import type { Image } from '../../ports/runtime.ts';
 
 /** Epoch milliseconds. */

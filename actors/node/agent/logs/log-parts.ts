@@ -1,7 +1,7 @@
 // Lists the files of one run's log. The runtime writes to `0.log`. Rotated files are `0.log.1`, `0.log.2` and so on,
 // oldest first, so a number always refers to the same lines. The current file has the next free number and keeps it
 // when it is rotated.
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 
 export interface LogParts {
   /** Numbers of the existing parts, oldest first. */

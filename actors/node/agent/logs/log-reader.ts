@@ -2,7 +2,7 @@
 // order. The position is a part number and an offset. A part's file name can change during a read, and is then looked
 // up again.
 
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import { type LogFormat, LogFormatter, tailStart } from './log-lines.ts';

@@ -1,7 +1,7 @@
 // Assembles a node's networking: routes to other nodes' pods, the Service proxy, NetworkPolicies, load balancer IPs,
-// cluster DNS and Services as NATS subjects. Each component only runs if the machine has a driver for it. Driver names:
-// `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the wait
-// for a pod to accept its pending connections.
+// cluster DNS and Services as NATS subjects. Each component only runs if the computer has a driver for it. Driver
+// names: `names` provides the DNS sockets, and `requests` forwards NATS requests to pods. `acceptTimeoutMs` limits the
+// wait for a pod to accept its pending connections.
 import { LOAD_BALANCERS_UNAVAILABLE } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';

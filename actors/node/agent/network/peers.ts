@@ -19,7 +19,7 @@ import { nodeReference } from '../scope.ts';
 
 export interface PeersOptions {
   readonly node: string;
-  /** The machine's InternalIP. */
+  /** The computer's InternalIP. */
   readonly address: string;
   readonly routes: PodRoutes;
   /** Called with this node's zone after every refresh of the Nodes. */

@@ -4,7 +4,7 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { limitOf, podLimit, podRequest, requestOf } from '../../../../schemas/pod/resource-amounts.ts';
-import type { CgroupLimits } from '../../ports/machine.ts';
+import type { CgroupLimits } from '../../ports/computer.ts';
 import type { ContainerResources } from '../../ports/runtime.ts';
 
 export const CPU_PERIOD_MICROS = 100_000;

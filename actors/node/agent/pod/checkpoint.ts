@@ -3,7 +3,7 @@
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import type { Observation, ProbeResults } from '../container/run.ts';
 import type { PodFailure } from './events.ts';
 

@@ -1,5 +1,5 @@
-// Computes a pod's resolver settings: the cluster's or the machine's according to `dnsPolicy`, merged with `dnsConfig`,
-// deduplicated, and truncated to the resolver's limits with kubelet's warnings. Pure.
+// Computes a pod's resolver settings: the cluster's or the computer's according to `dnsPolicy`, merged with
+// `dnsConfig`, deduplicated, and truncated to the resolver's limits with kubelet's warnings. Pure.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 
 /** Settings as in resolv.conf. */
@@ -11,9 +11,9 @@ export interface PodDns {
 
 /** A node's DNS configuration. */
 export interface Resolver {
-  /** Returns the machine's current settings. */
+  /** Returns the computer's current settings. */
   readonly machine: () => PodDns;
-  /** The cluster DNS servers. While there are none, pods get the machine's settings. */
+  /** The cluster DNS servers. While there are none, pods get the computer's settings. */
   readonly clusterServers: readonly string[];
   readonly clusterDomain: string;
 }

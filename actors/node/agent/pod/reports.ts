@@ -102,7 +102,7 @@ export class PodReporter {
     try {
       const answer = (await client.sendEvent({ plural: 'pods', namespace, name }, report)) as ReportAnswer;
       if (answer?.counter !== undefined && answer.counter > report.counter) {
-        // The machine's clock was set back, so the actor treated the report as stale.
+        // The computer's clock was set back, so the actor treated the report as stale.
         this.counter = answer.counter;
         this.changed(true);
         return;

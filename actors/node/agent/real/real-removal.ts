@@ -1,4 +1,4 @@
-// Removes a real node from its machine: its pods and private containerd (or only its pods, in an existing containerd),
+// Removes a real node from its computer: its pods and private containerd (or only its pods, in an existing containerd),
 // then the pod network and cgroups. Idempotent, and works from any state.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -81,21 +81,21 @@ async function removeMounts({ directory, clock, log }: RemovalOptions): Promise<
   if (existsSync(paths.volumes) && existsSync(paths.files)) {
     const [files, volumes] = [await openFiles(paths.files), await openVolumes(paths.volumes)];
     const { persistent, registry } = paths;
-    const machine = await openStorage({
+    const driver = await openStorage({
       directory: persistent,
       registry,
       volumes,
       clock,
       trace: silentTrace,
     });
-    await tearDownVolumes({ files, machine, clock, withinMs: UNMOUNT_MS, log });
-    machine.close();
+    await tearDownVolumes({ files, driver, clock, withinMs: UNMOUNT_MS, log });
+    driver.close();
   }
   await removeVolumes(paths.volumes);
   await detachLoopDevicesBelow(directory);
 }
 
-/** The non-empty volumes that were provisioned on this machine. */
+/** The non-empty volumes that were provisioned on this computer. */
 export function persistentVolumes(directory: string): string[] {
   return provisionedVolumes(realNodePaths(directory).persistent);
 }

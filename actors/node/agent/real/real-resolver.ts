@@ -1,4 +1,4 @@
-// Reads the machine's resolver settings for each new pod. Pods cannot reach a resolver on loopback, so its upstream
+// Reads the computer's resolver settings for each new pod. Pods cannot reach a resolver on loopback, so its upstream
 // servers are used instead.
 import { readFileSync } from 'node:fs';
 import { type PodDns, parseResolvConf } from '../pod/dns.ts';
@@ -7,7 +7,7 @@ const RESOLV_CONF = '/etc/resolv.conf';
 /** The file in which systemd-resolved lists its upstream servers. */
 const UPSTREAM_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
 
-export function machineDns(): PodDns {
+export function computerDns(): PodDns {
   const own = read(RESOLV_CONF);
   const isLocal = own.servers.length > 0 && own.servers.every((server) => server.startsWith('127.'));
   const upstream = isLocal ? read(UPSTREAM_RESOLV_CONF) : own;
@@ -18,7 +18,7 @@ function read(path: string): PodDns {
   try {
     return parseResolvConf(readFileSync(path, 'utf8'));
   } catch {
-    // Without this file, the machine and its pods resolve names from /etc/hosts only.
+    // Without this file, the computer and its pods resolve names from /etc/hosts only.
     return parseResolvConf('');
   }
 }

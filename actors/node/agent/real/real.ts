@@ -1,6 +1,6 @@
 // Assembles a real node: a private or existing containerd, CNI, masquerading and the agent. A private containerd that
 // exits is restarted while its containers keep running. Stopping the node leaves pods running for the next agent to
-// adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
+// adopt, unless `drain` is set. real-removal.ts removes a node from the computer.
 
 import type { Clock, World } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
@@ -35,20 +35,20 @@ import { reapStrayShims } from '../../drivers/runtime/stray-shims.ts';
 import { inSlices, systemdCgroups } from '../../drivers/runtime/systemd-cgroups.ts';
 import { openStorage } from '../../drivers/storage/real.ts';
 import { openVolumes } from '../../drivers/volumes/real.ts';
+import type { Cgroups, ComputerLevels, Signal } from '../../ports/computer.ts';
 import { UNMANAGED_FIREWALL } from '../../ports/firewall.ts';
-import type { Cgroups, MachineLevels, Signal } from '../../ports/machine.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { type Agent, startAgent } from '../agent.ts';
 import type { Threshold } from '../eviction/thresholds.ts';
 import type { ImageThresholds } from '../images/thresholds.ts';
 import type { AgentLimits } from '../limits.ts';
-import type { MachineIdentity } from '../registration/membership.ts';
+import type { ComputerIdentity } from '../registration/membership.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
 import { limitPodsCgroup, type ReservedResources, reservedProblem } from '../resources/reserved.ts';
 import type { RecordEvent } from '../scope.ts';
-import { ipv4Routes, type MachineInfo, machineUse, readMachineInfo, routedCidrs } from './real-machine.ts';
+import { type ComputerInfo, ipv4Routes, machineUse, readComputerInfo, routedCidrs } from './real-computer.ts';
 import { type RealNodeLocation, realNodePaths } from './real-removal.ts';
-import { machineDns } from './real-resolver.ts';
+import { computerDns } from './real-resolver.ts';
 import { type RegistryOptions, superviseContainerd } from './supervised-containerd.ts';
 
 /** A generous timeout: containerd loads a new network configuration within milliseconds. */
@@ -63,9 +63,9 @@ export interface RealNodeOptions extends RealNodeLocation, RegistryOptions {
   readonly podNetwork?: string;
   /** Reported as the kubelet version. */
   readonly version: string;
-  /** The machine's address to use as the InternalIP. Default: the address of the default route. */
+  /** The computer's address to use as the InternalIP. Default: the address of the default route. */
   readonly nodeIp?: string;
-  /** The capacity to report. Default: the machine's. */
+  /** The capacity to report. Default: the computer's. */
   readonly capacity?: Pick<NodeCapacity, 'cpuMillis' | 'memoryBytes'>;
   /** Disk usage thresholds for image garbage collection. */
   readonly imageThresholds?: ImageThresholds;
@@ -112,19 +112,19 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
   const { runtime, cgroups } = await openRuntime(socket, options);
   signal.addEventListener('abort', () => runtime.close());
   if (containerd) void reapStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
-  const machineInfo = await machineInfoFor(options);
+  const computerInfo = await computerInfoFor(options);
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
   const levels = realLevels({ nodePath: paths.files, imagePath });
   const capacity = await applyCapacity({
-    machineInfo,
+    computerInfo,
     levels,
     cgroups,
     cgroupRoot,
     reserved: options.reserved,
   });
-  const network = networkOf(options, machineInfo);
-  const networking = network && (await openNetworkDrivers(network, machineInfo, options, signal));
-  // The lock is held until the bridge has its pod CIDR, which other nodes on this machine can then see.
+  const network = networkOf(options, computerInfo);
+  const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
+  // The lock is held until the bridge has its pod CIDR, which other nodes on this computer can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
   const agent = await startAgent({
     world,
@@ -138,7 +138,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     limits,
     disk: realDisk,
     imageThresholds: options.imageThresholds,
-    resolver: { machine: machineDns },
+    resolver: { machine: computerDns },
     cgroupRoot,
     cgroups,
     machineUse,
@@ -146,7 +146,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     levels,
     evictionHard: options.evictionHard,
     reserved: options.reserved,
-    ...describeMachine(machineInfo, options, networking?.proxyName),
+    ...describeComputer(computerInfo, options, networking?.proxyName),
     avoidCidrs: network ? await foreignCidrs(bridge) : [],
     ...(networking?.parts ?? { podRoutes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
@@ -165,15 +165,15 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
   };
 }
 
-/** The agent's options that identify the machine. */
-function describeMachine(machineInfo: MachineInfo, { version, bridge }: RealNodeOptions, proxyName = '') {
+/** The agent's options that identify the computer. */
+function describeComputer(computerInfo: ComputerInfo, { version, bridge }: RealNodeOptions, proxyName = '') {
   return {
     addresses: [
-      { type: 'InternalIP', address: machineInfo.address },
-      { type: 'Hostname', address: machineInfo.hostname },
+      { type: 'InternalIP', address: computerInfo.address },
+      { type: 'Hostname', address: computerInfo.hostname },
     ] as const,
-    info: { ...machineInfo.info, kubeletVersion: version, kubeProxyVersion: proxyName },
-    identity: identityOf(machineInfo, bridge),
+    info: { ...computerInfo.info, kubeletVersion: version, kubeProxyVersion: proxyName },
+    identity: identityOf(computerInfo, bridge),
   };
 }
 
@@ -207,7 +207,7 @@ async function openDisk({ directory, criSocket, world: { clock, trace } }: RealN
 /** Returns undefined for an existing containerd, which has its own network. */
 function networkOf(
   { criSocket, directory, bridge, cluster, podNetwork }: RealNodeOptions,
-  { address }: MachineInfo,
+  { address }: ComputerInfo,
 ): RealPodNetwork | undefined {
   if (criSocket !== undefined) return undefined;
   return new RealPodNetwork({
@@ -225,7 +225,7 @@ function networkOf(
  */
 async function openNetworkDrivers(
   network: RealPodNetwork,
-  { address }: MachineInfo,
+  { address }: ComputerInfo,
   { world, directory, bridge, cluster, node, proxy, podNetwork }: RealNodeOptions,
   signal: AbortSignal,
 ) {
@@ -261,28 +261,28 @@ function logOf({ trace }: World): (line: string) => void {
   return (line) => trace.log('info', line);
 }
 
-/** The machine's properties, with the capacity overrides applied. */
-async function machineInfoFor({ capacity, nodeIp }: RealNodeOptions): Promise<MachineInfo> {
-  const machineInfo = await readMachineInfo(nodeIp);
-  return { ...machineInfo, capacity: { ...machineInfo.capacity, ...capacity } };
+/** The computer's properties, with the capacity overrides applied. */
+async function computerInfoFor({ capacity, nodeIp }: RealNodeOptions): Promise<ComputerInfo> {
+  const computerInfo = await readComputerInfo(nodeIp);
+  return { ...computerInfo, capacity: { ...computerInfo.capacity, ...capacity } };
 }
 
-async function capacityOf(levels: MachineLevels, signal: Signal): Promise<number | undefined> {
+async function capacityOf(levels: ComputerLevels, signal: Signal): Promise<number | undefined> {
   return (await levels.read())[signal]?.capacity;
 }
 
 /**
- * Returns the machine's capacity, and limits pods to the unreserved part. Errors: `SETUP` if reservations exceed it.
+ * Returns the computer's capacity, and limits pods to the unreserved part. Errors: `SETUP` if reservations exceed it.
  */
 async function applyCapacity(options: {
-  readonly machineInfo: MachineInfo;
-  readonly levels: MachineLevels;
+  readonly computerInfo: ComputerInfo;
+  readonly levels: ComputerLevels;
   readonly cgroups: Cgroups;
   readonly cgroupRoot: string;
   readonly reserved?: ReservedResources;
 }): Promise<NodeCapacity> {
-  const { machineInfo, levels, cgroups, cgroupRoot, reserved = {} } = options;
-  const capacity = { ...machineInfo.capacity, storageBytes: await capacityOf(levels, 'nodefs.available') };
+  const { computerInfo, levels, cgroups, cgroupRoot, reserved = {} } = options;
+  const capacity = { ...computerInfo.capacity, storageBytes: await capacityOf(levels, 'nodefs.available') };
   const all = { ...capacity, processes: await capacityOf(levels, 'pid.available') };
   const problem = reservedProblem(all, reserved);
   if (problem) throw new TroupeError('SETUP', problem);
@@ -296,9 +296,9 @@ async function foreignCidrs(bridge: string): Promise<string[]> {
 }
 
 /**
- * Includes the bridge, since a machine can run several nodes. Without a machine ID, the agent uses one from its files.
+ * Includes the bridge, since a computer can run several nodes. Without a machine ID, the agent uses one from its files.
  */
-function identityOf({ info }: MachineInfo, bridge: string): MachineIdentity {
+function identityOf({ info }: ComputerInfo, bridge: string): ComputerIdentity {
   const { machineID, bootID } = info;
   return { ...(machineID && { id: `${machineID}/${bridge}` }), boot: bootID };
 }

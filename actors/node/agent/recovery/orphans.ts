@@ -1,7 +1,7 @@
 // Removes this node's containers, sandboxes and volumes that have no pod file, because the pod was deleted while the
 // agent was down or the file was lost. Nothing is removed until the API has listed the pods bound to this node. A bound
 // pod whose file was lost is adopted from its API object. A bound pod with no local state at all (after a lost disk or
-// a replaced machine) is reported as gone, so that its actor requests it again.
+// a replaced computer) is reported as gone, so that its actor requests it again.
 
 import type { ActorId } from '../../../../messaging/identity.ts';
 import { exponential, retryUntilAborted } from '../../../../messaging/retry.ts';
@@ -26,12 +26,12 @@ export class OrphanCollector {
   private readonly podWorkers: PodWorkers;
   private isRunning = false;
   private latestInventory: RuntimeInventory | undefined;
-  /** Missing pods are only reported once after the agent starts or the machine acquires the node name. */
+  /** Missing pods are only reported once after the agent starts or the computer acquires the node name. */
   private hasReportedMissing = false;
 
   private readonly isNode: () => boolean;
 
-  /** `isNode` returns false while another machine holds the node name. Nothing is reported or adopted then. */
+  /** `isNode` returns false while another computer holds the node name. Nothing is reported or adopted then. */
   constructor(node: NodeScope, client: AgentClient, podWorkers: PodWorkers, isNode: () => boolean) {
     this.node = node;
     this.client = client;
@@ -39,7 +39,7 @@ export class OrphanCollector {
     this.isNode = isNode;
   }
 
-  /** Reconciles and reports missing pods again. Called when this machine acquires the node name. */
+  /** Reconciles and reports missing pods again. Called when this computer acquires the node name. */
   reconcileAfterJoin(inventory: RuntimeInventory): void {
     this.hasReportedMissing = false;
     this.reconcile(inventory);
@@ -89,7 +89,9 @@ export class OrphanCollector {
     }
   }
 
-  /** The actor may have a higher counter from the previous machine. The report is then resent with the next counter. */
+  /**
+   * The actor may have a higher counter from the previous computer. The report is then resent with the next counter.
+   */
   private async reportGone(id: ActorId, uid: string): Promise<void> {
     const { node, clock } = this.node;
     const report = {

@@ -19,7 +19,7 @@ export interface HeartbeatOptions {
   readonly onReconnected: () => void;
   /** Called when the Node object is deleted. */
   readonly onDeleted: () => void;
-  /** False while another machine holds the node name. */
+  /** False while another computer holds the node name. */
   readonly isNode: () => boolean;
 }
 
@@ -47,7 +47,7 @@ export class Heartbeat {
     this.send();
   }
 
-  /** Sends a heartbeat immediately. Called when this machine acquires the node name. */
+  /** Sends a heartbeat immediately. Called when this computer acquires the node name. */
   sendNow(): void {
     this.timer?.cancel();
     this.send();

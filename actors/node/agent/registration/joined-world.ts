@@ -6,7 +6,7 @@ import type { Clock, Store, World } from '../../../../messaging/ports.ts';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../resources/index.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import { fetchClusterShape } from './cluster-shape.ts';
 
 /** Longer than an available host needs to reply. */

@@ -1,9 +1,9 @@
-// Manages a node's membership in its cluster. The machine acquires the node name, registers the node, gets its pod CIDR
-// and starts accepting pods. It reconfirms the name periodically, and whenever it may have lost it. If another machine
-// holds the name, this one terminates its pods, stops reporting and keeps retrying. If the Node object was deleted, it
-// waits until the cluster has removed its pods, then registers as a new node. This class neither subscribes to the bus
-// nor runs pods. A request for the name results in `held` (this machine has it), `conflict` (another machine has it),
-// `absent` (there is no Node object) or `unknown` (the request failed).
+// Manages a node's membership in its cluster. The computer acquires the node name, registers the node, gets its pod
+// CIDR and starts accepting pods. It reconfirms the name periodically, and whenever it may have lost it. If another
+// computer holds the name, this one terminates its pods, stops reporting and keeps retrying. If the Node object was
+// deleted, it waits until the cluster has removed its pods, then registers as a new node. This class neither subscribes
+// to the bus nor runs pods. A request for the name results in `held` (this computer has it), `conflict` (another
+// computer has it), `absent` (there is no Node object) or `unknown` (the request failed).
 
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { Random } from '../../../../messaging/ports.ts';
@@ -17,8 +17,8 @@ import type { NodeScope } from '../scope.ts';
 import { type NodeCheckpoint, readNodeCheckpoint, writeNodeCheckpoint } from './node-checkpoint.ts';
 import type { Registration } from './registration.ts';
 
-/** Identifies the machine. Default: the ID in its stored files, and a boot ID that never changes. */
-export interface MachineIdentity {
+/** Identifies the computer. Default: the ID in its stored files, and a boot ID that never changes. */
+export interface ComputerIdentity {
   readonly id?: string;
   /** Changes on every boot. */
   readonly boot?: string;
@@ -30,12 +30,12 @@ export interface MembershipOptions {
   readonly client: AgentClient;
   readonly registration: Registration;
   readonly podWorkers: PodWorkers;
-  readonly identity: MachineIdentity;
+  readonly identity: ComputerIdentity;
   /** Resolves when existing pods have been adopted. */
   readonly adopted: () => Promise<void>;
   /** Prepares the pod network and everything else that pods need to get addresses. */
   readonly open: (podCIDR: string) => Promise<void>;
-  /** Called when this machine gains or loses the node name. `isNew` is true if the name was newly granted. */
+  /** Called when this computer gains or loses the node name. `isNew` is true if the name was newly granted. */
   readonly onChange: (isNew: boolean) => void;
 }
 
@@ -75,12 +75,12 @@ export class Membership {
     this.joined.catch(() => {});
   }
 
-  /** The pod network is ready and this machine holds the node name. */
+  /** The pod network is ready and this computer holds the node name. */
   get isOpen(): boolean {
     return this.openCIDR !== undefined && this.holdsName;
   }
 
-  /** Whether this machine may send and receive messages as the node. */
+  /** Whether this computer may send and receive messages as the node. */
   get isNode(): boolean {
     return this.holdsName || this.isLeaving;
   }
@@ -96,7 +96,7 @@ export class Membership {
       client.epoch = epoch;
       this.holdsName = true;
     } else {
-      // An epoch from another boot or machine is invalid, even if this write fails.
+      // An epoch from another boot or computer is invalid, even if this write fails.
       await this.saveEpoch(undefined);
     }
     if (podCIDR === undefined) registration.setNotReady('KubeletNotReady', 'the node has no pod CIDR yet');
@@ -113,7 +113,7 @@ export class Membership {
     this.onFailed(new TroupeError('UNAVAILABLE', 'the agent was stopped'));
   }
 
-  /** Reconfirms the node name immediately, because this machine may have lost it. */
+  /** Reconfirms the node name immediately, because this computer may have lost it. */
   check(): void {
     this.isCheckRequested = true;
     this.wake?.();
@@ -220,7 +220,7 @@ export class Membership {
     this.options.registration.setNotReady('KubeletNotReady', undefined);
   }
 
-  /** Terminates the local pods, because another machine now holds the node name. */
+  /** Terminates the local pods, because another computer now holds the node name. */
   private async onNameLost(): Promise<void> {
     const { scope, podWorkers, adopted } = this.options;
     await this.releaseName();

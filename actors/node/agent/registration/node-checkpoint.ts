@@ -1,6 +1,6 @@
-// The agent's node checkpoint: the pod CIDR, so that pods can restart while NATS is unavailable, and the machine's
+// The agent's node checkpoint: the pod CIDR, so that pods can restart while NATS is unavailable, and the computer's
 // identity and epoch.
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 
 export const NODE_FILE = 'node.json';
 

@@ -52,7 +52,7 @@ export interface RegistrationOptions {
   readonly onNodeDeleted: () => void;
 }
 
-const UNKNOWN_MACHINE: NodeInfo = {
+const UNKNOWN_COMPUTER: NodeInfo = {
   architecture: 'amd64',
   bootID: '',
   containerRuntimeVersion: '',
@@ -100,7 +100,7 @@ export class Registration {
 
   constructor(options: RegistrationOptions) {
     this.options = options;
-    this.info = { ...UNKNOWN_MACHINE, ...options.info };
+    this.info = { ...UNKNOWN_COMPUTER, ...options.info };
     const { clock, limits } = options;
     this.agentStartedAt = clock.now();
     this.delivery = new Delivery({ clock, limits, send: () => this.sendStatus() });

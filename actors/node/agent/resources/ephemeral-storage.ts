@@ -6,7 +6,7 @@ import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { limitOf } from '../../../../schemas/pod/resource-amounts.ts';
 import { addQuantities } from '../../../../schemas/quantity.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
 import { evict, isPodTerminating } from '../pod/eviction.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';

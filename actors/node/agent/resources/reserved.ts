@@ -1,7 +1,7 @@
 // Resources reserved for processes other than pods, with the syntax and error messages of kubelet's --system-reserved
 // and --kube-reserved. All pods together are limited to the rest, as in kubelet's `kubepods` cgroup.
 import { bytesOf, cpuMillis, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
-import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/computer.ts';
 import { cpuSharesOf } from '../pod/cgroup-limits.ts';
 import type { NodeCapacity } from './reservations.ts';
 

@@ -6,8 +6,8 @@ import type { PodWorkers } from '../pod/pod-workers.ts';
 import { LABEL, type NodeScope } from '../scope.ts';
 import { containerDiskUsage } from './ephemeral-storage.ts';
 
-/** Usage counters of the whole machine. */
-export interface MachineUse {
+/** Usage counters of the whole computer. */
+export interface ComputerUse {
   /** Total CPU time of all cores since boot. */
   readonly cpuNanos: number;
   /** Memory that is in use and cannot be reclaimed. */
@@ -17,7 +17,7 @@ export interface MachineUse {
 interface Sample {
   readonly at: number;
   readonly containers: ReadonlyMap<string, ContainerStats>;
-  readonly machine: MachineUse | undefined;
+  readonly computer: ComputerUse | undefined;
 }
 
 type Storage = ReadonlyMap<string, ReadonlyMap<string, number>>;
@@ -27,12 +27,12 @@ const NANOS_PER_MS = 1_000_000;
 export class UsageSampler {
   private readonly node: NodeScope;
   private readonly podWorkers: PodWorkers;
-  private readonly machineUse: () => Promise<MachineUse | undefined>;
+  private readonly machineUse: () => Promise<ComputerUse | undefined>;
   private newest: Sample | undefined;
   private cached: { readonly use: NodeUse; readonly until: number } | undefined;
   private inFlight: Promise<NodeUse> | undefined;
 
-  constructor(node: NodeScope, podWorkers: PodWorkers, machineUse: () => Promise<MachineUse | undefined>) {
+  constructor(node: NodeScope, podWorkers: PodWorkers, machineUse: () => Promise<ComputerUse | undefined>) {
     this.node = node;
     this.podWorkers = podWorkers;
     this.machineUse = machineUse;
@@ -75,11 +75,11 @@ export class UsageSampler {
   private async sample(): Promise<Sample> {
     const { runtime, clock, cluster, node } = this.node;
     const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node };
-    const [all, machine] = await Promise.all([
+    const [all, computer] = await Promise.all([
       runtime.call((one) => one.listContainerStats({ labels })),
       this.machineUse(),
     ]);
-    return { at: clock.now(), containers: new Map(all.map((stats) => [stats.id, stats])), machine };
+    return { at: clock.now(), containers: new Map(all.map((stats) => [stats.id, stats])), computer };
   }
 }
 
@@ -100,10 +100,10 @@ function usageBetween(first: Sample, second: Sample, storage: Storage): NodeUse 
     cpuNanoCores += cpu;
     memoryBytes += stats.memoryWorkingSetBytes;
   }
-  if (first.machine && second.machine) {
-    const nanos = Math.max(0, second.machine.cpuNanos - first.machine.cpuNanos);
+  if (first.computer && second.computer) {
+    const nanos = Math.max(0, second.computer.cpuNanos - first.computer.cpuNanos);
     cpuNanoCores = Math.round((nanos / windowMs) * 1_000);
-    memoryBytes = second.machine.memoryBytes;
+    memoryBytes = second.computer.memoryBytes;
   }
   return {
     at: second.at,

@@ -16,8 +16,8 @@ import type {
   ExpandAnswer,
   MeasureAnswer,
 } from '../../../../schemas/protocols/volume.ts';
-import type { Files } from '../../ports/machine.ts';
-import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
+import type { Files } from '../../ports/computer.ts';
+import type { NodeVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { AgentClient } from '../api/agent-client.ts';
 import type { AgentLimits } from '../limits.ts';
@@ -33,7 +33,7 @@ type Granted = Extract<AttachAnswer, { granted: true }>;
 
 export interface Attachment {
   readonly pod: { readonly uid: string; readonly namespace: string; readonly name: string };
-  readonly volume: MachineVolume;
+  readonly volume: NodeVolume;
   /** The path that containers mount, relative to the Volumes port. */
   readonly path: string;
   readonly use: VolumeUse;
@@ -46,7 +46,7 @@ export interface AttachmentsOptions {
   readonly trace: Trace;
   readonly limits: AgentLimits;
   readonly signal: AbortSignal;
-  readonly machine: Storage;
+  readonly driver: Storage;
   readonly client: Pick<AgentClient, 'sendEvent'>;
 }
 
@@ -69,9 +69,9 @@ export class Attachments {
     this.steps = new VolumeOperations(options.clock, options.limits.volumeOperationMs);
   }
 
-  /** The machine's storage driver. */
-  get machine(): Storage {
-    return this.options.machine;
+  /** The computer's storage driver. */
+  get driver(): Storage {
+    return this.options.driver;
   }
 
   /** Loads the previous agent's checkpoints. */
@@ -102,17 +102,17 @@ export class Attachments {
   async measure(name: string): Promise<MeasureAnswer> {
     const use = this.usersOf(name).find(({ isGranted }) => isGranted);
     const { volume } = this.volumes.get(name) ?? {};
-    const usedBytes = use && volume && (await this.machine.usedBytes(volume, use.path));
+    const usedBytes = use && volume && (await this.driver.usedBytes(volume, use.path));
     return usedBytes === undefined ? {} : { usedBytes };
   }
 
   async expand(request: Expand): Promise<ExpandAnswer> {
     const use = this.usersOf(request.name).find(({ isGranted, isReadOnly }) => isGranted && !isReadOnly);
-    return this.machine.expand(request, use?.path);
+    return this.driver.expand(request, use?.path);
   }
 
   /** The volume that was granted at this path, for use while the cluster is unreachable. */
-  grantedAt(path: string): MachineVolume | undefined {
+  grantedAt(path: string): NodeVolume | undefined {
     return [...this.volumes.values()].find(({ uses }) =>
       uses.some((use) => use.path === path && use.isGranted),
     )?.volume;
@@ -121,11 +121,11 @@ export class Attachments {
   /** Resolves when the volume is published at its path. Errors: VolumeProblem, and the storage driver's errors. */
   async attach(attachment: Attachment): Promise<void> {
     const { path, use } = attachment;
-    const { machine } = this.options;
+    const { driver } = this.options;
     const done = this.steps.serialize(attachment.volume.name, async () => {
       const volume = await this.acquire(attachment);
-      await this.steps.runStep(volume.name, 'staging', () => machine.stage(volume));
-      await this.steps.runStep(volume.name, 'publishing', () => machine.publish(volume, path, use));
+      await this.steps.runStep(volume.name, 'staging', () => driver.stage(volume));
+      await this.steps.runStep(volume.name, 'publishing', () => driver.publish(volume, path, use));
     });
     this.attaching.set(done, attachment.pod.uid);
     await done.finally(() => this.attaching.delete(done));
@@ -144,16 +144,16 @@ export class Attachments {
     if (failed) throw failed.reason;
   }
 
-  private async detach(volume: MachineVolume, use: VolumeUseRecord): Promise<void> {
-    const { machine } = this.options;
+  private async detach(volume: NodeVolume, use: VolumeUseRecord): Promise<void> {
+    const { driver } = this.options;
     const { name } = volume;
     const detached = { ...use, isOver: true };
     await this.steps.serialize(name, async () => {
-      await this.steps.runStep(name, 'unpublishing', () => machine.unpublish(volume, use.path));
+      await this.steps.runStep(name, 'unpublishing', () => driver.unpublish(volume, use.path));
       // Ungranted uses do not count: a refusal would leave the volume staged with no user, and a grant stages it again.
       const others = this.usersOf(name).filter(({ path, isGranted }) => isGranted && path !== use.path);
       if (use.isGranted && others.length === 0)
-        await this.steps.runStep(name, 'unstaging', () => machine.unstage(volume));
+        await this.steps.runStep(name, 'unstaging', () => driver.unstage(volume));
       await this.saveUse(volume, use.path, volume.isOfPod ? undefined : detached);
     });
     // A pod can use the volume at several paths.
@@ -162,7 +162,7 @@ export class Attachments {
   }
 
   /** Checkpoints the use, then requests permission from the PersistentVolume. Returns the volume to stage. */
-  private async acquire({ volume, pod, path, use: { isReadOnly } }: Attachment): Promise<MachineVolume> {
+  private async acquire({ volume, pod, path, use: { isReadOnly } }: Attachment): Promise<NodeVolume> {
     const before = this.usersOf(volume.name).find((use) => use.path === path);
     const use = { ...pod, path, isReadOnly, isGranted: before?.isGranted ?? false, isOver: false };
     const { publishContext: known } = this.volumes.get(volume.name)?.volume ?? {};
@@ -182,7 +182,7 @@ export class Attachments {
   }
 
   /** Waits for an external attacher, but not so long that the pod's Events hide the delay. */
-  private async awaitAttach(volume: MachineVolume, use: VolumeUseRecord): Promise<AttachAnswer> {
+  private async awaitAttach(volume: NodeVolume, use: VolumeUseRecord): Promise<AttachAnswer> {
     const { clock, signal } = this.options;
     for (let polls = 1; ; polls += 1) {
       const answer = await this.requestAttach(volume, use);
@@ -194,12 +194,12 @@ export class Attachments {
 
   /** An earlier grant stays valid while the cluster is unreachable. */
   private async requestAttach(
-    volume: MachineVolume,
+    volume: NodeVolume,
     { uid, namespace, name, isReadOnly, isGranted }: VolumeUseRecord,
   ): Promise<AttachAnswer> {
-    const { node, client, machine } = this.options;
-    const own = machine.nameFor(volume);
-    const attacher = machine.needsAttacher?.(volume) ? { needsAttacher: true } : own && { machine: own };
+    const { node, client, driver } = this.options;
+    const own = driver.nameFor(volume);
+    const attacher = driver.needsAttacher?.(volume) ? { needsAttacher: true } : own && { machine: own };
     const attachRequest = {
       type: 'volume.attach',
       node,
@@ -216,7 +216,7 @@ export class Attachments {
     }
     const takenFrom = (answer.granted && answer.lostMachines) || [];
     if (takenFrom.length === 0) return answer;
-    const take = () => machine.takeFrom(takenFrom, volume);
+    const take = () => driver.takeFrom(takenFrom, volume);
     await this.steps.runStep(volume.name, 'force-detaching', take);
     await client.sendEvent(idOf(volume.name), { ...attachRequest, takenFrom });
     return answer;
@@ -253,11 +253,7 @@ export class Attachments {
   }
 
   /** Replaces the use at `path`. */
-  private async saveUse(
-    volume: MachineVolume,
-    path: string,
-    use: VolumeUseRecord | undefined,
-  ): Promise<void> {
+  private async saveUse(volume: NodeVolume, path: string, use: VolumeUseRecord | undefined): Promise<void> {
     const others = (this.volumes.get(volume.name)?.uses ?? []).filter((one) => one.path !== path);
     await this.store({ volume, uses: use ? [...others, use] : others });
   }

@@ -1,8 +1,8 @@
 // The agent's volume checkpoints: one private file per volume, written before the first attach step and removed after
 // the last detach step. A restarted agent uses them to resume or undo attachments.
 import { decode, encode } from '../../../../messaging/envelope.ts';
-import type { Files } from '../../ports/machine.ts';
-import type { MachineVolume } from '../../ports/storage.ts';
+import type { Files } from '../../ports/computer.ts';
+import type { NodeVolume } from '../../ports/storage.ts';
 
 export interface VolumeUseRecord {
   readonly uid: string;
@@ -18,7 +18,7 @@ export interface VolumeUseRecord {
 }
 
 export interface VolumeCheckpoint {
-  readonly volume: MachineVolume;
+  readonly volume: NodeVolume;
   readonly uses: readonly VolumeUseRecord[];
 }
 

@@ -1,4 +1,4 @@
-// Resolves a pod's claims and inline volumes to volumes that the machine can mount, with kubelet's error messages.
+// Resolves a pod's claims and inline volumes to volumes that the computer can mount, with kubelet's error messages.
 // Pure. `isOfPod` marks an inline volume, and `isGroupKept` stands for `fsGroupChangePolicy: OnRootMismatch`.
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -7,7 +7,7 @@ import { claimNameOf } from '../../../../schemas/pod/volume-claims.ts';
 import type { VolumeClaim } from '../../../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../../../schemas/volume/persistent-volume.ts';
 import { deferredExpansionBytes } from '../../../volume/persistent-volume/object.ts';
-import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
+import type { NodeVolume, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 
 /** Each pod has its own subfolder. */
@@ -38,7 +38,7 @@ export function boundVolume(pod: Pod, volume: Volume, claim: VolumeClaim | undef
 }
 
 /** Converts a PersistentVolume to the form that the storage driver needs. Errors: VolumeProblem. */
-export function machineVolumeOf(name: string, object: PersistentVolume | undefined): MachineVolume {
+export function nodeVolumeOf(name: string, object: PersistentVolume | undefined): NodeVolume {
   if (!object) throw new VolumeProblem(`persistentvolume "${name}" not found`);
   const { local, hostPath, nfs, csi, ...spec } = object.spec ?? {};
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi }));
@@ -53,7 +53,7 @@ export function machineVolumeOf(name: string, object: PersistentVolume | undefin
 }
 
 /** Converts an inline NFS or CSI volume. Returns undefined for other volumes. */
-export function inlineVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVolume | undefined {
+export function inlineVolumeOf(pod: Pod, { name, nfs, csi }: Volume): NodeVolume | undefined {
   if (!nfs && !csi) return undefined;
   const { metadata } = pod;
   const own = { isBlock: false, mountOptions: [], isOfPod: true, name: `${metadata.uid}-${name}` };
@@ -73,7 +73,7 @@ export function inlineVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVol
  * Checks that a block volume is used in `volumeDevices` and a filesystem volume in `volumeMounts`. Errors:
  * VolumeProblem.
  */
-export function checkVolumeMode({ spec }: Pod, { name }: Volume, { isBlock }: MachineVolume): void {
+export function checkVolumeMode({ spec }: Pod, { name }: Volume, { isBlock }: NodeVolume): void {
   const containers = allContainersOf(spec);
   const isMounted = containers.some(({ volumeMounts = [] }) => volumeMounts.some((one) => one.name === name));
   const isDevice = containers.some(({ volumeDevices = [] }) =>

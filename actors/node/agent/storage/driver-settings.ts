@@ -2,14 +2,11 @@
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { CsiDriverSpec } from '../../../../schemas/volume/csi-driver.ts';
 import { serviceAccountNameOf } from '../../../access/service-account/automount.ts';
-import type { MachineVolume } from '../../ports/storage.ts';
+import type { NodeVolume } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 
 /** Errors: VolumeProblem if the driver does not support this kind of volume. */
-export function withDriverSettings(
-  volume: MachineVolume,
-  settings: CsiDriverSpec | undefined,
-): MachineVolume {
+export function withDriverSettings(volume: NodeVolume, settings: CsiDriverSpec | undefined): NodeVolume {
   if (!settings) return volume;
   const { volumeLifecycleModes: modes = [] } = settings;
   const mode = volume.isOfPod ? 'Ephemeral' : 'Persistent';
@@ -21,7 +18,7 @@ export function withDriverSettings(
 }
 
 /** The attributes for `podInfoOnMount`. Without a CSIDriver, only inline volumes get them. */
-export function podAttributes({ metadata, spec }: Pod, volume: MachineVolume): Record<string, string> {
+export function podAttributes({ metadata, spec }: Pod, volume: NodeVolume): Record<string, string> {
   const { source, driverSettings, isOfPod = false } = volume;
   if (!source.csi || !(driverSettings ? driverSettings.podInfoOnMount : isOfPod)) return {};
   return {

@@ -5,7 +5,7 @@ import type { Volume } from '../../../../schemas/pod/volume.ts';
 import type { TokenRequest } from '../../../../schemas/service-account.ts';
 import type { CsiDriverSpec } from '../../../../schemas/volume/csi-driver.ts';
 import { serviceAccountNameOf } from '../../../access/service-account/automount.ts';
-import { type MachineVolume, TOKENS_ATTRIBUTE } from '../../ports/storage.ts';
+import { type NodeVolume, TOKENS_ATTRIBUTE } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { PodVolumesOptions } from '../volumes/options.ts';
 import { volumeReferences } from '../volumes/sources.ts';
@@ -14,7 +14,7 @@ import {
   checkVolumeMode,
   claimPath,
   inlineVolumeOf,
-  machineVolumeOf,
+  nodeVolumeOf,
   volumeUseOf,
 } from './claims.ts';
 import { podAttributes, withDriverSettings } from './driver-settings.ts';
@@ -83,7 +83,7 @@ export class PodAttachments {
     );
   }
 
-  private async read(volume: Volume): Promise<{ found: MachineVolume; tokens: Record<string, string> }> {
+  private async read(volume: Volume): Promise<{ found: NodeVolume; tokens: Record<string, string> }> {
     const source = inlineVolumeOf(this.options.pod(), volume) ?? (await this.readBoundVolume(volume));
     const driver = source.source.csi?.driver as string | undefined;
     const found = withDriverSettings(source, driver ? await this.readDriver(driver) : undefined);
@@ -94,12 +94,12 @@ export class PodAttachments {
     return { found, tokens: entries.length > 0 ? { [TOKENS_ATTRIBUTE]: text } : {} };
   }
 
-  private async readBoundVolume(volume: Volume): Promise<MachineVolume> {
+  private async readBoundVolume(volume: Volume): Promise<NodeVolume> {
     const { references } = this.options.node;
     const pod = this.options.pod();
     const [claim] = volumeReferences(pod, volume);
     const name = boundVolume(pod, volume, await references.get(claim!));
-    return machineVolumeOf(name, await references.get({ plural: 'persistentvolumes', namespace: '', name }));
+    return nodeVolumeOf(name, await references.get({ plural: 'persistentvolumes', namespace: '', name }));
   }
 
   private async readDriver(name: string): Promise<CsiDriverSpec | undefined> {

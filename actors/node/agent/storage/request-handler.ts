@@ -1,5 +1,5 @@
-// Handles requests to provision, expand, snapshot and delete volumes on this machine. A slow operation continues in the
-// background and is reported as in progress; a repeated request gets its result. A volume that a pod uses is never
+// Handles requests to provision, expand, snapshot and delete volumes on this computer. A slow operation continues in
+// the background and is reported as in progress; a repeated request gets its result. A volume that a pod uses is never
 // deleted. An operation counts as slow after `storageReplyMs`, and at most `maxStorageOperations` run concurrently.
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -38,18 +38,18 @@ export class StorageRequestHandler {
    */
   handle(verb: string, body: unknown): Promise<object> | undefined {
     const { storage } = this.options;
-    const { machine } = storage;
+    const { driver } = storage;
     switch (verb) {
       case 'provision': {
         const request = readProvision(body);
-        return this.runOperation(`provision ${request.name}`, () => machine.provision(request));
+        return this.runOperation(`provision ${request.name}`, () => driver.provision(request));
       }
       case 'unprovision': {
         const request = readUnprovision(body);
         return this.runOperation(`unprovision ${request.name}`, async () => {
           const [user] = storage.usersOf(request.name);
           if (user) throw new VolumeProblem(`volume is still in use by pod ${user.namespace}/${user.name}`);
-          await machine.unprovision(request);
+          await driver.unprovision(request);
           return { done: true };
         });
       }
@@ -61,12 +61,12 @@ export class StorageRequestHandler {
       }
       case 'snapshot': {
         const request = readSnapshot(body);
-        return this.runOperation(`snapshot ${request.name}`, () => machine.snapshot(request));
+        return this.runOperation(`snapshot ${request.name}`, () => driver.snapshot(request));
       }
       case 'unsnapshot': {
         const request = readUnsnapshot(body);
         return this.runOperation(`unsnapshot ${request.name}`, async () => {
-          await machine.unsnapshot(request);
+          await driver.unsnapshot(request);
           return { done: true };
         });
       }

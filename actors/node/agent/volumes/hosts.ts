@@ -15,14 +15,14 @@ const DEFAULT_ENTRIES = [
 export interface PodNetwork {
   readonly clusterDomain: string;
   readonly ips: readonly string[];
-  /** The content of the machine's /etc/hosts, for pods on the host network. */
-  readonly machine: string;
+  /** The content of the computer's /etc/hosts, for pods on the host network. */
+  readonly computer: string;
 }
 
-export function hostsText(pod: Pod, { clusterDomain, ips, machine }: PodNetwork): string {
+export function hostsText(pod: Pod, { clusterDomain, ips, computer }: PodNetwork): string {
   const { hostNetwork, hostAliases = [] } = pod.spec!;
   const base = hostNetwork
-    ? `# Kubernetes-managed hosts file (host network).\n${machine}`
+    ? `# Kubernetes-managed hosts file (host network).\n${computer}`
     : podEntries(pod, clusterDomain, ips);
   if (hostAliases.length === 0) return base;
   const aliases = hostAliases.map(({ ip, hostnames = [] }) => [ip, ...hostnames].join('\t'));

@@ -44,7 +44,7 @@ export async function volumeMounts(volumes: Volumes, context: MountContext): Pro
   return [...mounts, ...(await nestedHostMounts(volumes, mounts))];
 }
 
-/** The node's own log directories inside a mount of the machine's, unless the container mounts something else there. */
+/** The node's own log directories inside a mount of the computer's, unless the container mounts over them. */
 async function nestedHostMounts({ hostPaths }: Volumes, mounts: readonly Mount[]): Promise<Mount[]> {
   const nested: Mount[] = [];
   for (const outer of mounts) {

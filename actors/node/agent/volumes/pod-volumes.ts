@@ -100,7 +100,7 @@ export class PodVolumes {
     const { node } = this.options;
     // A volume may have been unmounted since the last container started.
     for (const volume of mountedVolumes(this.pod).filter(isAttached)) {
-      if (!(await node.storage.machine.isPublished(claimPath(this.uid, volume)))) this.invalidate();
+      if (!(await node.storage.driver.isPublished(claimPath(this.uid, volume)))) this.invalidate();
     }
     await this.prepare();
     const { container, attempt, env } = request;
@@ -279,9 +279,9 @@ export class PodVolumes {
   private async hosts({ ips }: MountRequest): Promise<Mount> {
     const { volumes, resolver } = this.options.node;
     const file = `${podFolder(this.uid)}/hosts`;
-    const machine = this.pod.spec?.hostNetwork ? await volumes.readMachine(HOSTS) : undefined;
+    const computer = this.pod.spec?.hostNetwork ? await volumes.readMachine(HOSTS) : undefined;
     const { clusterDomain } = resolver;
-    const text = hostsText(this.pod, { clusterDomain, ips, machine: new TextDecoder().decode(machine) });
+    const text = hostsText(this.pod, { clusterDomain, ips, computer: new TextDecoder().decode(computer) });
     await volumes.writeFile(file, new TextEncoder().encode(text), HOSTS_MODE);
     return { containerPath: HOSTS, hostPath: volumes.absolute(file) };
   }

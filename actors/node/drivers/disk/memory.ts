@@ -1,5 +1,5 @@
 // In-memory DiskUsage adapter: a disk of fixed capacity whose usage comes from a callback.
-import type { DiskUsage } from '../../ports/machine.ts';
+import type { DiskUsage } from '../../ports/computer.ts';
 
 export interface MemoryDiskOptions {
   /** Default: `/`. */

@@ -1,6 +1,6 @@
 // The real DiskUsage adapter: reads the capacity and free space of a file system with statfs(2).
 import { statfs } from 'node:fs/promises';
-import type { DiskUsage } from '../../ports/machine.ts';
+import type { DiskUsage } from '../../ports/computer.ts';
 
 export const realDisk: DiskUsage = {
   async space(mountpoint) {

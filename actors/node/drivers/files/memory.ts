@@ -1,6 +1,6 @@
 // In-memory Files adapter for the simulation and embedded clusters. Validates paths like the real adapter.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import { ChangeSignal } from './change-signal.ts';
 import { checkPath } from './paths.ts';
 

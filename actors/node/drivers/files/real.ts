@@ -5,7 +5,7 @@ import { constants, watch } from 'node:fs';
 import { chmod, lstat, mkdir, open, readdir, realpath, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Files } from '../../ports/machine.ts';
+import type { Files } from '../../ports/computer.ts';
 import { ChangeSignal } from './change-signal.ts';
 import { checkPath } from './paths.ts';
 

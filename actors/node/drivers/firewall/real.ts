@@ -16,7 +16,7 @@ export class RealFirewall implements Firewall {
   private readonly bridge: string;
   private readonly table: string;
   private readonly run: Run;
-  /** The machine's state after the last write; undefined without a table. */
+  /** The computer's state after the last write; undefined without a table. */
   private written: { readonly listing: string; readonly filtersBridge: boolean } | undefined;
 
   constructor(bridge: string, run: Run = runProgram) {

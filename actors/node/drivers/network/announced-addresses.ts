@@ -1,4 +1,4 @@
-// The port through which a machine announces load balancer IPs in addition to its own addresses, and its in-memory
+// The port through which a computer announces load balancer IPs in addition to its own addresses, and its in-memory
 // adapter. The real adapter is real-announced-addresses.ts.
 import { TroupeError } from '../../../../schemas/errors.ts';
 
@@ -11,12 +11,12 @@ export const ADDRESS_LIFETIME_SECONDS = 35;
 export interface AnnouncedAddresses {
   /**
    * Announces exactly these addresses for {@link ADDRESS_LIFETIME_SECONDS}. New ones are advertised to the neighbours,
-   * whose ARP caches may point to another machine. The addresses reach only Services, not the machine's own servers.
-   * Addresses that other programs added are neither removed nor filtered. After a `SETUP` error, the machine announces
+   * whose ARP caches may point to another computer. The addresses reach only Services, not the computer's own servers.
+   * Addresses that other programs added are neither removed nor filtered. After a `SETUP` error, the computer announces
    * a subset of these addresses.
    */
   reconcile(addresses: readonly string[]): Promise<void>;
-  /** Checks that the machine could announce addresses, as far as possible without adding one. Errors: `SETUP`. */
+  /** Checks that the computer could announce addresses, as far as possible without adding one. Errors: `SETUP`. */
   check(): Promise<void>;
 }
 

@@ -1,5 +1,5 @@
 // Creates a node's bridge as soon as its pod CIDR is known, instead of with the first pod. The bridge's route shows
-// other clusters on this machine that the CIDR is in use. The CNI bridge plugin reuses the bridge, and cni.ts removes
+// other clusters on this computer that the CIDR is in use. The CNI bridge plugin reuses the bridge, and cni.ts removes
 // it.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';

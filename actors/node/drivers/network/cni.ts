@@ -20,7 +20,7 @@ export interface CniOptions {
   readonly directory: string;
   /** Such as `10.244.1.0/24`. */
   readonly podCIDR: string;
-  /** At most 15 bytes and unique on this machine: see {@link bridgeName}. */
+  /** At most 15 bytes and unique on this computer: see {@link bridgeName}. */
   readonly bridge: string;
   /** Default 1500. */
   readonly mtu?: number;

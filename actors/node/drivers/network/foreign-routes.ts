@@ -27,7 +27,7 @@ export function foreignRoutes(
     ranges.some(
       (range) => contains(range, route.dst) && (route.dst !== range || (route.metric ?? 0) < metric),
     );
-  // Another node on this machine installs the same routes, which is no conflict.
+  // Another node on this computer installs the same routes, which is no conflict.
   const duplicatesOwnRoute = ({ dst, gateway }: KernelRoute) =>
     routes.some((own) => own.metric === metric && own.dst === dst && own.gateway === gateway);
   return routes.filter((route) => takesPrecedence(route) && !duplicatesOwnRoute(route)).map(routeText);

@@ -1,11 +1,11 @@
 // Manages the `net.ipv4.ip_forward` sysctl, which pods need and the bridge plugin enables silently. The first node on a
-// machine saves the original value, and the last one restores it.
+// computer saves the original value, and the last one restores it.
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 
 export interface ForwardingPaths {
   readonly sysctlFile: string;
-  /** The state directory. All nodes on the machine share it, and a reboot resets it along with the sysctl. */
+  /** The state directory. All nodes on the computer share it, and a reboot resets it along with the sysctl. */
   readonly memory: string;
 }
 
@@ -14,7 +14,7 @@ const DEFAULT_PATHS: ForwardingPaths = {
   memory: '/run/troupe/forwarding',
 };
 
-/** Enables forwarding on behalf of `user`, a name that is unique on this machine. Idempotent. */
+/** Enables forwarding on behalf of `user`, a name that is unique on this computer. Idempotent. */
 export async function acquireForwarding(user: string, paths = DEFAULT_PATHS): Promise<void> {
   const { sysctlFile, memory } = paths;
   await mkdir(path.join(memory, 'users'), { recursive: true, mode: 0o700 });

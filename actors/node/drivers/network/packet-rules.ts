@@ -57,7 +57,7 @@ export async function selectPacketRules(options: PacketRulesOptions): Promise<Se
   };
 }
 
-/** Errors: `SETUP` if this machine does not support the requested mode. */
+/** Errors: `SETUP` if this computer does not support the requested mode. */
 export async function checkProxy(choice: ProxyChoice | undefined, run: Run = runProgram): Promise<void> {
   const problem = choice?.mode === 'ipvs' ? await checkIpvsPrerequisites(run) : undefined;
   if (problem) throw ipvsProblemError(problem);

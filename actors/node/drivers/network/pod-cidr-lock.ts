@@ -1,4 +1,4 @@
-// A machine-wide lock for choosing a pod CIDR. Each node picks one from the existing routes, so two concurrent nodes
+// A computer-wide lock for choosing a pod CIDR. Each node picks one from the existing routes, so two concurrent nodes
 // would pick the same. The lock is an abstract socket, which is scoped to the network namespace and released when its
 // process exits. Waiting and holding both time out, so a node whose cluster is unreachable cannot block the others.
 import { createServer, type Server } from 'node:net';

@@ -3,7 +3,9 @@
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
 
-/** The chains that portmap shares between all networks on a machine. The first has a rule for each host port in use. */
+/**
+ * The chains that portmap shares between all networks on a computer. The first has a rule for each host port in use.
+ */
 const SHARED_CHAINS = ['CNI-HOSTPORT-DNAT', 'CNI-HOSTPORT-SETMARK', 'CNI-HOSTPORT-MASQ'];
 
 /** Removes the rules of one CNI network, identified by its name in their comments. Idempotent. */

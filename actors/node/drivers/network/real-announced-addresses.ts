@@ -44,7 +44,7 @@ export class RealAnnouncedAddresses implements AnnouncedAddresses {
     const existing = (await this.list()).filter(({ device }) => !isServiceDevice(device));
     const ours = existing.filter(({ isManaged: isOurs }) => isOurs);
     const announced = addresses.filter((ip) => !existing.some((one) => one.ip === ip && !one.isManaged));
-    // Remove stale addresses first, whatever fails later, because another machine may announce them already.
+    // Remove stale addresses first, whatever fails later, because another computer may announce them already.
     await this.remove(ours.filter(({ ip }) => !addresses.includes(ip)));
     await this.writeRejectRules(announced);
     const kept = ours.filter(({ ip }) => addresses.includes(ip));

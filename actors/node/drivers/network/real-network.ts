@@ -26,7 +26,7 @@ export interface PodNetworkOptions extends NodeNetworkLocation {
   readonly cluster: string;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** The machine's InternalIP. */
+  /** The computer's InternalIP. */
   readonly address: string;
 }
 

@@ -1,7 +1,7 @@
 // The real PodRoutes adapter. Routes are tagged with Troupe's protocol number and a per-node metric, so that they are
-// found again after a crash and two nodes on one machine do not touch each other's routes. Each call reads the kernel's
-// state and writes only the differences, in one batch. `reconcile` applies the routes, a segment is a local subnet, and
-// a route's `how` is its mode, direct or VXLAN.
+// found again after a crash and two nodes on one computer do not touch each other's routes. Each call reads the
+// kernel's state and writes only the differences, in one batch. `reconcile` applies the routes, a segment is a local
+// subnet, and a route's `how` is its mode, direct or VXLAN.
 import { createHash } from 'node:crypto';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -18,7 +18,7 @@ import {
   vxlanMac,
 } from './vxlan.ts';
 
-/** `ip route show proto 84` lists the routes of all Troupe nodes on a machine. */
+/** `ip route show proto 84` lists the routes of all Troupe nodes on a computer. */
 export const ROUTE_PROTOCOL = 84;
 /** The MTU to assume if the uplink is unknown or is the loopback interface. */
 const DEFAULT_MTU = 1_500;
@@ -31,7 +31,7 @@ export interface RealRoutesOptions {
   readonly podNetwork?: string;
   /** The node's bridge. The VXLAN device name and the route metric are derived from it. */
   readonly bridge: string;
-  /** The machine's InternalIP. */
+  /** The computer's InternalIP. */
   readonly address: string;
   /** Default: runs programs in the network namespace of this process. */
   readonly run?: Run;
@@ -51,7 +51,7 @@ interface KernelRouteState {
   readonly fdbEntries: readonly { readonly mac: string; readonly dst?: string }[];
 }
 
-/** The metric that distinguishes a node's routes from the others on its machine. */
+/** The metric that distinguishes a node's routes from the others on its computer. */
 export function routeMetric(bridge: string): number {
   const hash = createHash('sha256').update(bridge).digest('hex').slice(0, 7);
   return 65_536 + Number.parseInt(hash, 16);

@@ -1,4 +1,4 @@
-// Computes the routes to the pods of other machines, and declares the port that installs them. A machine on the same
+// Computes the routes to the pods of other computers, and declares the port that installs them. A computer on the same
 // subnet is used as the gateway directly, and one behind a router is reached over VXLAN. Node objects are untrusted
 // input, so only valid addresses and pod CIDRs that do not overlap are used.
 
@@ -6,23 +6,23 @@ import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { contains, networkOf, overlaps } from '../../../../schemas/ipv4-range.ts';
 import type { Node } from '../../../../schemas/node.ts';
 
-/** The route to the pods of one other machine. `how` is its mode. */
+/** The route to the pods of one other computer. `how` is its mode. */
 export interface PodRoute {
-  /** The machine's pod CIDR, such as `10.244.2.0/24`. */
+  /** The computer's pod CIDR, such as `10.244.2.0/24`. */
   readonly podCIDR: string;
-  /** The machine's InternalIP. */
+  /** The computer's InternalIP. */
   readonly via: string;
   readonly how: 'direct' | 'vxlan';
 }
 
 /**
- * The machine's routes to the pods of other nodes. The adapters are real-routes.ts and memory-routes.ts. Routes of
+ * The computer's routes to the pods of other nodes. The adapters are real-routes.ts and memory-routes.ts. Routes of
  * other programs are never changed.
  */
 export interface PodRoutes {
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** The CIDRs of the subnets that this machine reaches without a router. */
+  /** The CIDRs of the subnets that this computer reaches without a router. */
   segments(): Promise<string[]>;
   /**
    * Replaces this node's routes, writing only the differences. `ownCIDR` is this node's pod CIDR. If a route cannot be
@@ -48,7 +48,7 @@ export const NO_ROUTES: PodRoutes = {
 export interface LocalNodeNetwork {
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** The name of this machine's node. */
+  /** The name of this computer's node. */
   readonly node: string;
   /** The node's InternalIP. */
   readonly address: string;
@@ -56,8 +56,8 @@ export interface LocalNodeNetwork {
 }
 
 /**
- * Returns the routes that a machine needs, sorted by CIDR. If two nodes have overlapping pod CIDRs, the older node
- * wins. A node with this node's own address is skipped: it shares this machine's routes or is unreachable, see
+ * Returns the routes that a computer needs, sorted by CIDR. If two nodes have overlapping pod CIDRs, the older node
+ * wins. A node with this node's own address is skipped: it shares this computer's routes or is unreachable, see
  * {@link nodesWithSameAddress}.
  */
 export function desiredPodRoutes(nodes: readonly Node[], self: LocalNodeNetwork): PodRoute[] {
@@ -78,8 +78,8 @@ export function desiredPodRoutes(nodes: readonly Node[], self: LocalNodeNetwork)
 }
 
 /**
- * Returns the nodes on other machines that report this node's address, as virtual machines behind separate NAT networks
- * do. The boot ID identifies nodes on the same machine.
+ * Returns the nodes on other computers that report this node's address, as virtual machines behind separate NAT
+ * networks do. The boot ID identifies nodes on the same computer.
  */
 export function nodesWithSameAddress(
   nodes: readonly Node[],

@@ -1,9 +1,9 @@
-// VXLAN settings for reaching machines behind a router. Each node has one VXLAN device, without learning or flooding.
-// Peers exchange no state: a device's MAC address is derived from its machine's IP, and the VNI from the cluster name.
+// VXLAN settings for reaching computers behind a router. Each node has one VXLAN device, without learning or flooding.
+// Peers exchange no state: a device's MAC address is derived from its computer's IP, and the VNI from the cluster name.
 // Pure.
 import { createHash } from 'node:crypto';
 
-/** The IANA port for VXLAN. This UDP port must be open between machines on different subnets. */
+/** The IANA port for VXLAN. This UDP port must be open between computers on different subnets. */
 export const VXLAN_PORT = 4789;
 /** The VXLAN overhead per packet over IPv4. */
 export const VXLAN_OVERHEAD_BYTES = 50;
@@ -13,12 +13,12 @@ export function vxlanDevice(bridge: string): string {
   return bridge.length <= 13 ? `${bridge}vx` : `${bridge.slice(0, 4)}${bridge.slice(-9)}vx`;
 }
 
-/** The VNI, which separates clusters that run on the same machines. It has 24 bits and is never 0. */
+/** The VNI, which separates clusters that run on the same computers. It has 24 bits and is never 0. */
 export function vxlanIdentifier(cluster: string): number {
   return (Number.parseInt(createHash('sha256').update(cluster).digest('hex').slice(0, 6), 16) || 1) >>> 0;
 }
 
-/** The locally administered MAC address of the VXLAN device on the machine with this IP. */
+/** The locally administered MAC address of the VXLAN device on the computer with this IP. */
 export function vxlanMac(address: string): string {
   const bytes = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return ['0a', '54', ...bytes].join(':');

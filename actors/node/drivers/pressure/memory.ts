@@ -1,7 +1,7 @@
-// In-memory MachineLevels adapter, whose available resources the caller sets.
-import type { Levels, MachineLevels } from '../../ports/machine.ts';
+// In-memory ComputerLevels adapter, whose available resources the caller sets.
+import type { ComputerLevels, Levels } from '../../ports/computer.ts';
 
-export class MemoryLevels implements MachineLevels {
+export class MemoryLevels implements ComputerLevels {
   /** The values to report. Can be changed at any time. */
   levels: Levels;
 

@@ -1,7 +1,7 @@
-// The real MachineLevels adapter: reads the available memory, disk space, inodes and PIDs from the kernel. Omits
+// The real ComputerLevels adapter: reads the available memory, disk space, inodes and PIDs from the kernel. Omits
 // signals that it cannot read.
 import { readFile, statfs } from 'node:fs/promises';
-import type { Level, Levels, MachineLevels } from '../../ports/machine.ts';
+import type { ComputerLevels, Level, Levels } from '../../ports/computer.ts';
 
 export interface RealLevelsOptions {
   /** A path on the node's file system (nodefs). */
@@ -10,7 +10,7 @@ export interface RealLevelsOptions {
   readonly imagePath: () => Promise<string | undefined>;
 }
 
-export function realLevels({ nodePath, imagePath }: RealLevelsOptions): MachineLevels {
+export function realLevels({ nodePath, imagePath }: RealLevelsOptions): ComputerLevels {
   return {
     async read(): Promise<Levels> {
       const images = await imagePath().catch(() => undefined);

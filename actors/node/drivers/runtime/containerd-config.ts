@@ -52,10 +52,10 @@ export interface ConfigInput extends ImageSettings {
 /**
  * containerd's config.toml (version 2, read by 1.6 to 2.x).
  * - `restrict_oom_score_adj`: otherwise no container starts without CAP_SYS_RESOURCE.
- * - `netns_mounts_under_state_dir`: keeps the pods' network namespaces out of the machine's /run/netns.
+ * - `netns_mounts_under_state_dir`: keeps the pods' network namespaces out of the computer's /run/netns.
  * - `image_pull_with_sync_fs`: otherwise a power cut soon after a pull leaves an image with empty files. 1.6 lacks it.
  * - `opt`: otherwise containerd creates /opt/containerd.
- * - `nri`: otherwise 2.x replaces the machine's /var/run/nri/nri.sock and launches the plugins in /opt/nri.
+ * - `nri`: otherwise 2.x replaces the computer's /var/run/nri/nri.sock and launches the plugins in /opt/nri.
  */
 export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): string {
   const runtimes = input.ociRuntimes.flatMap(({ name, path: binary }) => [

@@ -16,7 +16,7 @@ import { killAndWait, processPolling, shimsOf, withDescendants } from './process
 /** Pods removed concurrently. More parallelism only adds contention. */
 const CONCURRENT_REMOVALS = 4;
 const CLEANUP_TIMEOUT_MS = 5_000;
-/** Created by the first private containerd on a machine, and removed with the last one if it is empty and unused. */
+/** Created by the first private containerd on a computer, and removed with the last one if it is empty and unused. */
 const SHIM_FOLDER = '/run/containerd';
 
 export interface RemovalOptions {

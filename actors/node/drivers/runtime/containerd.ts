@@ -1,5 +1,5 @@
-// Starts, adopts and stops a node's private containerd, without touching the machine's own containerd. It has its own
-// root, state directory, socket and mount namespace, so its mounts are invisible on the machine and disappear with its
+// Starts, adopts and stops a node's private containerd, without touching the computer's own containerd. It has its own
+// root, state directory, socket and mount namespace, so its mounts are invisible on the computer and disappear with its
 // last process. Only the pods' volume directory propagates mounts in both directions.
 //
 // containerd outlives the agent, and a restarted agent adopts it. If containerd dies, it is restarted in the mount
@@ -36,7 +36,7 @@ import { runProgram } from './programs.ts';
 import { NO_REGISTRIES } from './registries-file.ts';
 import { hostsFiles, writeHostsFiles } from './registry-hosts.ts';
 
-/** Startup timeout. containerd needs about 0.3 s, or several seconds on a loaded machine. */
+/** Startup timeout. containerd needs about 0.3 s, or several seconds on a loaded computer. */
 const READY_TIMEOUT_MS = 10_000;
 /** Grace period between SIGTERM and SIGKILL. */
 const STOP_TIMEOUT_MS = 5_000;
@@ -49,12 +49,12 @@ const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
 
 /**
  * The first program in the new mount namespace. $1 is containerd, $2 is its configuration, and the remaining arguments
- * are the mounts that must not propagate back to the machine.
+ * are the mounts that must not propagate back to the computer.
  * - Each mount is made a slave separately: `--make-rslave /` would include the volume directory, and a slave cannot
  *   become a peer again. A mount may have disappeared since it was listed. Hidden mounts stay peers, which is harmless
  *   because no path leads to them.
  * - `rshared` enables bidirectional propagation inside the namespace.
- * - crun rejects a cgroup v1 machine that also has the v2 hierarchy mounted.
+ * - crun rejects a cgroup v1 computer that also has the v2 hierarchy mounted.
  * - Shims always put their sockets below /run/containerd, so it gets its own tmpfs. The directory can be removed
  *   between mkdir and mount, so the step is retried.
  */
@@ -77,7 +77,7 @@ export interface ContainerdOptions extends ImageSettings {
   readonly directory: string;
   /** Where the agent writes the CNI configuration. */
   readonly cniConfDir: string;
-  /** The real path of a shared mount. Mounts that containers create below it propagate to the machine. */
+  /** The real path of a shared mount. Mounts that containers create below it propagate to the computer. */
   readonly volumesDirectory?: string;
   /** Mirror URLs by registry name, such as `docker.io`, or `_default` for all registries. */
   readonly registryMirrors?: Readonly<Record<string, string>>;
@@ -107,7 +107,7 @@ export interface Containerd {
  */
 export async function startContainerd(options: ContainerdOptions): Promise<Containerd> {
   const paths = containerdPaths(path.resolve(options.directory));
-  checkMachine(paths);
+  checkComputer(paths);
   await mkdir(paths.directory, { recursive: true, mode: 0o700 });
   const { registryMirrors = {}, registries = NO_REGISTRIES } = options;
   await writeHostsFiles(paths.mirrors, hostsFiles(registryMirrors, registries));
@@ -237,7 +237,7 @@ function handleOf(
   };
 }
 
-function checkMachine(paths: ContainerdPaths): void {
+function checkComputer(paths: ContainerdPaths): void {
   if (process.getuid?.() !== 0)
     throw setupError('running containers needs root', 'Run as root, or with sudo.');
   const longest = Buffer.byteLength(`${paths.socket}.ttrpc`) + 1;

@@ -7,7 +7,7 @@ import type { Wire } from './cri-shapes.ts';
 export const DEADLINE_MS = {
   /** Read-only calls. */
   read: 30_000,
-  /** Calls that create, start, stop or remove. Each can take seconds when many run on a loaded machine. */
+  /** Calls that create, start, stop or remove. Each can take seconds when many run on a loaded computer. */
   work: 120_000,
   /** Creating a sandbox includes its network setup. */
   sandbox: 240_000,

@@ -13,7 +13,7 @@ import type { Process } from '../../ports/runtime.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
 import { commandLine, processPolling, signalProcess, withDescendants } from './processes.ts';
 
-/** A command's process appears within 0.1 s, or within a few seconds on a loaded machine. */
+/** A command's process appears within 0.1 s, or within a few seconds on a loaded computer. */
 const FIND_TIMEOUT_MS = 10_000;
 /** A single new process with a different command line counts as the command after it has existed this long. */
 const CANDIDATE_SETTLE_MS = 200;

@@ -1,4 +1,4 @@
-// Recovers sandboxes that the private containerd can no longer stop. On an overloaded machine, deleting a task can
+// Recovers sandboxes that the private containerd can no longer stop. On an overloaded computer, deleting a task can
 // outlast containerd's timeout. The OCI runtime then has no such task while containerd still tracks it, and every later
 // stop fails. Killing the sandbox's shim makes containerd refresh its state, so the next attempt succeeds. This applies
 // only to sandboxes that are being stopped, and only to the private containerd.

@@ -1,6 +1,6 @@
 // In-memory Cgroups adapter: stores limits without enforcing them. The caller sets the process counts. `bound` sets the
 // limits of a cgroup, and `boundsOf` reads them.
-import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/computer.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 
 export class MemoryCgroups implements Cgroups {

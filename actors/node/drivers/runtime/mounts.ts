@@ -1,4 +1,4 @@
-// Lists, creates and removes mounts on this machine. Runs mount(8) and umount(8) without a shell, and takes the state
+// Lists, creates and removes mounts on this computer. Runs mount(8) and umount(8) without a shell, and takes the state
 // only from the kernel's mount table. Functions that take a path ignore hidden mounts, which no path leads to.
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { isWithin, type MountEntry, parseMounts, visibleMounts } from './mount-table.ts';

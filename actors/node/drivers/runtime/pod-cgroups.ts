@@ -4,7 +4,7 @@
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/computer.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, isCgroupV2, removeCgroup } from './cgroups.ts';
 

@@ -3,7 +3,7 @@
 // limits, and `boundsOf` reads them.
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { CgroupLimits, Cgroups } from '../../ports/machine.ts';
+import type { CgroupLimits, Cgroups } from '../../ports/computer.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import type { SandboxConfig } from '../../ports/runtime-types.ts';
 import { normalizeCgroupPath } from './cgroup-path.ts';

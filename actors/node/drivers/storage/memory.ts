@@ -3,7 +3,7 @@
 // has no CSI drivers, so `follow` (watch the drivers), `nameFor` (CSI node ID) and `takeFrom` (force-detach) do
 // nothing.
 
-import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
+import type { NodeVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { BUILT_IN_TOPOLOGY_KEYS, LOCAL_PATH, LOOP } from '../../ports/storage.ts';
 import {
   checkProvisionRequest,
@@ -81,7 +81,7 @@ export class MemoryStorage implements Storage {
 
   async takeFrom(): Promise<void> {}
 
-  async stage({ name, source, isBlock }: MachineVolume): Promise<void> {
+  async stage({ name, source, isBlock }: NodeVolume): Promise<void> {
     const path = this.sourcePathOf(source);
     if (this.recreatesVolumes && path.startsWith(`${ROOT}/`) && !this.tree.lstat(path))
       this.tree.put(path, isBlock ? { kind: 'blockDevice' } : { kind: 'directory', mode: 0o777, group: 0 });
@@ -92,11 +92,7 @@ export class MemoryStorage implements Storage {
     this.tree.mount(this.stagedAt(name), path);
   }
 
-  async publish(
-    { name, source }: MachineVolume,
-    path: string,
-    { group, isReadOnly }: VolumeUse,
-  ): Promise<void> {
+  async publish({ name, source }: NodeVolume, path: string, { group, isReadOnly }: VolumeUse): Promise<void> {
     if (!this.isStaged(name)) throw new Error(`volume ${name} is not staged`);
     const sourcePath = this.sourcePathOf(source);
     const found = this.tree.stat(sourcePath);
@@ -111,15 +107,15 @@ export class MemoryStorage implements Storage {
     return this.tree.mountPoints().includes(this.volumes.absolute(path));
   }
 
-  async usedBytes({ isBlock }: MachineVolume, path: string): Promise<number | undefined> {
+  async usedBytes({ isBlock }: NodeVolume, path: string): Promise<number | undefined> {
     return isBlock ? undefined : this.volumes.usageBytes(path);
   }
 
-  async unpublish(_volume: MachineVolume, path: string): Promise<void> {
+  async unpublish(_volume: NodeVolume, path: string): Promise<void> {
     this.tree.unmount(this.volumes.absolute(path));
   }
 
-  async unstage({ name, source }: MachineVolume): Promise<void> {
+  async unstage({ name, source }: NodeVolume): Promise<void> {
     if (!this.isStaged(name)) return;
     const sourcePath = this.sourcePathOf(source);
     const user = this.tree.mountsOf(sourcePath).find((point) => point !== this.stagedAt(name));
@@ -147,7 +143,7 @@ export class MemoryStorage implements Storage {
     if (!this.provisioners.includes(provisioner)) throw unknownProvisioner(provisioner);
   }
 
-  private sourcePathOf({ local, hostPath }: MachineVolume['source']): string {
+  private sourcePathOf({ local, hostPath }: NodeVolume['source']): string {
     const path = (local ?? hostPath)?.path;
     if (typeof path === 'string') return path;
     throw new VolumeProblem('this node simulates volumes and supports only the types local and hostPath');

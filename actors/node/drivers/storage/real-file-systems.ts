@@ -19,7 +19,7 @@ const MKFS_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   xfs: ['-q', '-f'],
 };
 
-/** Errors: VolumeProblem if this machine cannot create the file system type, or the size is invalid for it. */
+/** Errors: VolumeProblem if this computer cannot create the file system type, or the size is invalid for it. */
 export async function formatFileSystem(path: string, fsType: string): Promise<void> {
   const options = MKFS_OPTIONS[fsType];
   if (!options) throw new VolumeProblem(`${fsType}: this node cannot create that file system type`);

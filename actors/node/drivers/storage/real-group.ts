@@ -1,7 +1,7 @@
 // Applies a pod's `fsGroup` to a volume, as Kubernetes does: the group can read and write all files, and owns new ones.
 // The root directory is changed last, so that an interrupted change is detected.
 import { stat } from 'node:fs/promises';
-import type { MachineVolume } from '../../ports/storage.ts';
+import type { NodeVolume } from '../../ports/storage.ts';
 import { runProgram } from '../runtime/programs.ts';
 
 /** Allows for a volume with very many files. */
@@ -27,7 +27,7 @@ export async function applyFsGroup(group: number, directory: string, onRootMisma
 }
 
 /** As in Kubernetes, `fsGroup` does not apply to shared volumes, unless a CSIDriver's policy is `File`. */
-export function supportsFsGroup({ source, isBlock, accessModes, driverSettings }: MachineVolume): boolean {
+export function supportsFsGroup({ source, isBlock, accessModes, driverSettings }: NodeVolume): boolean {
   const { hostPath, nfs, csi } = source;
   const { fsGroupPolicy } = driverSettings ?? {};
   if (isBlock || hostPath || nfs || fsGroupPolicy === 'None') return false;

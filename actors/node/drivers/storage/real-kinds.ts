@@ -2,7 +2,7 @@
 // when it is staged, and bind-mounted into each pod when it is published.
 import { lstat, mkdir, open, rmdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
+import type { NodeVolume, VolumeUse } from '../../ports/storage.ts';
 import { missingPath, mountOptionsUnsupported } from '../../ports/storage-rules.ts';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { isMounted, mount, unmount } from '../runtime/mounts.ts';
@@ -14,7 +14,7 @@ const PRIVATE_MODE = 0o700;
 /** The errors of mount(8) when the NFS helper or kernel support is missing. */
 const NO_NFS_CLIENT = /need a \/sbin\/mount|No such device|unknown filesystem type/;
 
-/** The absolute paths of a volume on the machine. */
+/** The absolute paths of a volume on the computer. */
 export interface StagedAt {
   readonly staged: string;
 }
@@ -24,14 +24,14 @@ export interface PublishedAt extends StagedAt {
 
 /** One type of volume. All operations are idempotent. */
 export interface VolumeKind {
-  stage(volume: MachineVolume, at: StagedAt): Promise<void>;
-  publish(volume: MachineVolume, at: PublishedAt, use: VolumeUse): Promise<void>;
-  unpublish(volume: MachineVolume, at: PublishedAt): Promise<void>;
-  unstage(volume: MachineVolume, at: StagedAt): Promise<void>;
+  stage(volume: NodeVolume, at: StagedAt): Promise<void>;
+  publish(volume: NodeVolume, at: PublishedAt, use: VolumeUse): Promise<void>;
+  unpublish(volume: NodeVolume, at: PublishedAt): Promise<void>;
+  unstage(volume: NodeVolume, at: StagedAt): Promise<void>;
 }
 
 /**
- * Volumes at a path on the machine: used directly, or mounted if the path is an image or a device with a file system.
+ * Volumes at a path on the computer: used directly, or mounted if the path is an image or a device with a file system.
  */
 export const pathKind: VolumeKind = {
   async stage(volume, { staged }) {
@@ -71,7 +71,7 @@ export const pathKind: VolumeKind = {
   },
 };
 
-/** NFS volumes, mounted with the machine's NFS client. */
+/** NFS volumes, mounted with the computer's NFS client. */
 export const nfsKind: VolumeKind = {
   async stage({ source, mountOptions }, { staged }) {
     const { server, path, readOnly } = source.nfs as { server: string; path: string; readOnly?: boolean };
@@ -90,14 +90,14 @@ export const nfsKind: VolumeKind = {
   unstage: (_volume, { staged }) => unbind(staged),
 };
 
-interface MachinePath {
+interface ComputerPath {
   readonly path: string;
   /** The required type of a hostPath. */
   readonly type: HostPathType | undefined;
   readonly fsType: string;
 }
 
-function pathOf({ source: { local, hostPath } }: MachineVolume): MachinePath {
+function pathOf({ source: { local, hostPath } }: NodeVolume): ComputerPath {
   const { path, type = '', fsType = 'ext4' } = (local ?? hostPath ?? {}) as Record<string, string>;
   if (typeof path !== 'string' || !path.startsWith('/')) throw new VolumeProblem('path: must be absolute');
   return { path, type: hostPath && (type as HostPathType), fsType };
@@ -110,7 +110,7 @@ async function effectiveHostPathType(path: string, type: HostPathType): Promise<
 }
 
 /** Classifies the volume's path. `place` means that pods get the path as it is. */
-async function backingTypeOf(volume: MachineVolume): Promise<'place' | 'device' | 'image'> {
+async function backingTypeOf(volume: NodeVolume): Promise<'place' | 'device' | 'image'> {
   const { path, type } = pathOf(volume);
   const found = await stat(path).catch((error: NodeJS.ErrnoException) => {
     throw error.code === 'ENOENT' ? missingPath(path) : error;
@@ -161,7 +161,7 @@ export async function unbind(target: string): Promise<void> {
   else if (leftover?.isFile() && leftover.size === 0) await unlink(target);
 }
 
-export function isSupported({ source }: MachineVolume): boolean {
+export function isSupported({ source }: NodeVolume): boolean {
   return (source.local ?? source.hostPath ?? source.nfs ?? source.csi) !== undefined;
 }
 

@@ -20,7 +20,7 @@ import type { References } from '../../ports/references.ts';
 import {
   BUILT_IN_TOPOLOGY_KEYS,
   LOOP,
-  type MachineVolume,
+  type NodeVolume,
   type Storage,
   type VolumeUse,
 } from '../../ports/storage.ts';
@@ -191,21 +191,21 @@ class RealStorage implements Storage {
     await removeSnapshot(this.drivers.byName(request.driver), request);
   }
 
-  nameFor({ source, driverSettings }: MachineVolume): string | undefined {
+  nameFor({ source, driverSettings }: NodeVolume): string | undefined {
     const nodeId = source.csi && this.drivers.nodeIdFor(source.csi.driver as string);
     return driverSettings?.attachRequired === false ? undefined : nodeId;
   }
 
-  needsAttacher(volume: MachineVolume): boolean {
+  needsAttacher(volume: NodeVolume): boolean {
     const { csi } = volume.source;
     return csi !== undefined && isAttachedByAttacher(this.drivers.byName(csi.driver as string), volume);
   }
 
-  async takeFrom(lostMachines: readonly string[], volume: MachineVolume): Promise<void> {
+  async takeFrom(lostMachines: readonly string[], volume: NodeVolume): Promise<void> {
     if (volume.source.csi) await this.csi.detachFrom(lostMachines, volume);
   }
 
-  async stage(volume: MachineVolume): Promise<void> {
+  async stage(volume: NodeVolume): Promise<void> {
     const path = volume.source.local?.path;
     const isOwnImage = typeof path === 'string' && dirname(path) === join(this.directory, 'loop');
     if (isOwnImage && existsSync(path)) await reallocateDiskSpace(path);
@@ -214,7 +214,7 @@ class RealStorage implements Storage {
     await this.kindOf(volume).stage({ ...volume, mountOptions }, this.stagingPathOf(volume));
   }
 
-  async publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void> {
+  async publish(volume: NodeVolume, path: string, use: VolumeUse): Promise<void> {
     const source = this.volumes.mountPoint(path);
     const target = this.targetOf(volume, path);
     if (target !== source && !(await exists(source))) {
@@ -242,7 +242,7 @@ class RealStorage implements Storage {
     return resolved !== undefined && ((await isMounted(resolved)) || (await stat(resolved)).isBlockDevice());
   }
 
-  async usedBytes(volume: MachineVolume, path: string): Promise<number | undefined> {
+  async usedBytes(volume: NodeVolume, path: string): Promise<number | undefined> {
     if (volume.isBlock) return undefined;
     const reported = volume.source.csi && (await this.csi.usedBytes(volume, this.targetOf(volume, path)));
     if (reported !== undefined) return reported;
@@ -252,7 +252,7 @@ class RealStorage implements Storage {
     return this.kubeletRootOf(volume) === undefined ? this.volumes.usageBytes(path) : undefined;
   }
 
-  async unpublish(volume: MachineVolume, path: string): Promise<void> {
+  async unpublish(volume: NodeVolume, path: string): Promise<void> {
     const source = this.volumes.absolute(path);
     const target = this.targetOf(volume, path);
     if (!(await this.isUnused(volume, source)))
@@ -265,7 +265,7 @@ class RealStorage implements Storage {
     await removeIfEmpty(dirname(source));
   }
 
-  async unstage(volume: MachineVolume): Promise<void> {
+  async unstage(volume: NodeVolume): Promise<void> {
     if (!isSupported(volume)) return;
     const at = this.stagingPathOf(volume);
     await this.kindOf(volume).unstage(volume, at);
@@ -288,7 +288,7 @@ class RealStorage implements Storage {
     return !BUILT_IN.includes(provisioner);
   }
 
-  private kindOf({ source }: MachineVolume): VolumeKind {
+  private kindOf({ source }: NodeVolume): VolumeKind {
     if (source.local || source.hostPath) return pathKind;
     if (source.nfs) return nfsKind;
     if (source.csi) return this.csi;
@@ -296,7 +296,7 @@ class RealStorage implements Storage {
   }
 
   /** True if there is no driver for the volume and nothing at its path, so that there is nothing to unpublish. */
-  private async isUnused(volume: MachineVolume, path: string): Promise<boolean> {
+  private async isUnused(volume: NodeVolume, path: string): Promise<boolean> {
     const { csi } = volume.source;
     return csi ? !this.drivers.find(csi.driver) && !(await exists(path)) : !isSupported(volume);
   }

@@ -29,14 +29,14 @@ const KINDS: Record<ExistingHostPathType, readonly [words: string, kind: TreeNod
 };
 
 export class MemoryVolumes implements Volumes {
-  /** The file system of the whole machine, including the volumes. */
+  /** The file system of the whole computer, including the volumes. */
   readonly tree = new MemoryTree();
   private generation = 0;
 
   constructor() {
     this.tree.put(ROOT, { kind: 'directory', mode: 0o700, group: 0 });
     this.tree.put('/etc/hosts', fileOf(new TextEncoder().encode(HOSTS), 0o644));
-    // Log and metrics agents expect these paths on every Linux machine.
+    // Log and metrics agents expect these paths on every Linux computer.
     this.tree.put('/etc/machine-id', fileOf(new Uint8Array(0), 0o444));
     for (const path of ['/proc', '/sys', '/var/log'])
       this.tree.put(path, { kind: 'directory', mode: 0o755, group: 0 });

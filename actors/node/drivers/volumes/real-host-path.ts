@@ -1,5 +1,5 @@
 // Checks the type of a hostPath volume, and creates the path if the pod requests it. Symbolic links are followed, since
-// only the machine's administrator can create them.
+// only the computer's administrator can create them.
 import type { Stats } from 'node:fs';
 import { chmod, mkdir, open, stat } from 'node:fs/promises';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';

@@ -1,5 +1,5 @@
 // Maps kubelet's well-known paths to this node's directories. Pods that mount them never reach the files of a kubelet
-// on the same machine.
+// on the same computer.
 import { mkdir, symlink } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
 import type { HostMount } from '../../ports/volumes.ts';

@@ -5,7 +5,7 @@ import { Attachments } from '../../../../actors/node/agent/storage/attachments.t
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
-import type { MachineVolume } from '../../../../actors/node/ports/storage.ts';
+import type { NodeVolume } from '../../../../actors/node/ports/storage.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -34,7 +34,7 @@ beforeEach(async () => {
     trace: silentTrace,
     limits: AGENT_LIMITS,
     signal: new AbortController().signal,
-    machine,
+    driver: machine,
     files,
     client: {
       async sendEvent(_id, event) {
@@ -48,7 +48,7 @@ beforeEach(async () => {
   await storage.open();
 });
 
-const volume: MachineVolume = {
+const volume: NodeVolume = {
   name: 'pv',
   source: { hostPath: { path: '/srv/data', type: 'DirectoryOrCreate' } },
   isBlock: false,

@@ -1,7 +1,7 @@
 // Persistent volumes of pods on a node, on the manual clock: from a bound claim to data that the next pod reads,
 // including agent crashes in between.
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
-import type { MachineVolume, Storage } from '../../../../actors/node/ports/storage.ts';
+import type { NodeVolume, Storage } from '../../../../actors/node/ports/storage.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { mounted, volumeFixture } from '../../../support/volume-fixture.ts';
@@ -155,7 +155,7 @@ test('mounts an inline NFS volume without contacting a PersistentVolume', async 
   const storage = new MemoryStorage(volumes);
   const done: string[] = [];
   for (const step of ['stage', 'publish', 'unpublish', 'unstage'] as const) {
-    storage[step] = async ({ name, source }: MachineVolume) =>
+    storage[step] = async ({ name, source }: NodeVolume) =>
       void done.push(`${step} ${name} ${source.nfs?.server}`);
   }
   storage.isPublished = async () => done.length === 2;

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { reconcileCsiNode } from '../../../../actors/node/agent/registration/csi-node.ts';
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
 import { supportsFsGroup } from '../../../../actors/node/drivers/storage/real-group.ts';
-import type { MachineVolume, Storage, VolumeUse } from '../../../../actors/node/ports/storage.ts';
+import type { NodeVolume, Storage, VolumeUse } from '../../../../actors/node/ports/storage.ts';
 import { decodeReply, encode } from '../../../../messaging/envelope.ts';
 import type { ActorId } from '../../../../messaging/identity.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
@@ -22,7 +22,7 @@ async function nodeWith(settings: object | undefined, needsAttacher = false) {
   const fixture = await volumeFixture();
   const { host, clock, agent, start, volumes } = fixture;
   await agent.stop({ leavePods: true });
-  const published: { volume: MachineVolume; use: VolumeUse }[] = [];
+  const published: { volume: NodeVolume; use: VolumeUse }[] = [];
   const overrides: Partial<Storage> = {
     stage: async () => {},
     publish: async (volume, _path, use) => void published.push({ volume, use }),

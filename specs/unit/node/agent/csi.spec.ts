@@ -12,7 +12,7 @@ import {
 } from '../../../../actors/node/drivers/storage/csi/driver.ts';
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
-import type { MachineVolume } from '../../../../actors/node/ports/storage.ts';
+import type { NodeVolume } from '../../../../actors/node/ports/storage.ts';
 import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
 import { type Message, type RpcHandlers, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
@@ -132,7 +132,7 @@ const reference = (name: string) => ({ name, namespace: 'default' });
 const callSummary = () => requests.map(([name, request]) => `${name} ${request.secrets?.word ?? ''}`.trim());
 const paths = () => ({ staged: join(root, 'staged'), target: join(root, 'target') });
 
-const volume: MachineVolume = {
+const volume: NodeVolume = {
   name: 'pv',
   source: {
     csi: {

@@ -1,6 +1,6 @@
 // Disk space reclamation, on the manual clock. Simulated free space depends on the writable layers that the runtime
 // holds.
-import type { Levels } from '../../../../actors/node/ports/machine.ts';
+import type { Levels } from '../../../../actors/node/ports/computer.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 const MIB = 2 ** 20;

@@ -128,6 +128,6 @@ test('parses resolv.conf like libc', () => {
 
 test('/etc/hosts lists the pod under the configured cluster domain', () => {
   const pod = named('web', { hostname: 'front', subdomain: 'shop' });
-  const text = hostsText(pod, { clusterDomain: 'k8s.example', ips: ['10.0.0.1'], machine: '' });
+  const text = hostsText(pod, { clusterDomain: 'k8s.example', ips: ['10.0.0.1'], computer: '' });
   expect(text).toMatch(/\n10\.0\.0\.1\tfront\.shop\.default\.svc\.k8s\.example\tfront\n$/);
 });

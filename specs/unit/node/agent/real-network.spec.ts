@@ -1,6 +1,6 @@
 // The pure network functions of a real node: routed CIDRs, the bridge address and the masquerade table.
 
-import { routedCidrs } from '../../../../actors/node/agent/real/real-machine.ts';
+import { routedCidrs } from '../../../../actors/node/agent/real/real-computer.ts';
 import { gatewayOf } from '../../../../actors/node/drivers/network/gateway.ts';
 import { masqueradeTable } from '../../../../actors/node/drivers/network/masquerade.ts';
 

@@ -1,5 +1,5 @@
 // Resource usage reported by an agent. It is measured only on request, and concurrent requests share a measurement.
-import { parseMachineUse } from '../../../../actors/node/agent/real/real-machine.ts';
+import { parseComputerUse } from '../../../../actors/node/agent/real/real-computer.ts';
 import { agentFixture, aPod } from '../../../support/fake-host.ts';
 
 async function running(more: object = {}) {
@@ -54,6 +54,6 @@ test("reports node usage from the machine's own counters", async () => {
 test('parses /proc/stat and /proc/meminfo', () => {
   const stat = 'cpu  100 10 50 9000 20 1 2 3 0 0\ncpu0 1 2 3\n';
   const memory = 'MemTotal:        1000 kB\nMemFree:          100 kB\nMemAvailable:     400 kB\n';
-  expect(parseMachineUse(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });
-  expect(parseMachineUse('', '')).toBeUndefined();
+  expect(parseComputerUse(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });
+  expect(parseComputerUse('', '')).toBeUndefined();
 });

@@ -1,7 +1,7 @@
 // Which mounts of a mount table can be reached by their paths.
 import { parseMounts, visibleMounts } from '../../../../actors/node/drivers/runtime/mount-table.ts';
-import { diffMachineState, machineState } from '../../../../cli/demo/machine-state.ts';
-import type { MachineProbe } from '../../../../daemon/checks/check.ts';
+import { computerState, diffComputerState } from '../../../../cli/demo/computer-state.ts';
+import type { ComputerProbe } from '../../../../daemon/checks/check.ts';
 
 /** Each row is `ID PARENT POINT`. */
 function table(...rows: string[]): string {
@@ -42,11 +42,11 @@ test('the demo notices a mount that was left on top of another', async () => {
       run: async () => ({ stdout: '' }),
       list: async () => [],
     };
-    return machineState(probe as unknown as MachineProbe, '/demo');
+    return computerState(probe as unknown as ComputerProbe, '/demo');
   };
   const before = await stateWith(table('1 0 /', '2 1 /a'));
   const after = await stateWith(table('1 0 /', '2 1 /a', '3 2 /a'));
-  expect(diffMachineState(before, after)).toEqual([
+  expect(diffComputerState(before, after)).toEqual([
     { resourceType: 'mount', name: '/a (tmpfs) #2', change: 'left' },
   ]);
 });

@@ -1,4 +1,4 @@
-// Forwards queries for names outside the cluster to the machine's upstream servers, tries them in order and caches
+// Forwards queries for names outside the cluster to the computer's upstream servers, tries them in order and caches
 // responses for their TTL. Identical concurrent queries share one upstream request, which also breaks forwarding loops.
 // Requests are limited in number and duration. The forwarder skips its own addresses and accepts only responses that
 // match the query. `way` is the transport of an upstream request, UDP or TCP.
@@ -14,7 +14,7 @@ export interface ForwarderOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly sockets: DnsSockets;
-  /** Returns the machine's current upstream servers. */
+  /** Returns the computer's current upstream servers. */
   readonly servers: () => readonly string[];
   /** Returns this server's own addresses. Forwarding to them would loop. */
   readonly own: () => readonly string[];

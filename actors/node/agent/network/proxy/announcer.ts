@@ -18,7 +18,7 @@ export interface AnnouncerOptions {
   >;
   readonly bus: Bus;
   readonly addresses: AnnouncedAddresses;
-  /** Called with the reason why the machine cannot announce addresses, or with undefined when it can again. */
+  /** Called with the reason why the computer cannot announce addresses, or with undefined when it can again. */
   readonly onFailure: (failure: string | undefined) => void;
 }
 
@@ -61,7 +61,7 @@ export class LoadBalancerAnnouncer {
     }
   }
 
-  /** The addresses stay on the machine, for the next agent or until the node is removed. */
+  /** The addresses stay on the computer, for the next agent or until the node is removed. */
   stop(): void {
     for (const close of this.closers) close();
     this.timer?.cancel();

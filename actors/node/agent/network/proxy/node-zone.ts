@@ -2,7 +2,7 @@
 // agent that starts while the cluster is unreachable.
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Trace } from '../../../../../messaging/ports.ts';
-import type { Files } from '../../../ports/machine.ts';
+import type { Files } from '../../../ports/computer.ts';
 
 const FILE = 'zone.json';
 

@@ -1,4 +1,4 @@
-// The Service proxy of one node: watches Services and reconciles the machine's packet rules. Changes that arrive
+// The Service proxy of one node: watches Services and reconciles the computer's packet rules. Changes that arrive
 // together are written together. A failed write is reported and retried with back-off, and rules that another program
 // removed are restored. The previous agent's rules stay until the Services have been listed. The routes are computed in
 // compile.ts. `rulesDebounceMs` is the batching delay, and `rulesCheckMs` the interval between drift checks. The Event

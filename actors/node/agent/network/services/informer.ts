@@ -10,7 +10,7 @@ import { backOff } from '../../../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../../../schemas/object.ts';
 import type { EndpointSlice } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
-import type { Files } from '../../../ports/machine.ts';
+import type { Files } from '../../../ports/computer.ts';
 import type { ServiceView } from '../../../ports/services.ts';
 import type { AgentLimits } from '../../limits.ts';
 import { objectKey, type ServicePlural, ServiceTable } from './table.ts';

@@ -8,7 +8,7 @@ export function ipvsDeviceName(bridge: string): string {
 
 const DEVICE = /^trou\w+vs$/;
 
-/** Whether the interface is the IPVS device of any node on this machine. */
+/** Whether the interface is the IPVS device of any node on this computer. */
 export function isServiceDevice(name: string): boolean {
   return DEVICE.test(name);
 }

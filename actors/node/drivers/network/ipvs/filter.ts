@@ -1,6 +1,6 @@
 // The nftables table that complements IPVS with the rules that depend on the client: which sources are allowed, which
 // are masqueraded so that replies return through this node, and which packets are rejected. It also records which
-// virtual services belong to this node, because the IPVS table is shared by the whole machine. The table is rewritten
+// virtual services belong to this node, because the IPVS table is shared by the whole computer. The table is rewritten
 // whole on every change. Pure.
 //
 // Names in the kernel: the chains `lead-incoming` and `lead-own` handle incoming and locally generated packets,
@@ -88,8 +88,8 @@ export function ipvsFilterScript(
 function hooks({ bridge, ownCIDR, hasBridgeNetfilter }: FilterOptions): string[] {
   const newConnections = ['ct state new jump services'];
   return [
-    // Pods of another cluster on this machine were already routed by that cluster's rules. Their remaining packets must
-    // not reach IPVS, which ignores the source.
+    // Pods of another cluster on this computer were already routed by that cluster's rules. Their remaining packets
+    // must not reach IPVS, which ignores the source.
     chain('leave-to-others', [
       'ip daddr . meta l4proto . th dport @virtual-services drop',
       'ip daddr @addresses drop',

@@ -48,7 +48,7 @@ export class IpvsKernel {
   }
 
   /**
-   * Acquires the machine's single IPVS table for this node, unless another node has an older device. Resolves to the
+   * Acquires the computer's single IPVS table for this node, unless another node has an older device. Resolves to the
    * problem if that fails. `isShared` allows virtual services of programs other than Troupe.
    */
   async acquire({ isShared }: { readonly isShared: boolean }): Promise<IpvsProblem | undefined> {

@@ -11,7 +11,7 @@ const PATHS = {
   expire_quiescent_template: '/proc/sys/net/ipv4/vs/expire_quiescent_template',
   /**
    * Answers ARP requests only for addresses on the receiving interface, so that not every node answers for a load
-   * balancer IP. It affects the whole machine, so it is enabled only while a Service has such an IP.
+   * balancer IP. It affects the whole computer, so it is enabled only while a Service has such an IP.
    */
   arp_ignore: '/proc/sys/net/ipv4/conf/all/arp_ignore',
 } as const;

@@ -1,6 +1,6 @@
-// Restricts a load balancer IP to its Service. The machine's own servers that listen on all addresses, such as sshd,
+// Restricts a load balancer IP to its Service. The computer's own servers that listen on all addresses, such as sshd,
 // would otherwise be reachable there, so traffic that no Service routed is rejected. The rules have their own table,
-// because the address stays on the machine while it is announced, in any proxy mode. Pure.
+// because the address stays on the computer while it is announced, in any proxy mode. Pure.
 import { deleteTableScript } from './remove-table.ts';
 
 /** Returns the script that replaces the table, or deletes it if there are no addresses. */

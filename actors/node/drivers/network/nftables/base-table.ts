@@ -1,5 +1,5 @@
 // The fixed base of a node's nftables table: hooks, maps and the chains that all Services share. Each node has its own
-// table, which is created and removed whole, so that clusters on one machine do not interfere. Pure.
+// table, which is created and removed whole, so that clusters on one computer do not interfere. Pure.
 //
 // DNAT runs before routing, and the reject rules run after DNAT, so a packet that another cluster's table has
 // translated is not rejected here. Packets from another cluster's pods are left to that cluster.
@@ -7,7 +7,7 @@ import { type Chain, fingerprintedChain, MAPS, type MapName } from './content.ts
 
 /** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';
-/** Matches packets from the pods of other nodes on this machine. See cni.ts for the bridge names. */
+/** Matches packets from the pods of other nodes on this computer. See cni.ts for the bridge names. */
 export function matchOtherBridges(bridge: string): string {
   return `iifname "troupe*" iifname != "${bridge}"`;
 }
@@ -21,7 +21,7 @@ export interface BaseTableOptions {
   readonly hasBridgeNetfilter: boolean;
 }
 
-/** The table is named after the node's bridge, which is unique on a machine. */
+/** The table is named after the node's bridge, which is unique on a computer. */
 export function serviceTableName(bridge: string): string {
   return `${bridge}-services`;
 }

@@ -67,7 +67,7 @@ export function staleFlows(
     const frontend = isAddress ? address : `:${port}`;
     if (isUnchanged(frontend, before, now)) continue;
     const route = now.get(frontend);
-    // An untranslated flow to a node port number may belong to another machine or to a local program. If it has no
+    // An untranslated flow to a node port number may belong to another computer or to a local program. If it has no
     // reply, it predates the node port, and would stay unrouted for as long as its client sends.
     const isServiceFlow =
       replySource !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));

@@ -1,17 +1,17 @@
 // Decides what attaches a CSI volume to this node: the agent, the driver's external attacher, or nothing. Pure.
-import type { MachineVolume } from '../../../ports/storage.ts';
+import type { NodeVolume } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { ATTACH_CAPABILITY, type CsiDriver } from './driver.ts';
 
-export function isAttachedByAgent({ capabilities }: CsiDriver, { driverSettings }: MachineVolume): boolean {
+export function isAttachedByAgent({ capabilities }: CsiDriver, { driverSettings }: NodeVolume): boolean {
   return capabilities.has(ATTACH_CAPABILITY) && driverSettings?.attachRequired !== false;
 }
 
 /**
  * As under kubelet, a driver with sidecars needs attaching unless its CSIDriver says otherwise. Another driver uses an
- * attacher only if its controller is not on this machine and its CSIDriver requires attaching.
+ * attacher only if its controller is not on this computer and its CSIDriver requires attaching.
  */
-export function isAttachedByAttacher(driver: CsiDriver, { driverSettings, isOfPod }: MachineVolume): boolean {
+export function isAttachedByAttacher(driver: CsiDriver, { driverSettings, isOfPod }: NodeVolume): boolean {
   if (isOfPod) return false;
   if (driver.kubeletRoot !== undefined) return driverSettings?.attachRequired !== false;
   return driver.lacksController && driverSettings?.attachRequired === true;

@@ -1,4 +1,4 @@
-// Discovers the CSI drivers on this machine by scanning the registration directories every second. Each socket is
+// Discovers the CSI drivers on this computer by scanning the registration directories every second. Each socket is
 // registered as the kubelet does it, and its driver is available until the socket is removed.
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

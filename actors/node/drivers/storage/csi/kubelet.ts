@@ -2,14 +2,14 @@
 // kubelet's layout there. Its sidecars call its controller service, so the agent uses only its node service.
 import { basename, dirname, join } from 'node:path';
 import { sha256 } from '../../../../../messaging/system/digest.ts';
-import type { MachineVolume } from '../../../ports/storage.ts';
+import type { NodeVolume } from '../../../ports/storage.ts';
 import { KUBELET_ROOT, rebasePath } from '../../volumes/real-kubelet-paths.ts';
 import type { CsiDriver, Wire } from './driver.ts';
 
 const PLUGIN = 'plugins/kubernetes.io/csi';
 const PATH_FIELDS = ['stagingTargetPath', 'targetPath', 'volumePath'];
 
-export type VolumeLocation = Pick<MachineVolume, 'name' | 'source' | 'isBlock' | 'isOfPod'>;
+export type VolumeLocation = Pick<NodeVolume, 'name' | 'source' | 'isBlock' | 'isOfPod'>;
 
 /** Passes the driver the paths below `root` as it sees them. */
 export function withKubeletPaths(driver: CsiDriver, root: string): CsiDriver {

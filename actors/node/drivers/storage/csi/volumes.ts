@@ -11,7 +11,7 @@ import type {
   ProvisionAnswer,
   Unprovision,
 } from '../../../../../schemas/protocols/volume.ts';
-import type { MachineVolume, VolumeUse } from '../../../ports/storage.ts';
+import type { NodeVolume, VolumeUse } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { isMounted } from '../../runtime/mounts.ts';
 import { type PublishedAt, type StagedAt, unbind, type VolumeKind } from '../real-kinds.ts';
@@ -49,14 +49,14 @@ interface AccessType {
   readonly mountOptions: readonly string[] | undefined;
 }
 
-const sourceOf = ({ source }: Pick<MachineVolume, 'source'>) => source.csi as CsiSource;
+const sourceOf = ({ source }: Pick<NodeVolume, 'source'>) => source.csi as CsiSource;
 
 function capability(mode: string, { isBlock, fsType = '', mountOptions = [] }: AccessType): Wire {
   const access = isBlock ? { block: {} } : { mount: { fsType, mountFlags: mountOptions } };
   return { ...access, accessMode: { mode } };
 }
 
-function capabilityOf(volume: MachineVolume): Wire {
+function capabilityOf(volume: NodeVolume): Wire {
   const { isBlock, mountOptions, accessModes } = volume;
   const mode = Object.keys(MODES).find((one) => accessModes.includes(one)) ?? 'ReadWriteOnce';
   return capability(MODES[mode]!, { isBlock, mountOptions, fsType: sourceOf(volume).fsType });
@@ -142,7 +142,7 @@ export class CsiVolumes implements VolumeKind {
     return isDone ? { done: true, capacityBytes } : { done: false, isInUse: true, ...deferred };
   }
 
-  async stage(volume: MachineVolume, { staged }: StagedAt): Promise<void> {
+  async stage(volume: NodeVolume, { staged }: StagedAt): Promise<void> {
     // Inline ephemeral volumes are only published, not attached or staged.
     if (volume.isOfPod) return;
     const source = sourceOf(volume);
@@ -170,7 +170,7 @@ export class CsiVolumes implements VolumeKind {
       await this.expandOnNode(driver, volume, staged, { staged });
   }
 
-  async publish(volume: MachineVolume, at: PublishedAt, use: VolumeUse): Promise<void> {
+  async publish(volume: NodeVolume, at: PublishedAt, use: VolumeUse): Promise<void> {
     const source = sourceOf(volume);
     const isReadOnly = use.isReadOnly || source.readOnly === true;
     if (use.isRepublished || !(await isMounted(at.target)))
@@ -181,7 +181,7 @@ export class CsiVolumes implements VolumeKind {
   }
 
   private async mount(
-    volume: MachineVolume,
+    volume: NodeVolume,
     { staged, target }: PublishedAt,
     { isReadOnly: readonly, attributes }: VolumeUse,
   ): Promise<void> {
@@ -203,7 +203,7 @@ export class CsiVolumes implements VolumeKind {
   }
 
   /** Returns the usage that the driver reports, or undefined if it has no volume statistics. */
-  async usedBytes(volume: MachineVolume, volumePath: string): Promise<number | undefined> {
+  async usedBytes(volume: NodeVolume, volumePath: string): Promise<number | undefined> {
     const { driver: name, volumeHandle: volumeId } = sourceOf(volume);
     const driver = this.driverNamed(name);
     if (!driver.capabilities.has('node/GET_VOLUME_STATS')) return undefined;
@@ -211,13 +211,13 @@ export class CsiVolumes implements VolumeKind {
     return usage.find(({ unit }: Wire) => unit === 'BYTES')?.used;
   }
 
-  async unpublish(volume: MachineVolume, { target }: { target: string }): Promise<void> {
+  async unpublish(volume: NodeVolume, { target }: { target: string }): Promise<void> {
     const { driver, volumeHandle: volumeId } = sourceOf(volume);
     await this.driverNamed(driver).node('nodeUnpublishVolume', { volumeId, targetPath: target });
     await unbind(target);
   }
 
-  async unstage(volume: MachineVolume, { staged }: { staged: string }): Promise<void> {
+  async unstage(volume: NodeVolume, { staged }: { staged: string }): Promise<void> {
     if (volume.isOfPod) return;
     const { driver: name, volumeHandle: volumeId } = sourceOf(volume);
     const driver = this.driverNamed(name);
@@ -235,7 +235,7 @@ export class CsiVolumes implements VolumeKind {
    */
   async detachFrom(
     nodeIds: readonly string[],
-    volume: Pick<MachineVolume, 'source'>,
+    volume: Pick<NodeVolume, 'source'>,
     knownSecrets?: Readonly<Record<string, string>>,
   ): Promise<void> {
     if (nodeIds.length === 0) return;
@@ -252,7 +252,7 @@ export class CsiVolumes implements VolumeKind {
   /** Calls NodeExpandVolume if the volume needs it. False if the driver cannot expand it while it is in use. */
   private async expandOnNode(
     driver: CsiDriver,
-    volume: MachineVolume,
+    volume: NodeVolume,
     volumePath: string,
     { staged }: StagedAt,
   ): Promise<boolean> {
@@ -289,14 +289,14 @@ function createMetadata({ name, claim }: Provision): Record<string, string> {
 }
 
 /** A block volume is a device only at its target path, so it is expanded after it is published. */
-function expandsWhenStaged({ capabilities: can }: CsiDriver, { isBlock }: MachineVolume): boolean {
+function expandsWhenStaged({ capabilities: can }: CsiDriver, { isBlock }: NodeVolume): boolean {
   return can.has(STAGE_CAPABILITY) && !isBlock;
 }
 
 /** Returns the ControllerExpandVolume response, or its equivalent if only the node has work to do. */
 async function expandOnController(
   { name, capabilities: can, controller }: CsiDriver,
-  volume: MachineVolume,
+  volume: NodeVolume,
   { sizeBytes, secrets, isAttached, deferredBytes = 0 }: Expand,
 ): Promise<Wire> {
   if (deferredBytes >= sizeBytes) return { capacityBytes: deferredBytes, nodeExpansionRequired: true };

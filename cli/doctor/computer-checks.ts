@@ -1,7 +1,7 @@
-// Checks the machine itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
+// Checks the computer itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
 import { visibleMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
-import { type Check, type MachineProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
+import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
 import { packageFile } from '../../messaging/system/index.ts';
 
 const MIN_NODE_VERSION = [20, 11] as const;
@@ -27,7 +27,7 @@ export interface MachineInput {
   readonly directory: string;
 }
 
-export async function machineChecks(probe: MachineProbe, input: MachineInput): Promise<Check[]> {
+export async function computerChecks(probe: ComputerProbe, input: MachineInput): Promise<Check[]> {
   const checks = [nodeCheck(input.nodeVersion), await privilegeCheck(probe, input.uid)];
   checks.push(...(await packageChecks(probe)));
   checks.push(
@@ -46,7 +46,7 @@ export function nodeCheck(version: string): Check {
   return missing('node', `${version} is too old`, `install Node.js ${MIN_NODE_VERSION.join('.')} or newer`);
 }
 
-async function privilegeCheck(probe: MachineProbe, uid: number | undefined): Promise<Check> {
+async function privilegeCheck(probe: ComputerProbe, uid: number | undefined): Promise<Check> {
   const fix = 'run as root, or use troupe up --runtime simulated';
   if (uid !== 0) return missing('root', `running as uid ${uid}`, fix);
   const status = (await probe.read('/proc/self/status')) ?? '';
@@ -78,7 +78,7 @@ function packageTable(): PackageRow[] {
   return table.packages.filter(({ development }) => !development);
 }
 
-async function lackingPrograms(probe: MachineProbe, { provides }: PackageRow): Promise<string[]> {
+async function lackingPrograms(probe: ComputerProbe, { provides }: PackageRow): Promise<string[]> {
   const lacking: string[] = [];
   for (const program of provides) {
     const exists = program.startsWith('/')
@@ -89,7 +89,7 @@ async function lackingPrograms(probe: MachineProbe, { provides }: PackageRow): P
   return lacking;
 }
 
-export async function missingPackages(probe: MachineProbe): Promise<(PackageRow & { lacking: string[] })[]> {
+export async function missingPackages(probe: ComputerProbe): Promise<(PackageRow & { lacking: string[] })[]> {
   const rows = [];
   for (const row of packageTable()) {
     const lacking = await lackingPrograms(probe, row);
@@ -98,7 +98,7 @@ export async function missingPackages(probe: MachineProbe): Promise<(PackageRow 
   return rows;
 }
 
-async function packageChecks(probe: MachineProbe): Promise<Check[]> {
+async function packageChecks(probe: ComputerProbe): Promise<Check[]> {
   const found: string[] = [];
   for (const row of packageTable())
     if ((await lackingPrograms(probe, row)).length === 0) found.push(row.name);
@@ -109,12 +109,12 @@ async function packageChecks(probe: MachineProbe): Promise<Check[]> {
 }
 
 /** One OCI runtime is enough; the `runtime` check reports whether it works with this containerd. */
-async function hasAlternative(probe: MachineProbe, name: string): Promise<boolean> {
+async function hasAlternative(probe: ComputerProbe, name: string): Promise<boolean> {
   const other = { crun: 'runc', runc: 'crun' }[name];
   return other !== undefined && (await probe.program(other)) !== undefined;
 }
 
-async function cgroupCheck(probe: MachineProbe): Promise<Check> {
+async function cgroupCheck(probe: ComputerProbe): Promise<Check> {
   const mounts = visibleMounts((await probe.read('/proc/self/mountinfo')) ?? '');
   const typeAt = (path: string) => mounts.find(({ point }) => point === `/sys/fs/cgroup${path}`)?.type;
   const v2 = typeAt('') === 'cgroup2';
@@ -134,7 +134,7 @@ async function cgroupCheck(probe: MachineProbe): Promise<Check> {
   return ok('cgroups', layout);
 }
 
-async function kernelChecks(probe: MachineProbe): Promise<Check[]> {
+async function kernelChecks(probe: ComputerProbe): Promise<Check[]> {
   const checks: Check[] = [];
   const systems = (await probe.read('/proc/filesystems')) ?? '';
   if (/\boverlay$/m.test(systems)) checks.push(ok('overlayfs', 'in the kernel'));
@@ -156,7 +156,7 @@ async function kernelChecks(probe: MachineProbe): Promise<Check[]> {
 }
 
 /** Without IPVS, nftables proxies Services. */
-async function ipvsCheck(probe: MachineProbe): Promise<Check> {
+async function ipvsCheck(probe: ComputerProbe): Promise<Check> {
   const isLoaded = (await probe.read('/proc/net/ip_vs')) !== undefined;
   const isModule = isLoaded || (await probe.run('modprobe', ['-n', '-q', 'ip_vs'])).exitCode === 0;
   if (!isModule)
@@ -166,7 +166,7 @@ async function ipvsCheck(probe: MachineProbe): Promise<Check> {
   return ok('ip_vs', 'proxies Services for the first node on this machine; other nodes use nftables');
 }
 
-async function diskCheck(probe: MachineProbe, directory: string): Promise<Check> {
+async function diskCheck(probe: ComputerProbe, directory: string): Promise<Check> {
   const free = await probe.freeBytes(directory);
   if (free === undefined) return warning('disk', `free space at ${directory} is not known`);
   const text = `${(free / GIB).toFixed(1)} GiB free at ${directory}`;

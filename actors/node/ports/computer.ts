@@ -46,7 +46,7 @@ export interface CgroupLimits {
  * The cgroups of pods, named by paths such as `/troupe/pod1`. The runtime creates a child cgroup for each container.
  */
 export interface Cgroups {
-  /** Creates the cgroup if necessary and sets its limits. Errors: SETUP if the machine cannot enforce them. */
+  /** Creates the cgroup if necessary and sets its limits. Errors: SETUP if the computer cannot enforce them. */
   bound(group: string, bounds: CgroupLimits): Promise<void>;
   /** The current limits, or undefined if the cgroup does not exist. */
   boundsOf(group: string): Promise<CgroupLimits | undefined>;
@@ -85,10 +85,12 @@ export interface Level {
   readonly available: number;
 }
 
-/** Signals that the machine does not report are absent. */
+/** Signals that the computer does not report are absent. */
 export type Levels = Readonly<Partial<Record<Signal, Level>>>;
 
-/** Reports the machine's available resources. Real adapter: pressure/real.ts; in-memory adapter: pressure/memory.ts. */
-export interface MachineLevels {
+/**
+ * Reports the computer's available resources. Real adapter: pressure/real.ts; in-memory adapter: pressure/memory.ts.
+ */
+export interface ComputerLevels {
   read(): Promise<Levels>;
 }

@@ -1,10 +1,10 @@
-// Snapshots the machine state that the demo must not change: mounts, links, rules, routes, control groups, `ip_forward`
-// and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
+// Snapshots the computer state that the demo must not change: mounts, links, rules, routes, control groups,
+// `ip_forward` and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
 import { parseMounts } from '../../actors/node/drivers/runtime/mount-table.ts';
-import type { MachineProbe } from '../../daemon/checks/check.ts';
+import type { ComputerProbe } from '../../daemon/checks/check.ts';
 
 /** Resource names, by resource type. */
-export type MachineState = Readonly<Record<string, readonly string[]>>;
+export type ComputerState = Readonly<Record<string, readonly string[]>>;
 
 export interface Difference {
   /** The resource type, such as `mount` or `link`. */
@@ -14,7 +14,7 @@ export interface Difference {
 }
 
 /** Includes the processes whose command line contains `directory`. */
-export async function machineState(probe: MachineProbe, directory: string): Promise<MachineState> {
+export async function computerState(probe: ComputerProbe, directory: string): Promise<ComputerState> {
   const [mounts, forwarding, links, routes, rules] = await Promise.all([
     probe.read('/proc/self/mountinfo'),
     probe.read('/proc/sys/net/ipv4/ip_forward'),
@@ -35,7 +35,7 @@ export async function machineState(probe: MachineProbe, directory: string): Prom
 }
 
 /** Returns the resources that were added (`left`, for left behind) or removed (`gone`). */
-export function diffMachineState(before: MachineState, after: MachineState): Difference[] {
+export function diffComputerState(before: ComputerState, after: ComputerState): Difference[] {
   const found: Difference[] = [];
   for (const resourceType of Object.keys(before)) {
     const previous = before[resourceType] ?? [];
@@ -76,7 +76,7 @@ export function parseRuleset(ruleset: string): string[] {
   return rules;
 }
 
-async function cgroupsOf(probe: MachineProbe): Promise<string[]> {
+async function cgroupsOf(probe: ComputerProbe): Promise<string[]> {
   const found = new Set<string>();
   for (const tree of ['', ...(await probe.list('/sys/fs/cgroup'))]) {
     for (const name of await probe.list(`/sys/fs/cgroup/${tree}`)) {
@@ -86,7 +86,7 @@ async function cgroupsOf(probe: MachineProbe): Promise<string[]> {
   return [...found];
 }
 
-async function processesOf(probe: MachineProbe, directory: string): Promise<string[]> {
+async function processesOf(probe: ComputerProbe, directory: string): Promise<string[]> {
   const found: string[] = [];
   for (const pid of await probe.list('/proc')) {
     if (!/^\d+$/.test(pid) || Number(pid) === process.pid) continue;

@@ -1,4 +1,4 @@
-// Runs this machine as the node of an embedded cluster. The state directory has the same layout and plan file as with
+// Runs this computer as the node of an embedded cluster. The state directory has the same layout and plan file as with
 // `troupe up`, so that `troupe down` can clean up after a program that was killed.
 import { once } from 'node:events';
 import { readFile, rm } from 'node:fs/promises';
@@ -23,7 +23,7 @@ import { checkNamesAreFree, stateFiles } from './state-files.ts';
 
 const READY_MS = 60_000;
 
-export interface MachineOptions extends Partial<Pick<ClusterPlan, 'registryMirrors' | 'services'>> {
+export interface ComputerOptions extends Partial<Pick<ClusterPlan, 'registryMirrors' | 'services'>> {
   readonly directory: string;
   readonly cluster: string;
   /** True if the store is in memory. Pods from an earlier run are then orphaned, and are removed at startup. */
@@ -32,7 +32,7 @@ export interface MachineOptions extends Partial<Pick<ClusterPlan, 'registryMirro
   readonly trace: Trace;
 }
 
-export interface EmbeddedMachine {
+export interface EmbeddedComputer {
   readonly natsDirectory: string;
   startNode(
     options: Pick<RealNodeOptions, 'world' | 'shards' | 'recordEvent' | 'podNetwork'>,
@@ -44,7 +44,7 @@ export interface EmbeddedMachine {
 }
 
 /** Locks and prepares the directory. Errors: `SETUP`. */
-export async function openMachine(options: MachineOptions): Promise<EmbeddedMachine> {
+export async function openComputer(options: ComputerOptions): Promise<EmbeddedComputer> {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) {
     throw new TroupeError('SETUP', 'runtime: "containerd" requires root on Linux');
   }

@@ -1,27 +1,27 @@
-// Reads a machine's properties for its Node object: CPUs, memory, versions, addresses and routed CIDRs.
+// Reads a computer's properties for its Node object: CPUs, memory, versions, addresses and routed CIDRs.
 import { readFile } from 'node:fs/promises';
 import { arch, availableParallelism, hostname, networkInterfaces, release, totalmem } from 'node:os';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../../drivers/runtime/programs.ts';
 import type { NodeInfo } from '../registration/registration.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
-import type { MachineUse } from '../resources/usage.ts';
+import type { ComputerUse } from '../resources/usage.ts';
 
 /** The Kubernetes default for pods per node. */
 export const MAX_PODS = 110;
 
-export interface MachineInfo {
+export interface ComputerInfo {
   readonly hostname: string;
   readonly info: Partial<NodeInfo>;
   readonly capacity: NodeCapacity;
-  /** The address at which other machines reach this one, or loopback if there is none. */
+  /** The address at which other computers reach this one, or loopback if there is none. */
   readonly address: string;
 }
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm' };
 
-/** `nodeIp` selects one of the machine's addresses. Errors: `SETUP` if the machine does not have it. */
-export async function readMachineInfo(nodeIp?: string): Promise<MachineInfo> {
+/** `nodeIp` selects one of the computer's addresses. Errors: `SETUP` if the computer does not have it. */
+export async function readComputerInfo(nodeIp?: string): Promise<ComputerInfo> {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw new TroupeError('SETUP', `node IP: "${nodeIp}" ${problem}`);
   const machineID = await readText('/etc/machine-id');
@@ -43,14 +43,14 @@ export async function readMachineInfo(nodeIp?: string): Promise<MachineInfo> {
 /** Clock ticks per second in /proc (USER_HZ), the same on every Linux. */
 const TICKS = 100;
 
-/** The machine's CPU and memory usage, or undefined if /proc does not report it. */
-export async function machineUse(): Promise<MachineUse | undefined> {
+/** The computer's CPU and memory usage, or undefined if /proc does not report it. */
+export async function machineUse(): Promise<ComputerUse | undefined> {
   const [stat, memory] = await Promise.all([readText('/proc/stat'), readText('/proc/meminfo')]);
-  return parseMachineUse(stat, memory);
+  return parseComputerUse(stat, memory);
 }
 
 /** Parses the contents of /proc/stat and /proc/meminfo. */
-export function parseMachineUse(stat: string, memory: string): MachineUse | undefined {
+export function parseComputerUse(stat: string, memory: string): ComputerUse | undefined {
   const [user, nice, system, , , irq, softirq, steal] = (/^cpu +(.*)$/m.exec(stat)?.[1] ?? '')
     .split(' ')
     .map(Number);
