@@ -31,9 +31,13 @@ export interface IsolatedMachine {
 /** `init`: the shell script of its first process, which must reap orphans. */
 export async function startIsolatedMachine(init = 'sleep 900 & wait'): Promise<IsolatedMachine> {
   const directory = await mkdtemp('/tmp/troupe-box-');
-  await writeFile(`${directory}/troupe`, `#!/bin/sh\nexec '${process.execPath}' '${MAIN}' "$@"\n`, {
-    mode: 0o755,
-  });
+  await writeFile(
+    `${directory}/troupe`,
+    `#!/bin/sh\nunset NODE_EXTRA_CA_CERTS\nexec '${process.execPath}' '${MAIN}' "$@"\n`,
+    {
+      mode: 0o755,
+    },
+  );
   await storeImages(directory);
   const boot = `set -e; mount --make-rshared /; mount -t tmpfs -o mode=755 tmpfs /run; ip link set lo up
     REGISTRY_HTTP_ADDR=${new URL(MIRROR).host} docker-registry serve registry/registry.yml &

@@ -4,7 +4,6 @@
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
-import { availableParallelism, loadavg } from 'node:os';
 import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
@@ -18,6 +17,7 @@ import { startRegistry } from '../../lab/registry/registry.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { slowdown } from './load.ts';
 
 export const MAIN = path.join(process.cwd(), 'dist', 'bin', 'main.js');
 const MIN_POLL_MS = 50;
@@ -179,8 +179,7 @@ async function currentPid(
 
 /**
  * Polls until the function returns a value, for state that cannot be watched. `what` appears in the timeout error.
- * `withinMs` is the limit on an idle machine: while more processes are runnable than there are cores, time counts
- * proportionally less.
+ * `withinMs` is the limit on an idle machine. On a busy one, time counts proportionally less.
  */
 export async function until<T>(
   what: string,
@@ -195,7 +194,7 @@ export async function until<T>(
     if (countedMs >= withinMs) throw new Error(`not within ${withinMs} ms: ${what}`);
     // A slow poll starts a program. Repeating it at once would take a whole core from what it waits for.
     await systemClock().sleep(Math.min(Math.max(MIN_POLL_MS, performance.now() - startedAt), MAX_POLL_MS));
-    countedMs += (performance.now() - startedAt) / Math.max(1, loadavg()[0]! / availableParallelism());
+    countedMs += (performance.now() - startedAt) / slowdown();
   }
 }
 

@@ -2,6 +2,7 @@
 import type { Client } from '../../client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { waitLimit } from './load.ts';
 
 export interface ScriptPodOptions {
   readonly container?: object;
@@ -38,7 +39,7 @@ export async function runScriptPod(
   more?: ScriptPodOptions,
 ): Promise<string> {
   await client.create(scriptPod(name, script, more));
-  await client.pod(name).until(isPodFinished, { withinMs: 40_000 });
+  await client.pod(name).until(isPodFinished, waitLimit(40_000));
   return (await logOf(client, name)).trim();
 }
 

@@ -6,9 +6,10 @@ import { labPaths } from '../../lab/machines/plan.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type SpecLab, startLab } from './lab.ts';
+import { waitLimit } from './load.ts';
 import { until } from './real-cluster.ts';
 
-const WITHIN = { withinMs: 60_000 };
+const WITHIN = waitLimit(60_000);
 export const running = ({ status }: Pod) => status?.phase === 'Running';
 const isFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 

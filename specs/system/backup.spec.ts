@@ -7,6 +7,7 @@ import { startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { streamFolder } from '../../daemon/store/maintenance.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { kubectl } from '../support/kubectl.ts';
+import { waitLimit } from '../support/load.ts';
 import { newerServer } from '../support/newer-server.ts';
 import {
   busybox,
@@ -42,7 +43,7 @@ test('a restore brings deleted objects back, expires watches and runs pods', asy
   const { client, directory } = cluster;
   const run = (...args: string[]) => troupe([...args, '--directory', directory]);
   const running = (name: string) =>
-    client.pod(name).until(({ status }) => status?.phase === 'Running', { withinMs: 60_000 });
+    client.pod(name).until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
   try {
     await createSecret(cluster, 'kept');
     await client.create(busybox('web', ['sleep', '1000']));

@@ -9,6 +9,7 @@ import { condaProgram } from '../support/conda-programs.ts';
 import { podWithProgram } from '../support/host-program.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
+import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const HELM = condaProgram('helm');
@@ -43,7 +44,7 @@ async function startPod(name: string, program: string, command: string[]): Promi
   await cluster.client.create(podWithProgram(name, program, command, spec));
   const pod = await cluster.client
     .pod(name)
-    .until(({ status }) => status?.phase === 'Running', { withinMs: 60_000 });
+    .until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
   return pod.status!.podIP!;
 }
 
@@ -126,9 +127,7 @@ test('a classless claim gets a volume of the built-in StorageClass', async () =>
     volumes: [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: claim } } }],
   };
   await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'writer' }, spec });
-  await cluster.client
-    .pod('writer')
-    .until(({ status }) => status?.phase === 'Succeeded', { withinMs: 60_000 });
+  await cluster.client.pod('writer').until(({ status }) => status?.phase === 'Succeeded', waitLimit(60_000));
   expect(await output('get pvc writer-data -o jsonpath={.spec.storageClassName}')).toBe('troupe-local-path');
   await output('delete pod writer');
   await until(

@@ -8,10 +8,12 @@ import { mount, mountsBelow, unmount } from '../../actors/node/drivers/runtime/m
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
 import { type Message, serve } from '../../examples/csi-loop/server.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 const DRIVER = 'in-pod.example.com';
-const WITHIN = { withinMs: 60_000 };
+const WITHIN_MS = 60_000;
+const WITHIN = waitLimit(WITHIN_MS);
 const IMAGE = { name: 'main', image: 'busybox', imagePullPolicy: 'IfNotPresent' };
 
 let cluster: RealCluster;
@@ -138,7 +140,7 @@ test('a pod does not start while its volume is not mounted on the node', async (
   await createApp('early');
   const event = /FailedMount .*CSI driver in-pod.example.com reported success, but nothing is mounted at/;
   const hasEvent = async () => event.test((await cluster.troupe('describe', 'pod', 'early')).stdout);
-  await until('the pod has the Event', async () => (await hasEvent()) || undefined, WITHIN.withinMs);
+  await until('the pod has the Event', async () => (await hasEvent()) || undefined, WITHIN_MS);
   expect((await cluster.client.pod('early').get()).status?.phase).toBe('Pending');
   await remove('early');
   await remove('private');
@@ -217,14 +219,14 @@ test("a pod finds its log and its emptyDir at kubelet's paths", async () => {
     `/var/lib/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/scratch/file`,
   ]) {
     const read = () => exec('collector', `grep -c found ${file}`).catch(() => undefined);
-    expect(await until(`${file} has the line`, read, WITHIN.withinMs)).toBe('1\n');
+    expect(await until(`${file} has the line`, read, WITHIN_MS)).toBe('1\n');
   }
   await remove('collector');
   const links = async () => (await readdir(join(cluster.directory, 'node/agent/log-links'))).join();
   await until(
     'its link is removed',
     async () => !(await links()).includes('collector') || undefined,
-    WITHIN.withinMs,
+    WITHIN_MS,
   );
 }, 120_000);
 
@@ -232,7 +234,7 @@ test('a pod whose inline volume names a missing driver can be deleted', async ()
   await createApp('typo', { csi: { driver: 'absent.example.com' } });
   const hasEvent = async () =>
     /FailedMount .*not found in the list/.test((await cluster.troupe('describe', 'pod', 'typo')).stdout);
-  await until('the pod has the Event', async () => (await hasEvent()) || undefined, WITHIN.withinMs);
+  await until('the pod has the Event', async () => (await hasEvent()) || undefined, WITHIN_MS);
   await remove('typo');
   expect(await readdir(join(cluster.directory, 'node/agent/storage'))).toEqual([]);
 }, 120_000);

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import path from 'node:path';
 import { Order } from '../../examples/kinds/order.ts';
 import { kubectlFor, rowsOf } from '../support/kubectl-run.ts';
+import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 let cluster: RealCluster;
@@ -81,7 +82,7 @@ test('two replicas of a service host its kinds, and kill -9 of one loses nothing
   await Promise.all(orders.map((order) => order.apply({ cents: 1, payWithinSeconds: 8 })));
   first.kill('SIGKILL');
   for (const order of orders)
-    await order.until(({ status }) => status.phase === 'expired', { withinMs: 90_000 });
+    await order.until(({ status }) => status.phase === 'expired', waitLimit(90_000));
   // The short plural works in subjects, as any NATS client would write it.
   await client.actor(Order, 'last').apply({ cents: 1, payWithinSeconds: 600 });
   const paid = await client.raw.ask(

@@ -8,9 +8,10 @@ import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { resolveService } from '../support/dns.ts';
 import { sliceOf } from '../support/fake-service-view.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 30_000 };
+const WITHIN = waitLimit(30_000);
 const DOMAIN = 'default.svc.cluster.local';
 
 let cluster: RealCluster;

@@ -3,9 +3,11 @@ import { mkdir, mkdtemp, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { mount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 90_000 };
+const WITHIN_MS = 90_000;
+const WITHIN = waitLimit(WITHIN_MS);
 
 let cluster: RealCluster;
 let images: string;
@@ -40,7 +42,7 @@ test('evicts only the pod that fills its writable layer, and DiskPressure clears
   await client.pod('writer').until(({ status }) => status?.reason === 'Evicted', WITHIN);
   const isRelieved = async () =>
     /DiskPressure +False/.test((await cluster.troupe('describe', 'node', 'n1')).stdout) || undefined;
-  await until('DiskPressure ends', isRelieved, WITHIN.withinMs);
+  await until('DiskPressure ends', isRelieved, WITHIN_MS);
   const { bavail, blocks } = await statfs(root);
   expect(bavail / blocks).toBeGreaterThan(0.5);
   expect((await client.pod('quiet').get()).status?.phase).toBe('Running');

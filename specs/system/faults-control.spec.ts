@@ -4,9 +4,10 @@ import { decode } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, containerPids, type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 60_000 };
+const WITHIN = waitLimit(60_000);
 const running = ({ status }: Pod) => status?.phase === 'Running' && Boolean(status.podIP);
 
 test('every acknowledged pod exists and runs after kill -9 of nats-server during 200 creates', async () => {

@@ -4,6 +4,7 @@ import { mkdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { waitLimit } from '../support/load.ts';
 import {
   busybox,
   containerPids,
@@ -12,7 +13,7 @@ import {
   until,
 } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 45_000 };
+const WITHIN = waitLimit(45_000);
 const running = ({ status }: Pod) => status?.phase === 'Running' && Boolean(status.podIP);
 const waitingFor = (reason: string) => (pod: Pod) =>
   pod.status?.containerStatuses?.[0]?.state?.waiting?.reason === reason;
@@ -173,7 +174,7 @@ test('a pod reports a full disk during the image pull, and runs once space is fr
     await until('the pod says that there is no space left', inEvents, 45_000);
     expect((await client.pod('full').get()).status?.phase).toBe('Pending');
     await runProgram('rm', [fill]);
-    await client.pod('full').until(running, { withinMs: 60_000 });
+    await client.pod('full').until(running, waitLimit(60_000));
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }

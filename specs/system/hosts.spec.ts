@@ -12,6 +12,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { configMapOwnedBy, HOST_OUTAGES, publishLatePatch } from '../support/host-outages.ts';
 import { type ControlPlane, SHARDS, startControlPlane } from '../support/host-processes.ts';
+import { waitLimit } from '../support/load.ts';
 import { until } from '../support/real-cluster.ts';
 import { untilReplicated } from '../support/replicas.ts';
 
@@ -209,7 +210,7 @@ test('converges when each nats-server in turn is killed with -9', async () => {
 
 test('recovers after all hosts and nats-servers are killed at once and restarted', async () => {
   const { metadata } = await plane.client.create(podNamed('before'));
-  await plane.client.pod('before').until(({ status }) => status?.phase === 'Running', { withinMs: HANG_MS });
+  await plane.client.pod('before').until(({ status }) => status?.phase === 'Running', waitLimit(HANG_MS));
   for (const host of plane.hosts) host.kill('SIGKILL');
   await Promise.all(plane.servers.servers.map((server) => server.kill()));
   await Promise.all(plane.servers.servers.map((server) => server.restart()));
@@ -217,6 +218,6 @@ test('recovers after all hosts and nats-servers are killed at once and restarted
   const found = await plane.client.get('pods', 'default/before');
   expect(found.metadata.uid).toBe(metadata.uid);
   await plane.client.create(podNamed('after'));
-  await plane.client.pod('after').until(({ status }) => status?.phase === 'Running', { withinMs: HANG_MS });
+  await plane.client.pod('after').until(({ status }) => status?.phase === 'Running', waitLimit(HANG_MS));
   await expectNoLeakedConsumers();
 }, 300_000);

@@ -15,6 +15,7 @@ import { connectNats } from '../../messaging/nats/index.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { codeOf } from '../conformance/worlds.ts';
+import { waitLimit } from '../support/load.ts';
 import {
   type CommandResult,
   leftovers,
@@ -101,7 +102,7 @@ test('a node joins with a single-use token, runs pods, and keeps its files priva
   expect([joined.code, joined.stdout.split('\n')[0]]).toEqual([0, 'node "n2" has joined cluster "spec"']);
   const spec = { nodeName: 'n2', containers: [{ name: 'a', image: 'nginx' }] };
   await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'far' }, spec });
-  await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
+  await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', waitLimit(45_000));
   for (const name of ['node.creds', 'context.json', 'up.json']) {
     expect([name, (await stat(path.join(machineDirectory('n2'), name))).mode & 0o777]).toEqual([name, 0o600]);
   }

@@ -46,7 +46,7 @@ test('version, api-resources, auth, get and describe work on a new cluster', asy
 test('run, wait, describe, top, watch and delete work on a pod', async () => {
   const watched = run('get pods -w --request-timeout=3s');
   expect(await output('run web --image=nginx --labels=app=web')).toBe('pod/web created\n');
-  expect(await output('wait --for=condition=Ready pod/web --timeout=15s')).toBe('pod/web condition met\n');
+  expect(await output('wait --for=condition=Ready pod/web --timeout=50s')).toBe('pod/web condition met\n');
   expect(await output('describe pod web')).toMatch(/Successfully assigned default\/web to n1/);
   expect(rowsOf(await output('top node'))[1]![0]).toBe('n1');
   const [, row] = rowsOf(await output('get pods -o wide'));
@@ -86,13 +86,13 @@ test('a Deployment is rolled out, scaled, exposed, and drained from a node', asy
   expect(await output('create deployment shop --image=nginx --replicas=2')).toBe(
     'deployment.apps/shop created\n',
   );
-  expect(await output('rollout status deployment/shop --timeout=15s')).toContain('successfully rolled out');
+  expect(await output('rollout status deployment/shop --timeout=50s')).toContain('successfully rolled out');
   expect(await output('scale deployment shop --replicas=3')).toBe('deployment.apps/shop scaled\n');
-  const three = 'wait --for=jsonpath={.status.readyReplicas}=3 deployment/shop --timeout=15s';
+  const three = 'wait --for=jsonpath={.status.readyReplicas}=3 deployment/shop --timeout=50s';
   expect(await output(three)).toBe('deployment.apps/shop condition met\n');
   expect(await output('expose deployment shop --port=80')).toBe('service/shop exposed\n');
   expect(await output('describe service shop')).toMatch(/^Endpoints: +\d+\.\d+\.\d+\.\d+:80,/m);
-  expect(await output('drain n1 --grace-period=1 --timeout=15s')).toMatch(/^node\/n1 drained$/m);
+  expect(await output('drain n1 --grace-period=1 --timeout=50s')).toMatch(/^node\/n1 drained$/m);
   expect(await output('uncordon n1')).toBe('node/n1 uncordoned\n');
   expect(await output('delete deployment,service shop')).toContain('deployment.apps "shop" deleted');
 });
@@ -139,9 +139,9 @@ test('DaemonSets and StatefulSets support rollout, undo, scale and drain', async
     const name = `${kind.toLowerCase()}/x`;
     const image = () => output(`get ${name} -o jsonpath={.spec.template.spec.containers[0].image}`);
     await output('apply -f -', set(kind, 'nginx:1'));
-    await output(`rollout status ${name} --timeout=15s`);
+    await output(`rollout status ${name} --timeout=50s`);
     await output('apply -f -', set(kind, 'nginx:2'));
-    await output(`rollout status ${name} --timeout=15s`);
+    await output(`rollout status ${name} --timeout=50s`);
     expect(await output(`rollout undo ${name}`)).toBe(`${name.replace('/', '.apps/')} rolled back\n`);
     expect(await image()).toBe('nginx:1');
   }
@@ -157,7 +157,7 @@ test('DaemonSets and StatefulSets support rollout, undo, scale and drain', async
     'AGE',
   ]);
   expect(await output('describe ds x')).toMatch(/^Desired Number of Nodes Scheduled: 1$/m);
-  const { stdout, stderr } = await run('drain n1 --ignore-daemonsets --force --timeout=15s');
+  const { stdout, stderr } = await run('drain n1 --ignore-daemonsets --force --timeout=50s');
   expect(stderr).toMatch(/ignoring DaemonSet-managed Pods: default\/x-/);
   expect(stdout).toMatch(/^node\/n1 drained$/m);
   await output('uncordon n1');

@@ -1,11 +1,12 @@
 // NetworkPolicies with real packets between two machines: on one node, across nodes and through Services.
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(60_000);
 
-const WITHIN = { withinMs: 50_000 };
+const WITHIN = waitLimit(50_000);
 const PODS = { server: 'n1', near: 'n1', far: 'n2', 'other/guest': 'n2' };
 const CLIENTS = ['near', 'far', 'other/guest', 'n1', 'n2'];
 const PROTOCOLS = ['TCP', 'UDP'];
@@ -25,7 +26,7 @@ const isolate = (pod: string, direction: 'Ingress' | 'Egress', ...rules: object[
   });
 
 async function connects(from: string, to: string, port = PEER_PORT, protocol: 'tcp' | 'udp' = 'tcp') {
-  const [answer] = await peers.send(from, to, port, { protocol, withinMs: 400 });
+  const [answer] = await peers.send(from, to, port, { protocol, ...waitLimit(400) });
   return answer!.includes(' saw ');
 }
 
@@ -102,7 +103,7 @@ afterAll(async () => {
 
 test('an isolated pod accepts connections only from its node and itself, and can still open its own', async () => {
   await expectClients(CLIENTS);
-  expect(await connects(SWITCH, nodeIP.n1!, nodePort)).toBe(true);
+  await expectOnly(['n1'], ['n1'], (node) => connects(SWITCH, nodeIP[node]!, nodePort));
   await isolate('server', 'Ingress');
   await expectClients(['n1']);
   await expectOnly([], ['n1', 'n2'], (node) => connects(SWITCH, nodeIP[node]!, nodePort));

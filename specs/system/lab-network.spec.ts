@@ -8,12 +8,13 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import { podWithProgram } from '../support/host-program.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, containerPids, until } from '../support/real-cluster.ts';
 
 // The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
-const WITHIN = { withinMs: 60_000 };
+const WITHIN = waitLimit(60_000);
 const NODES = ['n1', 'n2', 'n3'];
 /** Serves the pod's hostname and the client's IP. */
 const SERVE = `mkdir -p /www/cgi-bin; cd /www; hostname > index.html; head -c 300000 /dev/zero > large

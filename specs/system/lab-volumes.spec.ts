@@ -7,13 +7,14 @@ import { serveVolumes } from '../../examples/nats-volumes.ts';
 import { BINDING_RULES } from '../support/binding-rules.ts';
 import { podWithClaim, podWithClaims, REPORT_VOLUME_SCRIPT } from '../support/claim-pods.ts';
 import type { SpecLab } from '../support/lab.ts';
+import { waitLimit } from '../support/load.ts';
 import { until } from '../support/real-cluster.ts';
 import { claim, snapshot, snapshotClass, storageClass, volume } from '../support/storage-world.ts';
 import { running, VolumeLab } from '../support/volume-lab.ts';
 
-const WITHIN = { withinMs: 60_000 };
+const WITHIN = waitLimit(60_000);
 /** A longer timeout, for an agent that is killed repeatedly. */
-const WITHIN_RESTARTS = { withinMs: 90_000 };
+const WITHIN_RESTARTS = waitLimit(90_000);
 const CLAIMS = 'persistentvolumeclaims';
 const VOLUMES = 'persistentvolumes';
 

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { connect, startCluster, startNatsServer } from '../../index.ts';
+import { waitLimit } from '../support/load.ts';
 
 const WEB =
   'apiVersion: v1\nkind: Pod\nmetadata: { name: web }\nspec: { containers: [{ name: main, image: nginx }] }\n';
@@ -23,12 +24,12 @@ test('a cluster on an embedded server keeps its objects after it is closed and r
   {
     await using cluster = await startCluster({ nats: 'embedded', directory });
     await cluster.apply(WEB);
-    await cluster.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
+    await cluster.pod('default/web').until((pod) => pod.status?.phase === 'Running', waitLimit(45_000));
   }
   await using again = await startCluster({ nats: 'embedded', directory });
   const web = await again.pod('default/web').get();
   expect(web.spec).toMatchObject({ nodeName: 'n1' });
-  await again.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
+  await again.pod('default/web').until((pod) => pod.status?.phase === 'Running', waitLimit(45_000));
 }, 60_000);
 
 test('a client that connects with a URL and credentials reads and writes the same objects', async () => {
@@ -40,7 +41,7 @@ test('a client that connects with a URL and credentials reads and writes the sam
     await client.apply(WEB);
     const pod = await cluster
       .pod('default/web')
-      .until((now) => now.status?.phase === 'Running', { withinMs: 45_000 });
+      .until((now) => now.status?.phase === 'Running', waitLimit(45_000));
     expect((await client.list('pods')).items.map(({ metadata }) => metadata.uid)).toEqual([pod.metadata.uid]);
     await expect(connect({ ...target, pass: 'wrong' })).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
   } finally {

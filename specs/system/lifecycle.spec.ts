@@ -5,6 +5,7 @@ import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { startNatsServer } from '../../daemon/nats-server/index.ts';
 import { roleProcesses } from '../../daemon/roles.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(180_000);
@@ -100,7 +101,7 @@ test('stop removes containers and keeps images', async () => {
   const cluster = await startRealCluster({ runtime: 'containerd' });
   const runPod = async (name: string) => {
     await cluster.client.create(busybox(name, ['sleep', '3600']));
-    await cluster.client.pod(name).until(({ status }) => status?.phase === 'Running', { withinMs: 60_000 });
+    await cluster.client.pod(name).until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
   };
   try {
     await runPod('before');

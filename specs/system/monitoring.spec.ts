@@ -16,6 +16,7 @@ import { startCollector } from '../support/collector.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
+import { waitLimit } from '../support/load.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { ancestry, metric, stages, webDeployment } from '../support/telemetry.ts';
 
@@ -310,7 +311,7 @@ test('without a collector the cluster keeps working and logs the failed export',
     metadata: { name: 'late' },
     spec: shop('late', 'n2').spec.template.spec,
   });
-  await cluster.client.pod('late').until(({ status }) => status?.phase === 'Running', { withinMs: 30_000 });
+  await cluster.client.pod('late').until(({ status }) => status?.phase === 'Running', waitLimit(30_000));
   const log = () => readFile(statePaths(join(work, 'n2')).log('node'), 'utf8');
   const line = await until('the warning', async () => /failed to export[^"]*/.exec(await log())?.[0]);
   expect(line).toContain('ECONNREFUSED');

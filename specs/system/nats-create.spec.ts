@@ -12,6 +12,7 @@ import { statePaths } from '../../daemon/state-directory.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock, codeOf, text } from '../conformance/worlds.ts';
+import { waitLimit } from '../support/load.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { servesCertificate } from '../support/served-certificate.ts';
@@ -160,7 +161,7 @@ test('machines join with tokens, and pods start and credentials are revoked whil
   }
   const spec = { nodeName: 'n2', containers: [{ name: 'a', image: 'nginx' }] };
   await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'far' }, spec });
-  await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
+  await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', waitLimit(45_000));
   const names = ['node/n2', 'host/h2'];
   const revoked = await cluster.troupe('credential', 'revoke', ...names, '--directory', cluster.directory);
   const lines = names.map((name) => `credential "${name}" revoked: notified 2 NATS servers\n`);

@@ -23,6 +23,7 @@ import { decode, encode } from '../../messaging/envelope.ts';
 import type { NatsSettings } from '../../messaging/nats/settings.ts';
 import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
 import { clock } from '../conformance/worlds.ts';
+import { waitLimit } from '../support/load.ts';
 import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
 
 const MIB = 1_048_576;
@@ -55,7 +56,7 @@ describe("another stream that captures the cluster's subjects", () => {
     await expect(cluster.apply(invalid)).rejects.toMatchObject({ code: 'INVALID' });
     await expectPodRuns(cluster);
     await cluster.pod('web').delete();
-    await cluster.pod('web').untilGone({ withinMs: 30_000 });
+    await cluster.pod('web').untilGone(waitLimit(30_000));
     expect((await api(tool, 'STREAM.INFO.AUDIT')).state.messages).toBeGreaterThan(0);
   });
 

@@ -1,5 +1,6 @@
 // Volumes mounted below a ConfigMap, Secret, downwardAPI or projected volume, in real containers.
 import { readFile } from 'node:fs/promises';
+import { waitLimit } from '../support/load.ts';
 import { containerPids, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const items = [
@@ -53,7 +54,7 @@ async function applyAndCheck(name: string, mode: string): Promise<void> {
   }
   const pod = await cluster.client
     .pod(name)
-    .until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
+    .until(({ status }) => status?.phase === 'Running', waitLimit(45_000));
   const pids = await containerPids(cluster.directory, pod.metadata.uid!);
   const read = async (path: string) =>
     (

@@ -6,6 +6,7 @@ import { startSimulatedNode } from '../../library/simulated-node.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { silentTrace } from '../../messaging/system/trace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { waitLimit } from '../support/load.ts';
 import {
   busybox,
   containerPids,
@@ -37,7 +38,7 @@ afterAll(async () => {
 }, 60_000);
 
 const running = (name: string) =>
-  cluster.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 60_000 });
+  cluster.client.pod(name).until((pod) => pod.status?.phase === 'Running', waitLimit(60_000));
 
 async function startOnFirstNode(name: string, more: object = {}, labels: object = {}): Promise<KubeObject> {
   const pod = busybox(name, SLEEP, { nodeName: 'n1', ...more });
@@ -133,7 +134,7 @@ test('a pod is evicted from a lost node, and its containers are stopped when the
     );
     await cluster.client
       .pod('stale')
-      .until(({ metadata }) => metadata.deletionTimestamp !== undefined, { withinMs: 45_000 });
+      .until(({ metadata }) => metadata.deletionTimestamp !== undefined, waitLimit(45_000));
     const pod = (await cluster.client.get('pods', 'kept')) as any;
     const ready = pod.status.conditions.find(({ type }: any) => type === 'Ready');
     expect([pod.metadata.deletionTimestamp, ready.status]).toEqual([undefined, 'False']);
@@ -151,7 +152,7 @@ test('a pod is evicted from a lost node, and its containers are stopped when the
     .pod('kept')
     .until(
       ({ status }: any) => status?.conditions?.find(({ type }: any) => type === 'Ready')?.status === 'True',
-      { withinMs: 45_000 },
+      waitLimit(45_000),
     );
   expect(await containerPids(cluster.directory, kept.metadata.uid!)).not.toEqual([]);
 }, 120_000);

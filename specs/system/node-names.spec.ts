@@ -10,6 +10,7 @@ import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { podNamed } from '../support/kernel-world.ts';
+import { waitLimit } from '../support/load.ts';
 import { AgentMachine } from '../support/machines.ts';
 import { until } from '../support/real-cluster.ts';
 
@@ -54,7 +55,7 @@ test('only one machine holds a node name at a time, and the replaced machine ter
   await first.start('n1');
   await first.agent!.ready;
   await client.create(podNamed('web', { nodeName: 'n1' }));
-  const timeout = { withinMs: 45_000 };
+  const timeout = waitLimit(45_000);
   const before = await client.pod('web').until(({ status }) => status?.phase === 'Running', timeout);
   expect(before.status!.hostIP).toBe('192.0.2.5');
 
@@ -67,7 +68,7 @@ test('only one machine holds a node name at a time, and the replaced machine ter
 
   // The agent stops and its containers keep running, as after a kill.
   await first.agent!.stop({ leavePods: true });
-  const moved = client.pod('web').until(({ status }) => status?.hostIP === '192.0.2.6', { withinMs: 40_000 });
+  const moved = client.pod('web').until(({ status }) => status?.hostIP === '192.0.2.6', waitLimit(40_000));
   expect((await moved).metadata.uid).toBe(before.metadata.uid);
   expect([await first.running(), await second.running()]).toEqual([['web'], ['web']]);
 

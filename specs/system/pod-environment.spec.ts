@@ -3,6 +3,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { KubeObject } from '../../schemas/object.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const CANARY = 'c4n4ry-5f1e';
@@ -35,7 +36,7 @@ function podOf(name: string, command: string, container: object, spec: object = 
 async function outputOf(name: string): Promise<string[]> {
   const finished = await cluster.client
     .pod(name)
-    .until((pod) => ['Succeeded', 'Failed'].includes(pod.status?.phase ?? ''), { withinMs: 30_000 });
+    .until((pod) => ['Succeeded', 'Failed'].includes(pod.status?.phase ?? ''), waitLimit(30_000));
   const { stdout } = await cluster.troupe('logs', name);
   expect({ name, phase: finished.status?.phase, stdout }).toMatchObject({ phase: 'Succeeded' });
   return stdout.trimEnd().split('\n');
@@ -131,7 +132,7 @@ async function filesWithCanary(directory: string): Promise<string[]> {
 
 test("a Secret's value appears in no fact, Event, process log, command line or Pod object", async () => {
   await cluster.client.create(podOf('holds', 'sleep 1000', { env }));
-  await cluster.client.pod('holds').until((pod) => pod.status?.phase === 'Running', { withinMs: 30_000 });
+  await cluster.client.pod('holds').until((pod) => pod.status?.phase === 'Running', waitLimit(30_000));
   const wrong = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'wrong' }, data: { a: CANARY } };
   await expect(cluster.client.create(wrong as KubeObject)).rejects.toMatchObject({
     message: expect.stringMatching(/data\[a\]: Invalid value: "<secret contents redacted>"/),

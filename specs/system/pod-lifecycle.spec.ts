@@ -2,10 +2,11 @@
 // and each test waits for its own pod.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ContainerStatus } from '../../schemas/pod/pod-status.ts';
+import { waitLimit } from '../support/load.ts';
 import { grpcServer } from '../support/prober-worlds.ts';
 import { containerPids, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 40_000 };
+const WITHIN = waitLimit(40_000);
 const sh = (script: string) => ['sh', '-c', script];
 /** Runs forever, and exits immediately on SIGTERM. */
 const FOREVER = 'trap "exit 0" TERM; while true; do sleep 0.05; done';

@@ -3,9 +3,10 @@
 import { get } from 'node:http';
 import { hostname } from 'node:os';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 30_000 };
+const WITHIN = waitLimit(30_000);
 const SERVE = 'mkdir /www; echo page > /www/index.html; exec httpd -f -h /www -p';
 
 let cluster: RealCluster;
@@ -151,5 +152,5 @@ test('--force deletes a pod immediately and leaves nothing on the machine', asyn
   expect(code).toBe(0);
   expect(stderr).toMatch(/Warning: Immediate deletion does not wait for confirmation/);
   expect(stdout).toContain('pod "stuck" force deleted');
-  await cluster.client.pod('stuck').untilGone({ withinMs: 45_000 });
+  await cluster.client.pod('stuck').untilGone(waitLimit(45_000));
 }, 60_000);

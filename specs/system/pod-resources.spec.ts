@@ -7,6 +7,7 @@ import { nodeResourceNames } from '../../daemon/state-directory.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
+import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 import { isPodFinished, runScriptPod, scriptPod } from '../support/script-pod.ts';
 
@@ -173,7 +174,7 @@ test('a pod that requests an extended resource that no node has is Unschedulable
 }, 60_000);
 
 test('a pod whose writable layer exceeds its ephemeral-storage limit is evicted', async () => {
-  const pod = await cluster.client.pod('writer').until(isPodFinished, { withinMs: 60_000 });
+  const pod = await cluster.client.pod('writer').until(isPodFinished, waitLimit(60_000));
   expect(pod.status).toMatchObject({
     phase: 'Failed',
     reason: 'Evicted',

@@ -7,9 +7,10 @@ import path from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { waitLimit } from '../support/load.ts';
 import { containerPids, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
-const WITHIN = { withinMs: 45_000 };
+const WITHIN = waitLimit(45_000);
 const base64 = (text: string) => Buffer.from(text).toString('base64');
 const hasFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 const running = ({ status }: Pod) =>

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { kubectl } from '../support/kubectl.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 test('after a restore with the keys, an old kubeconfig and a joined node keep working', async () => {
@@ -35,7 +36,7 @@ test('after a restore with the keys, an old kubeconfig and a joined node keep wo
     expect(listed.stdout + listed.stderr).toBe('node/n1\nnode/n2\n');
     await until('the client reconnects', () => cluster.nats.bus.status === 'connected' || undefined);
     await cluster.client.create(busybox('web', ['sleep', '1000'], { nodeName: 'n2' }));
-    await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 90_000 });
+    await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', waitLimit(90_000));
   } finally {
     await troupe(['down', '--directory', node]);
     await cluster.remove();

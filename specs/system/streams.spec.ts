@@ -4,6 +4,7 @@ import { consumerOf } from '../../actors/machines/index.ts';
 import { connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';
+import { waitLimit } from '../support/load.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
@@ -65,7 +66,7 @@ test.concurrent.each([
     const expectApplied = async () => {
       for (const at of ACTORS) {
         const hasAll = ({ status }: any) => status.context.items.at(-1) === expected[at]!.at(-1);
-        const { status } = await cluster.actor(Journal, `a${at}`).until(hasAll, { withinMs: 90_000 });
+        const { status } = await cluster.actor(Journal, `a${at}`).until(hasAll, waitLimit(90_000));
         expect(status.context.items).toEqual(expected[at]);
       }
     };

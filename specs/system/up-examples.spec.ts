@@ -2,10 +2,11 @@
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const FOLDER = path.join(process.cwd(), 'examples');
-const WITHIN = { withinMs: 45_000 };
+const WITHIN = waitLimit(45_000);
 
 interface Example {
   readonly isExpectedState: (pod: Pod) => boolean;

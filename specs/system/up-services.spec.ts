@@ -3,6 +3,7 @@
 // different ranges is rejected.
 import { spawn } from 'node:child_process';
 import { statePaths } from '../../daemon/state-directory.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 const POOL = '192.0.2.0/30';
@@ -52,7 +53,7 @@ test('allocates IPs and node ports from the ranges given to `up`', async () => {
 }, 90_000);
 
 test('the cluster IP and the node port route to the pod', async () => {
-  await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
+  await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running', waitLimit(45_000));
   const { clusterIP, ports } = ((await cluster.client.get('services', 'web')) as any).spec;
   const { addresses } = ((await cluster.client.get('nodes', 'n1')) as any).status;
   for (const endpoint of [`${clusterIP}:80`, `${addresses[0].address}:${ports[0].nodePort}`]) {

@@ -12,6 +12,7 @@ import type { Bus } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { waitLimit } from '../support/load.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 const SERVER = [
@@ -25,7 +26,7 @@ test('up runs a pod that serves a page, a second up changes nothing, and down le
   const cluster = await startRealCluster({ runtime: 'containerd' });
   try {
     await cluster.client.create(busybox('web', SERVER));
-    const pod = await cluster.client.pod('web').until(running, { withinMs: 30_000 });
+    const pod = await cluster.client.pod('web').until(running, waitLimit(30_000));
     const page = await fetchPage(`http://${pod.status!.podIP}/`, systemClock(), new AbortController().signal);
     expect([page.status, page.body.trim()]).toEqual([200, '<title>hello</title>']);
 
@@ -74,7 +75,7 @@ test('down cleans up after all processes were killed, and is idempotent', async 
   let left: string[] | undefined;
   try {
     await cluster.client.create(busybox('web', ['sleep', '3600']));
-    await cluster.client.pod('web').until(running, { withinMs: 30_000 });
+    await cluster.client.pod('web').until(running, waitLimit(30_000));
     // Kills the supervisor first, or it would restart the others.
     for (const part of ['up', 'node', 'host', 'containerd', 'nats-server'] as const) await cluster.kill(part);
     expect(await leftovers(cluster.directory)).not.toEqual([]);
@@ -97,7 +98,7 @@ test("clusters on one machine get separate pod CIDRs, and one can share another'
     const pods = await Promise.all(
       clusters.map(async ({ client }): Promise<Pod> => {
         await client.create(busybox('web', SERVER));
-        return client.pod('web').until(running, { withinMs: 60_000 });
+        return client.pod('web').until(running, waitLimit(60_000));
       }),
     );
     const [first, second, third] = pods.map((pod) => pod.status!.podIP!.split('.').slice(0, 3).join('.'));

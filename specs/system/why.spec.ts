@@ -6,10 +6,11 @@ import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
+import { waitLimit } from '../support/load.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 
 const ZONE = 'topology.kubernetes.io/zone';
-const WITHIN = { withinMs: 30_000 };
+const WITHIN = waitLimit(30_000);
 
 let cluster: RealCluster;
 const nodes: SimulatedNode[] = [];

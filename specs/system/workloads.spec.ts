@@ -47,7 +47,7 @@ test('a Deployment rolls out and back without a failed request, scales, and is d
   const service = { apiVersion: 'v1', kind: 'Service', metadata, spec: { selector: { app: 'web' }, ports } };
   const { clusterIP } = (await client.create(service as any)).spec as { clusterIP: string };
   const url = `http://${clusterIP}/`;
-  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=90s')).toBe(rolled);
   await until('the Service answers', async () => ((await pageAt(url)) === 'one' ? true : undefined));
 
   const responses = new Set<string>();
@@ -56,15 +56,15 @@ test('a Deployment rolls out and back without a failed request, scales, and is d
     while (isRequesting) responses.add(await pageAt(url));
   })();
   await client.patch('deploy', 'web', { spec: { template: templateOf('two') } });
-  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=90s')).toBe(rolled);
   expect(await lastLineOf('rollout', 'undo', 'deploy/web')).toBe('deployment.apps/web rolled back');
-  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=90s')).toBe(rolled);
   isRequesting = false;
   await requests;
   expect([...responses].sort()).toEqual(['one', 'two']);
 
   expect(await lastLineOf('scale', 'deploy/web', '--replicas=1')).toBe('deployment.apps/web scaled');
-  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=30s')).toBe(rolled);
+  expect(await lastLineOf('rollout', 'status', 'deploy/web', '--timeout=90s')).toBe(rolled);
   expect(await lastLineOf('delete', 'deploy/web', '--cascade=foreground')).toBe(
     'deployment.apps "web" deleted',
   );
@@ -79,7 +79,7 @@ test('the manifests of the workloads guide behave as described', async () => {
   writeFileSync(file, manifests.join('---\n'));
   expect(await lastLineOf('apply', '-f', file)).toMatch(/created$/);
   const rolled = /^partitioned roll out complete: 2 new pods/;
-  expect(await lastLineOf('rollout', 'status', 'sts/peer', '--timeout=30s')).toMatch(rolled);
+  expect(await lastLineOf('rollout', 'status', 'sts/peer', '--timeout=90s')).toMatch(rolled);
   const name = 'peer-1.peers.default.svc.cluster.local';
   expect(await lastLineOf('exec', 'peer-0', '--', 'nslookup', name)).toMatch(/^Address: 10\.244\./);
   await cluster.client.delete('pods', 'peer-1');
@@ -87,7 +87,7 @@ test('the manifests of the workloads guide behave as described', async () => {
     const { stdout } = await cluster.troupe('logs', 'peer-1');
     return stdout === 'peer-1\npeer-1\n' || undefined;
   });
-  expect(await lastLineOf('rollout', 'status', 'ds/watch', '--timeout=30s')).toBe(
+  expect(await lastLineOf('rollout', 'status', 'ds/watch', '--timeout=90s')).toBe(
     'daemon set "watch" successfully rolled out',
   );
   const { status } = await until('the Job is complete', async () => {

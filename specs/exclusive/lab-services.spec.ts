@@ -7,13 +7,14 @@ import { gatewayOf } from '../../lab/machines/plan.ts';
 import { startHttpLoad } from '../support/http-load.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';
+import { waitLimit } from '../support/load.ts';
 import { ManyServices } from '../support/many-services.ts';
 import { busybox, until } from '../support/real-cluster.ts';
 
 // The tests spawn many short processes, which is slow on a busy machine.
 jest.setTimeout(60_000);
 
-const WITHIN = { withinMs: 60_000 };
+const WITHIN = waitLimit(60_000);
 /** How many times all four pods of a Service are replaced under load. */
 const ROLLS = Number(process.env.ROLLS ?? 20);
 const ROLLS_WITHIN_MS = 60_000 + 12_000 * ROLLS;
