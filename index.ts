@@ -8,8 +8,12 @@ export {
   type AskInput,
   actorOf,
   askActor,
+  type EffectScope,
+  effect,
   type Invocation,
   invocationOf,
+  type OutboxFailed,
+  type PerformEffect,
   type Publication,
   publish,
   type RetryPolicy,
@@ -22,14 +26,11 @@ export {
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export {
   type ActorDefinition,
-  type ActorLimits,
   type Admission,
   type AdmissionRequest,
   defineActor,
   defineKind,
   deleteSelf,
-  type EffectScope,
-  effect,
   eventOf,
   type KernelEvent,
   kernelEffects,
@@ -37,8 +38,6 @@ export {
   type MachineTypes,
   machineTypes,
   type ObjectOf,
-  type OutboxFailed,
-  type PerformEffect,
   type RelatedChanged,
   type UserAdmission,
   type UserAdmissionRequest,
@@ -46,7 +45,7 @@ export {
   type UserScope,
   type UserWatch,
 } from './actors/resources/index.ts';
-export type { RecordUpgrade, Retention } from './actors/runtime/index.ts';
+export type { ActorLimits, RecordUpgrade, Retention } from './actors/runtime/index.ts';
 export * as toolkit from './actors/workload/toolkit.ts';
 export type { ActorRef, TypedKind } from './client/handle.ts';
 export {

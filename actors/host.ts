@@ -43,6 +43,7 @@ import {
   FactRelay,
   Host,
   type HostOptions,
+  openBuckets,
   passiveActor,
   reconciledKinds,
   serveHostMetrics,
@@ -51,7 +52,6 @@ import {
   Compactor,
   checkedFactRetention,
   checkedRetention,
-  openBuckets,
   type Retention,
   saveFactSetting,
 } from './runtime/index.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { KERNEL_LIMITS } from '../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../actors/resources/index.ts';
 import { clientOf } from '../client/index.ts';
 import { type NatsServer, startNatsCluster } from '../daemon/nats-server/index.ts';
 import { decode } from '../messaging/envelope.ts';

@@ -23,8 +23,7 @@ import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulate
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
-import { EventRecorder } from '../actors/resources/index.ts';
-import { KERNEL_LIMITS } from '../actors/runtime/index.ts';
+import { EventRecorder, KERNEL_LIMITS } from '../actors/resources/index.ts';
 import type { NatsWorld } from '../messaging/nats/index.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { sharedAbortController } from '../messaging/shared-abort.ts';

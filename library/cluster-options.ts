@@ -6,14 +6,13 @@ import {
   type SimulatedImage,
   type SimulatedRun,
 } from '../actors/node/drivers/simulated/runtime-images.ts';
-import { type ActorDefinition, RENAMED_LIMITS } from '../actors/resources/index.ts';
 import {
-  checkedFactRetention,
-  checkedRetention,
+  type ActorDefinition,
   KERNEL_LIMITS,
   type LimitOverrides,
-  type Retention,
-} from '../actors/runtime/index.ts';
+  RENAMED_LIMITS,
+} from '../actors/resources/index.ts';
+import { checkedFactRetention, checkedRetention, type Retention } from '../actors/runtime/index.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';

@@ -88,3 +88,8 @@ export function hashOf(text: string): number {
   }
   return hash >>> 0;
 }
+
+/** The plural of a kind that is defined at run time includes its group: `orders_example_dev`. */
+export function isCustomPlural(plural: string): boolean {
+  return plural.includes('_');
+}

@@ -1,6 +1,6 @@
 // The `Troupe-User` header: the user on whose behalf a trusted sender writes. Hosts read it only on subjects that
 // require unrestricted credentials.
-import type { UserInfo } from '../schemas/access/user.ts';
+import { ADMINISTRATOR, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { HEADER } from './envelope.ts';
 import type { Headers } from './ports.ts';
@@ -24,4 +24,11 @@ export function userOf(headers: Headers): UserInfo | undefined {
     // Reported below.
   }
   throw new TroupeError('BAD_REQUEST', `header ${HEADER.user} must be JSON with "username" and "groups"`);
+}
+
+export type { UserInfo };
+
+/** The user who sent this API request. Undefined for controllers and nodes. */
+export function usernameOf({ user, from }: { user?: UserInfo; from?: string }): string | undefined {
+  return user?.username ?? (from === 'api' ? ADMINISTRATOR.username : undefined);
 }

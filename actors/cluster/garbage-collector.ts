@@ -6,8 +6,7 @@
 // An owner therefore counts as gone only after the store has confirmed it. The view can also omit an idle owner of a
 // user's kind, which is then read from the store once.
 import type { AnyEventObject } from 'xstate';
-import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
+import { idOfKey, isCustomPlural, keyOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { ObjectMeta, OwnerReference } from '../../schemas/object.ts';
 import { JOB_TRACKING, withoutTracking } from '../../schemas/workload/well-known-keys.ts';
@@ -16,11 +15,10 @@ import {
   PROPAGATION,
   patchMetadata,
   readModel,
-  recordIn,
   type SharedRule,
   type SourceHost,
 } from '../resources/index.ts';
-import { decodeRecord, pluralOf, type ViewEntry } from '../runtime/index.ts';
+import { decodeRecord, pluralOf, recordIn, type ViewEntry } from '../runtime/index.ts';
 
 type Policy = keyof typeof PROPAGATION;
 

@@ -3,7 +3,7 @@ import { fromToken, idOfKey } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
-import type { EffectScope, PerformEffect } from '../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../machines/index.ts';
 import type { ViewEntry } from '../runtime/index.ts';
 import type { NamespaceContent } from './namespace-conditions.ts';
 

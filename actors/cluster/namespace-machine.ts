@@ -4,7 +4,8 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
 import { CONTENT_FINALIZER, type Namespace } from '../../schemas/namespace.ts';
-import { effect, kernelEffects, machineTypes } from '../resources/index.ts';
+import { effect } from '../machines/index.ts';
+import { kernelEffects, machineTypes } from '../resources/index.ts';
 import {
   type NamespaceCondition,
   type NamespaceContent,

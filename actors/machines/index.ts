@@ -1,18 +1,50 @@
 // xstate machines as actors: their steps, effects, invocations, outboxes and upgrades. README.md has the map.
-
-export { CHILD_QUARANTINED, WAKE } from './decisions/decide.ts';
-export { READ } from './decisions/decide-outbox.ts';
+export { controller } from './controller.ts';
 export {
+  CHILD_QUARANTINED,
+  type MachineBehavior,
+  type MachineDecider,
+  type ObjectWrite,
+  RECONCILE,
+} from './decisions/decide.ts';
+export { isUserEvent } from './decisions/decide-durable.ts';
+export type {
+  EffectScope,
+  EventDetails,
+  MachineDefinition,
+  MachineHost,
+  PerformEffect,
+} from './definition/definition.ts';
+export { type LifecycleOptions, lifecycleOf } from './definition/lifecycle-options.ts';
+export type { OutboxFailed } from './definition/outbox-protocol.ts';
+export {
+  checkedSubscriptions,
   consumerOf,
   consumerPrefixOf,
   type StreamMessage,
   type StreamSubscription,
 } from './definition/subscription.ts';
+export { durableMachine } from './durable-machine.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
+export { isOutdated, releaseDigest, upgradeStep } from './lifecycle/release.ts';
 export { type ActorTarget, actorOf, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
-export { RELEASE } from './outbox/replies.ts';
+export { targetOf } from './outbox/targets.ts';
+export { READ } from './outbox/transport.ts';
+export {
+  digestIfIdle,
+  type MachineRecord,
+  messageOf,
+  resultOf,
+  type State,
+  stateOf,
+} from './record/stored-machine.ts';
 export type { Publication } from './record/stored-outbox.ts';
 export { checkSubscriptions, startSubscriptions } from './subscriptions/subscriber.ts';
 export { renameStates } from './upgrades/rename-states.ts';
-export { type Effect, type State, Stepper } from './xstate/step.ts';
+export { nodesOf } from './xstate/charts.ts';
+export { unknownState } from './xstate/declarations.ts';
+export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
+export { copyStatus } from './xstate/json.ts';
+export { type Effect, Stepper } from './xstate/step.ts';
+export { prepareMachine } from './xstate/user-machine.ts';

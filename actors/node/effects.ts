@@ -9,7 +9,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { EffectScope, EventDetails, PerformEffect } from '../resources/index.ts';
+import type { EffectScope, EventDetails, PerformEffect } from '../machines/index.ts';
 import {
   plainRecord,
   type RecordOf,

@@ -3,7 +3,7 @@
 // refused the name until the holder's heartbeats stop. Pure. Stored names: `heldAt` is when the holder got the name,
 // and `contested` is the last request from another machine.
 import type { NodeNameGrant, NodeNameHolder } from '../../schemas/protocols/node-holder.ts';
-import type { EventDetails } from '../resources/index.ts';
+import type { EventDetails } from '../machines/index.ts';
 
 /**
  * How long a name conflict stays in effect after the other computer's last request. It retries well within this time.

@@ -11,7 +11,7 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 import { decodeRecord } from '../runtime/index.ts';
 import { waitForBoundClaims } from './claims-bound.ts';
 import type { PodContext } from './context.ts';

@@ -6,7 +6,7 @@
 
 import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { EventDetails } from '../resources/index.ts';
+import type { EventDetails } from '../machines/index.ts';
 import type { PodContext } from './context.ts';
 import { boundNodeName } from './context-updates.ts';
 import type { PodEvent } from './events.ts';

@@ -1,7 +1,7 @@
 // Waits briefly for the claims of a newly bound pod. Some claims are bound or provisioned only after a node is chosen,
 // and that can fail.
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
 import { storageTableOf } from '../volume/table.ts';
 

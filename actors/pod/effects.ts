@@ -13,7 +13,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Accepted, OfferAnswer } from '../../schemas/protocols/node.ts';
 import { matches } from '../../schemas/selector.ts';
 import { entriesIn } from '../admission/namespaced.ts';
-import type { EffectScope, EventDetails, PerformEffect } from '../resources/index.ts';
+import type { EffectScope, EventDetails, PerformEffect } from '../machines/index.ts';
 import type { View } from '../runtime/index.ts';
 import { type BindingVerdict, verifyBinding } from './binding-conflicts.ts';
 import { PREEMPTED } from './disruption.ts';

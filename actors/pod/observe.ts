@@ -10,6 +10,7 @@ import { noExecuteTaints, readinessIn, taintsIn } from '../../schemas/node-state
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { claimKind } from '../../schemas/volume/claim.ts';
+import { stateOf } from '../machines/index.ts';
 import {
   createObject,
   type ObserveScope,
@@ -19,7 +20,7 @@ import {
   type Watch,
   type Write,
 } from '../resources/index.ts';
-import { stateOf, type View, type ViewEntry } from '../runtime/index.ts';
+import type { View, ViewEntry } from '../runtime/index.ts';
 import { ephemeralClaimFor } from '../volume/claim/ephemeral-claims.ts';
 import { claimKey, podClaimsOf } from '../volume/pod-claims.ts';
 import type { PodContext } from './context.ts';

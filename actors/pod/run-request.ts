@@ -4,7 +4,7 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { serviceAccountNameOf, splitAutomount } from '../access/service-account/automount.ts';
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 
 // COMPAT(0.1.0): keeps the token volume out of the pod spec that agents receive.
 /** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */

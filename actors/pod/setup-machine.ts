@@ -9,7 +9,8 @@ import { backOff } from '../../schemas/back-off.ts';
 import { withDeletionTimestamp } from '../../schemas/deletion.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import { effect, eventOf, kernelEffect, kernelEffects, ownEffect } from '../resources/index.ts';
+import { effect } from '../machines/index.ts';
+import { eventOf, kernelEffect, kernelEffects, ownEffect } from '../resources/index.ts';
 import {
   contextAfterBinding,
   contextAfterConflict,

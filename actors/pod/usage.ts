@@ -5,7 +5,6 @@
 import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
 import type { Headers } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { ObjectOfPlural } from '../../schemas/kind-types.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { nodeKind } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -22,6 +21,7 @@ import {
   usedAmounts,
 } from '../../schemas/usage.ts';
 import { type ActorDefinition, parseListCriteria, selectEntries, type VerbHost } from '../resources/index.ts';
+import type { ObjectIn } from '../runtime/index.ts';
 
 interface Usage {
   readonly list: MetricsList;
@@ -33,7 +33,7 @@ export const nodeUsage = usageVerb(nodeKind, usageOfNodes);
 
 function usageVerb<Plural extends 'pods' | 'nodes'>(
   kind: Kind<Plural>,
-  measure: (host: VerbHost, objects: ObjectOfPlural<Plural>[]) => Promise<Usage>,
+  measure: (host: VerbHost, objects: ObjectIn<Plural>[]) => Promise<Usage>,
 ): ActorDefinition['usage'] {
   return async (host, id, options) => {
     await host.view.freshness.confirm();

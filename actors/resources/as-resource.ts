@@ -1,101 +1,209 @@
-// Decides on a message with an activation's cached record, and prepares the result for its commit.
+// Makes a machine's behavior that of a Kubernetes object. It adds the write verbs with their admission, creation by a
+// first message, the status that clients write, size limits, reconciles, resource versions and Events.
+//
+// A built-in kind is `asResource(definition, controller(…))`, and a user's is `asResource(definition,
+// durableMachine(…))`.
 
+import { payloadAdvice } from '../../messaging/checks.ts';
 import type { ActorId } from '../../messaging/identity.ts';
-import type { World } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import {
+  CHILD_QUARANTINED,
+  type Effect,
+  isUserEvent,
+  type MachineBehavior,
+  type MachineDecider,
+  type MachineHost,
+  RECONCILE,
+} from '../machines/index.ts';
+import {
+  type ActorHandle,
+  type ActorMessage,
+  type ActorRecord,
+  type Behavior,
+  CREATE,
+  DELETE,
+  type Decider,
   type Decision,
-  decide,
-  decideVerb,
-  isVerb,
   type LoadedRecord,
-} from '../machines/decisions/decide.ts';
-import { decideUserMessage, withOutbox } from '../machines/decisions/decide-outbox.ts';
-import { UPGRADE } from '../machines/lifecycle/release.ts';
-import { replyTo } from '../machines/outbox/replies.ts';
-import type { ActivationHost, ActiveActor, ActorKind } from '../runtime/activation/activation-host.ts';
-import type { CachedRecord } from '../runtime/activation/cached-record.ts';
-import type { ActorMessage } from '../runtime/activation/mailbox.ts';
-import { createsActor, decideFirstMessage } from './admission/first-message.ts';
+  type Quarantine,
+  type RunningWork,
+  verbOf,
+} from '../runtime/index.ts';
+import { decideFirstMessage } from './admission/first-message.ts';
 import { admitOnce } from './admission/slow-results.ts';
-import { recordIn } from './history/changes.ts';
+import { type ActorDefinition, admissionOf } from './definition/definition.ts';
+import type { SharedRule } from './definition/observation.ts';
+import { presentRecord, withResourceVersion } from './definition/stored-objects.ts';
+import { Reconciler } from './reconcile/reconciler.ts';
+import type { ResourceHost } from './registry/registry.ts';
 import { decideCorrection, withClientStatus } from './verbs/client-status.ts';
-import { checkObjectSize } from './verbs/sizes.ts';
+import { resultHeaders } from './verbs/result-headers.ts';
+import { checkKindSize, MAX_OBJECT_BYTES } from './verbs/sizes.ts';
 import type { VerbOutcome } from './verbs/verbs.ts';
 
-/** Asynchronous if the message needs admission. Errors: `TOO_LARGE`, and those of admission and of the decision. */
-export function decideOnCached(
-  actor: ActiveActor,
-  kind: ActorKind,
-  cache: CachedRecord,
-  host: ActivationHost,
-  message: ActorMessage,
-): Decision | Promise<Decision> {
-  const step = (given: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome) =>
-    decideOn(actor.id, kind, cache, host.world, given, loaded, outcome);
-  const { current } = cache;
-  const finish = (decision: Decision) =>
-    actor.definition.isHosted ? withMessages(decision, actor, kind, cache, host.world, message) : decision;
-  if (isVerb(message.event))
-    return admitOnce(actor, message, current, host, (outcome) =>
-      finish(step(message, cache.current, outcome)),
-    );
-  // COMPAT(0.2.0): only its earlier versions show which timers of such a record have fired.
-  if (message.event.type === UPGRADE && !current?.record.actor.release) {
-    return host.bucket.history(actor.key).then((entries) => {
-      const past = entries.flatMap((entry) => recordIn(entry) ?? []);
-      return finish(step({ ...message, event: { type: UPGRADE, past } }, current));
-    });
+/** Room in a NATS message for the actor's state and for headers. */
+const RESERVE_BYTES = 8 * 1024;
+
+export type AsResourceHost = ResourceHost & MachineHost & { readonly sharedRule: SharedRule | undefined };
+
+export function asResource(
+  definition: ActorDefinition,
+  inner: MachineBehavior,
+  host: AsResourceHost,
+): Behavior {
+  const { kind, isHosted } = definition;
+  // A kind that allocates addresses reads first, since a needless allocation would have to be freed.
+  const allocates = admissionOf(definition).some(({ kinds, reserve }) => reserve && !kinds);
+  return {
+    ...inner,
+    shardGroup: isHosted ? kind.plural : undefined,
+    isConfidential: kind.confidential !== undefined,
+    attach: (actor) => new ResourceActor(definition, inner.attach(actor), host, actor),
+    repeatReply: (request, { record, revision }) =>
+      inner.repeatReply(request, record) ?? presentRecord(record, revision),
+    repeatDeletion: ({ name }, revision) => {
+      const metadata = { name, resourceVersion: String(revision) };
+      return { apiVersion: 'v1', kind: 'Status', metadata, status: 'Success' };
+    },
+    present: withResourceVersion,
+    mayPresumeAbsent: ({ event, options }) => event.type === CREATE && !options?.dryRun && !allocates,
+    markQuarantined,
+  };
+}
+
+class ResourceActor implements Decider {
+  readonly id: ActorId;
+  readonly definition: ActorDefinition;
+  readonly work: RunningWork | undefined;
+  private readonly inner: MachineDecider;
+  private readonly host: AsResourceHost;
+  private readonly actor: ActorHandle;
+  private reconciler: Reconciler | undefined;
+
+  constructor(definition: ActorDefinition, inner: MachineDecider, host: AsResourceHost, actor: ActorHandle) {
+    this.id = actor.id;
+    this.definition = definition;
+    this.work = inner.work;
+    this.inner = inner;
+    this.host = host;
+    this.actor = actor;
   }
-  if (!current && createsActor(actor, message))
-    return decideFirstMessage(actor, message, host, step).then(finish);
-  return finish(step(message, current));
+
+  prepare(message: ActorMessage): ActorMessage {
+    if (message.event.type !== RECONCILE) return message;
+    this.reconciler ??= new Reconciler(this, this.host);
+    return this.reconciler.observe(message, this.actor.current, this.host.world.clock.now());
+  }
+
+  /** Asynchronous if the message needs admission. Errors: `TOO_LARGE`, and those of admission and of the step. */
+  decide(message: ActorMessage): Decision | Promise<Decision> {
+    const { actor, inner, host } = this;
+    const { current } = actor;
+    const complete = (decision: Decision) => inner.complete?.(decision, message) ?? decision;
+    if (verbOf(message.event))
+      return admitOnce(this, message, current, host, (outcome) =>
+        complete(this.step(message, actor.current, outcome)),
+      );
+    const enriching = inner.enrich?.(message);
+    if (enriching) return enriching.then((enriched) => complete(this.step(enriched, current)));
+    if (!current && this.definition.initialSpec && isUserEvent(message))
+      return decideFirstMessage(this, message, host, (...args) => this.step(...args)).then(complete);
+    return complete(this.step(message, current));
+  }
+
+  /** `outcome` is the result of admission, for a write verb. */
+  private step(message: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome): Decision {
+    const { actor, definition } = this;
+    const { bus, clock } = this.host.world;
+    const nowMs = clock.now();
+    const before = loaded?.record;
+    const write = outcome && {
+      object: outcome.object,
+      event: outcome.event,
+      headers: resultHeaders(outcome),
+    };
+    const stepped = () => this.inner.step(message, loaded, nowMs, write);
+    const hasClientStatus = outcome ?? before?.actor.clientStatus ?? before?.actor.correctedStatus;
+    const decision = hasClientStatus
+      ? (decideCorrection(message, before) ??
+        withClientStatus(stepped(), before, outcome, { definition, nowMs }))
+      : stepped();
+    if (decision.object && message.event.type !== DELETE)
+      checkObjectSize(
+        definition.kind,
+        actor.id,
+        actor.current?.record.object,
+        decision.object,
+        bus.maxPayloadBytes,
+      );
+    const record = decision.record && actor.versioned(decision.record);
+    return record === decision.record ? decision : Object.assign({}, decision, { record });
+  }
+
+  perform(effect: Effect, stored: LoadedRecord, isCommitted: boolean): void {
+    const running = this.inner.perform(effect, stored);
+    this.reconciler?.track(effect, running, isCommitted);
+  }
+
+  onStepFailed({ object }: ActorRecord, message: string): void {
+    this.host.recordEvent(object, { type: 'Warning', reason: 'StepFailed', message });
+  }
+
+  /** Records an Event, and notifies each owner. */
+  onQuarantined({ object }: ActorRecord, { event, message }: Quarantine): void {
+    const {
+      host,
+      actor: { key },
+    } = this;
+    const text = `quarantined after repeated failures on ${event}: ${message}`;
+    host.recordEvent(object, { type: 'Warning', reason: 'Quarantined', message: text });
+    const { namespace = '', ownerReferences = [] } = object.metadata;
+    for (const owner of ownerReferences) {
+      const { plural, namespaced } = host.registry.ofType(owner)?.kind ?? {};
+      if (!plural) continue;
+      const to = { plural, namespace: namespaced ? namespace : '', name: owner.name };
+      host.router
+        .ask(to, { type: CHILD_QUARANTINED, child: key, message }, { from: key })
+        .catch((fault) =>
+          host.world.trace.log('warn', 'failed to notify the owner', { message: String(fault) }),
+        );
+    }
+  }
 }
 
-/** Adds the outbox and the declared reply to the decision of a user's actor. */
-function withMessages(
-  decided: Decision,
-  { id, span }: ActiveActor,
-  { definition, stepper }: ActorKind,
-  cache: CachedRecord,
-  { clock }: World,
-  message: ActorMessage,
-): Decision {
-  const sent = withOutbox(
-    decided,
-    message,
-    cache.current,
-    { id, definition, stepper, nowMs: clock.now() },
-    span?.traceparent,
-  );
-  const decision = sent === decided ? sent : { ...sent, record: cache.versioned(sent.record!) };
-  const after = decision.record ?? cache.current?.record;
-  const value = after && replyTo(definition, message, after);
-  return value ? { ...decision, object: undefined, value } : decision;
-}
-
-/** `outcome` is the result of admission, for a write verb. */
-function decideOn(
+/** Errors: `TOO_LARGE`. A change that does not enlarge the object always passes. */
+function checkObjectSize(
+  kind: Kind,
   id: ActorId,
-  { definition, stepper }: ActorKind,
-  cache: CachedRecord,
-  { bus, clock }: World,
-  message: ActorMessage,
-  loaded: LoadedRecord | undefined,
-  outcome?: VerbOutcome,
-): Decision {
-  const context = { id, definition, stepper, nowMs: clock.now() };
-  const stepped = () =>
-    definition.isHosted
-      ? decideUserMessage(message, loaded, context, outcome)
-      : outcome
-        ? decideVerb(outcome, message, loaded, context)
-        : decide(message, loaded, context);
-  const decision =
-    decideCorrection(message, loaded?.record) ??
-    withClientStatus(stepped(), loaded?.record, outcome, context);
-  if (decision.object && message.event.type !== 'object.delete') {
-    checkObjectSize(definition.kind, id, cache.current?.record.object, decision.object, bus.maxPayloadBytes);
-  }
-  const record = decision.record && cache.versioned(decision.record);
-  return record === decision.record ? decision : Object.assign({}, decision, { record });
+  before: KubeObject | undefined,
+  after: KubeObject,
+  maxPayloadBytes: number,
+): void {
+  const bytes = bytesOf(after);
+  const room = maxPayloadBytes - RESERVE_BYTES;
+  if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
+  checkKindSize(kind, id, bytes);
+  if (bytes <= room) return;
+  const text = `${bytes} bytes exceed the NATS message limit of ${room}`;
+  throw new TroupeError('TOO_LARGE', `${id.plural} "${id.name}": ${text}${payloadAdvice(maxPayloadBytes)}`);
+}
+
+function bytesOf(object: KubeObject): number {
+  return Buffer.byteLength(JSON.stringify(object));
+}
+
+function markQuarantined(object: KubeObject, { since, event, message }: Quarantine): KubeObject {
+  const status = (object.status ?? {}) as { conditions?: { type: string }[] };
+  const condition = {
+    type: 'Quarantined',
+    status: 'True',
+    reason: 'StepFailed',
+    message: `${event}: ${message}`,
+    lastTransitionTime: since,
+  };
+  const conditions = [...(status.conditions ?? []).filter(({ type }) => type !== 'Quarantined'), condition];
+  return { ...object, status: { ...status, conditions } };
 }

@@ -9,9 +9,7 @@ import {
   single,
 } from '../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
-import type { ViewEntry } from '../runtime/store/view-entry.ts';
-import type { ActorCounts } from '../runtime/telemetry/actor-counts.ts';
-import { stateName } from '../runtime/telemetry/actor-spans.ts';
+import { type ActorCounts, stateName, type ViewEntry } from '../runtime/index.ts';
 import type { Host } from './host.ts';
 
 interface Summary {

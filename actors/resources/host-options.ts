@@ -1,14 +1,13 @@
 // The options of a host.
 import type { World } from '../../messaging/ports.ts';
-import type { Attributes } from '../../schemas/access/attributes.ts';
-import type { UserInfo } from '../../schemas/access/user.ts';
-import type { LimitOverrides } from '../runtime/limits.ts';
-import type { View } from '../runtime/store/view.ts';
+import type { View } from '../runtime/index.ts';
 import type { ClusterNetworks } from './api/node-request-handler.ts';
 import type { RequestObserver } from './api/request-observer.ts';
 import type { ActorDefinition } from './definition/definition.ts';
 import type { NodeRulesFactory } from './definition/node-rules.ts';
 import type { SharedRule } from './definition/observation.ts';
+import type { IsAllowed } from './inspect/inspector.ts';
+import type { LimitOverrides } from './limits.ts';
 import type { Registry } from './registry/registry.ts';
 
 export interface HostOptions {
@@ -39,7 +38,7 @@ export interface HostOptions {
   readonly observeRequest?: RequestObserver;
   readonly sharedRule?: SharedRule;
   /** Decides which other actors the `inspect` verb reveals to a limited user. Default: none. */
-  readonly isAllowed?: (view: View, user: UserInfo, attributes: Attributes) => unknown;
+  readonly isAllowed?: IsAllowed;
   /** Runs only the user-defined kind with this plural. Default: all kinds that are not user-defined. */
   readonly hostedKind?: string;
   /** The kinds of which the view must have every object, however many there are. */
@@ -52,6 +51,6 @@ export interface HostOptions {
     cluster: string;
     view: View;
     registry: Registry;
-    hostedKind?: string;
+    hostedKind: string | undefined;
   }) => void;
 }

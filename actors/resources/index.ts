@@ -3,14 +3,14 @@ export { decodeMutated, type PendingRequest, runPhase } from './admission/chain.
 export { checkCreation } from './admission/creation.ts';
 export { findObject, forbidden } from './admission/objects.ts';
 export { paced } from './admission/pacing.ts';
-export { streamErrorHeaders } from './api/api-service.ts';
 export { parseListCriteria, selectEntries } from './api/listing.ts';
 export { generatedName } from './api/naming.ts';
+export { MAX_EVENT_BATCH } from './api/node-events.ts';
 export type { ClusterNetworks, ClusterShape } from './api/node-request-handler.ts';
 export { encodeContinueToken, parseContinueToken } from './api/paging.ts';
 export { finalizeRefusal } from './api/refusals.ts';
 export type { ObservedRequest, RequestObserverHost } from './api/request-observer.ts';
-export { apiOptionsOf, parseOptionsHeader, READ_VERBS } from './api/requests.ts';
+export { apiOptionsOf, READ_VERBS, streamErrorHeaders } from './api/requests.ts';
 export { replicasPatch, scaleOf } from './api/scale.ts';
 export { withJsonBody, withPacedJsonBody } from './api/yaml-body.ts';
 export {
@@ -18,18 +18,13 @@ export {
   type AdmissionHost,
   type AdmissionPlugin,
   type AdmissionRequest,
-  type CommitListener,
   WEBHOOK_ORDER,
 } from './definition/admission.ts';
 export {
   type ActorContext,
   type ActorDefinition,
-  type ActorLimits,
-  DEFAULT_LIMITS,
   defineActor,
-  type EffectScope,
   type KindVerb,
-  type PerformEffect,
   type VerbHost,
   type WriteSubresource,
 } from './definition/definition.ts';
@@ -46,13 +41,12 @@ export type {
   SourceWatch,
   Watch,
 } from './definition/watch.ts';
-export type { EventDetails, InvolvedObject } from './events/event-correlator.ts';
+export type { InvolvedObject } from './events/event-correlator.ts';
 export { EventRecorder, type EventSink, type EventWrite } from './events/event-recorder.ts';
-export { MAX_EVENT_BATCH } from './events/node-events.ts';
-export { recordIn } from './history/changes.ts';
 export { FactRelay } from './history/fact-relay.ts';
 export { readStorePage } from './history/store-page.ts';
 export { Host } from './host.ts';
+export { type OpenBuckets, type OpenBucketsOptions, openBuckets } from './host-buckets.ts';
 export { serveHostMetrics } from './host-metrics.ts';
 export type { HostOptions } from './host-options.ts';
 export { statechartOf } from './inspect/statechart.ts';
@@ -63,7 +57,6 @@ export { type DerivedStates, derivedStates } from './kinds/derived-states.ts';
 export {
   type ActionOf,
   deleteSelf,
-  effect,
   eventOf,
   type KernelEvent,
   kernelEffect,
@@ -71,7 +64,6 @@ export {
   type MachineEvent,
   type MachineTypes,
   machineTypes,
-  type OutboxFailed,
   ownEffect,
   type RelatedChanged,
   type Unstamped,
@@ -81,6 +73,7 @@ export { passiveActor, passiveMachine } from './kinds/passive.ts';
 export type { UserAdmission, UserAdmissionRequest } from './kinds/user-admission.ts';
 export type { ObjectOf, UserKindOptions, UserWatch } from './kinds/user-options.ts';
 export type { UserScope } from './kinds/user-scope.ts';
+export { KERNEL_LIMITS, type LimitOverrides, resolveLimits } from './limits.ts';
 export { readModel } from './reconcile/read-model.ts';
 export { POSTPONE_MS } from './reconcile/reconciler.ts';
 export { ownedKinds, reconciledKinds, watchedKinds } from './reconcile/related-kinds.ts';

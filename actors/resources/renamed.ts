@@ -1,5 +1,5 @@
 // The deprecated names of public options. Each table maps a deprecated name to the current one.
-// COMPAT(0.2.0): accepts the former names of limits, definition hooks and request options.
+// COMPAT(0.2.0): accepts the former names of limits and definition hooks.
 
 export const RENAMED_LIMITS = {
   askMs: 'requestTimeoutMs',
@@ -32,15 +32,6 @@ export const RENAMED_HOOKS = {
   answer: 'reply',
   absent: 'replyIfMissing',
 };
-
-export const RENAMED_REQUEST_OPTIONS = {
-  isPatient: 'callerRetries',
-};
-
-export interface DeprecatedRequestOptions {
-  /** @deprecated Use `callerRetries`. */
-  readonly isPatient?: boolean;
-}
 
 /** Copies each deprecated option to its current name, unless that is set. Returns `options` itself if it has none. */
 export function withCurrentNames<T extends object>(options: T, renamed: Readonly<Record<string, string>>): T {

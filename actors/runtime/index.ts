@@ -1,19 +1,62 @@
 // The actor runtime: mailboxes, commits, request outcomes, shards, the store and timers. README.md has its map.
-export { cloudEvent } from './facts/facts.ts';
-export { checkedFactRetention, saveFactSetting } from './facts/stored-facts.ts';
-export { KERNEL_LIMITS, type LimitOverrides, resolveLimits } from './limits.ts';
-export { Router } from './sharding/router.ts';
+export { commit } from './activation/commit.ts';
+export { storedRefusal } from './activation/repeated-requests.ts';
+export type {
+  ActorEffect,
+  ActorHandle,
+  Behavior,
+  CommitListener,
+  Decider,
+  Decision,
+  RunningWork,
+} from './behavior.ts';
+export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';
+export { checkedFactRetention, factSettingIn, factsIn, saveFactSetting } from './facts/stored-facts.ts';
+export type { DeliveryResult } from './ledger/deliveries.ts';
+export { type ActorLimits, DEFAULT_LIMITS, RUNTIME_LIMITS, type RuntimeLimits } from './limits.ts';
+export {
+  type ActorEvent,
+  type ActorMessage,
+  type ActorReply,
+  actorMovedError,
+  CREATE,
+  commitFailedError,
+  DEADLINE,
+  DELETE,
+  EFFECT_FAILED,
+  FORGET,
+  hostMessage,
+  messageIdOf,
+  type Origin,
+  originOf,
+  PROGRESS,
+  parseNumberHeader,
+  parseOptionsHeader,
+  REFUSED,
+  requestIdentityOf,
+  respond,
+  type StreamOrigin,
+  UPGRADE,
+  VERBS,
+  type Verb,
+  verbOf,
+  WAKE,
+} from './message.ts';
+export { Runtime } from './runtime.ts';
+export type { ActorResponse } from './sharding/actor-requester.ts';
+export { HostMembership } from './sharding/host-membership.ts';
+export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
+export { Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export { preferredHost } from './sharding/shards.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
-export { backlogLimits } from './store/backlog.ts';
-export type { ClusterSettings } from './store/cluster-record.ts';
+export { backlogLimits, type PastChange } from './store/backlog.ts';
+export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
-export { readMark } from './store/compaction-mark.ts';
+export { readCompactedAt, readMark } from './store/compaction-mark.ts';
 export { Compactor } from './store/compactor.ts';
-export { succeedsWithin } from './store/freshness.ts';
-export { type OpenBuckets, type OpenBucketsOptions, openBuckets } from './store/host-buckets.ts';
-export type { IdleSummaryJson } from './store/idle.ts';
+export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
+export type { IdleSummaryJson } from './store/idle-records.ts';
 export {
   deletePlainRecord,
   listPlainRecords,
@@ -22,25 +65,40 @@ export {
   updatePlainRecord,
   writePlainRecord,
 } from './store/plain-records.ts';
+export { RecentCache } from './store/recent.ts';
 export {
   type ActorRecord,
+  type ActorState,
+  type CommittedFact,
   decodeRecord,
+  decodeTombstone,
   encodeRecord,
-  type MachineRecord,
+  encodeTombstone,
+  fencesAfter,
+  type LoadedRecord,
+  type ObjectIn,
   objectRevisionOf,
+  type Quarantine,
+  type RecordCodec,
   type RecordOf,
   type RecordPacking,
   type RecordUpgrade,
-  stateOf,
+  recordIn,
 } from './store/record.ts';
 export {
   checkedRetention,
   clusterId,
   DEFAULT_RETENTION,
+  type FactSetting,
   MIN_RETENTION,
   type Retention,
   retentionIn,
 } from './store/retention.ts';
-export { inNewestVersion } from './store/versions.ts';
+export { inNewestVersion, newestVersion, upgradeRecord, versionOf } from './store/versions.ts';
 export { View } from './store/view.ts';
 export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view-entry.ts';
+export { ActorCounts } from './telemetry/actor-counts.ts';
+export { effectSpan, objectAttributes, stateName } from './telemetry/actor-spans.ts';
+export { MessageLog } from './telemetry/message-log.ts';
+export { isClockAhead, localDeadlines } from './timers/clock-skew.ts';
+export { OUTBOX_DUE } from './timers/deadlines.ts';

@@ -6,7 +6,8 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
-import { effect, kernelEffects, machineTypes } from '../resources/index.ts';
+import { effect } from '../machines/index.ts';
+import { kernelEffects, machineTypes } from '../resources/index.ts';
 import { type Allocation, allocationsOf, includesAllocation } from './allocations.ts';
 import type { ServiceEvent } from './events.ts';
 import type { TrackedAllocation } from './leak-detector.ts';

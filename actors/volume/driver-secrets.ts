@@ -10,7 +10,7 @@ import {
   type SecretReference,
   secretTexts,
 } from '../../schemas/volume/secret-references.ts';
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 import { readPlainRecord } from '../runtime/index.ts';
 
 type StringMap = Readonly<Record<string, string>>;

@@ -4,7 +4,7 @@ import type * as t from 'io-ts';
 import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 
 const SERVICE_PREFIX = 'nats.troupe.dev/';
 

@@ -1,6 +1,6 @@
 // Bounds the requests that the workloads of one host have in flight, so that heartbeats and API clients are still
 // served while many pods are created or deleted.
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 
 /** Requests that one effect sends together. */
 const BATCH = 50;

@@ -2,7 +2,7 @@
 import { keyOf } from '../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import { isWebhookError } from '../admission/webhooks/review.ts';
-import type { EffectScope } from '../resources/index.ts';
+import type { EffectScope } from '../machines/index.ts';
 
 /**
  * Errors after which the request may have been applied, or that are transient. The workload repeats the request

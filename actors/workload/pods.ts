@@ -4,7 +4,7 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controlledBy } from '../../schemas/owner.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
-import type { EffectScope, PerformEffect } from '../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../machines/index.ts';
 import { inBatches } from './batches.ts';
 import { tryCreate, UNKNOWN_OUTCOME } from './create.ts';
 

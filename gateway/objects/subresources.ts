@@ -2,7 +2,7 @@
 
 import type { Client } from '../../client/index.ts';
 import { retryOnConflict } from '../../client/retry-on-conflict.ts';
-import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
+import { isCustomPlural } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -2,12 +2,8 @@
 
 import { once } from 'node:events';
 import { DEFINITIONS } from '../../actors/host.ts';
-import {
-  type ActorDefinition,
-  DEFAULT_LIMITS,
-  passiveMachine,
-  statechartOf,
-} from '../../actors/resources/index.ts';
+import { type ActorDefinition, passiveMachine, statechartOf } from '../../actors/resources/index.ts';
+import { DEFAULT_LIMITS } from '../../actors/runtime/index.ts';
 import { withRootCauses } from '../../dashboard/model/diagnosis.ts';
 import { familyOf, groupBy } from '../../dashboard/model/map.ts';
 import type { ActorHistory, Item, SessionInfo, Snapshot, Update } from '../../dashboard/model/protocol.ts';

@@ -2,8 +2,7 @@
 // them costs no messages and does not change the trace.
 
 import type { RecordEvent } from '../../actors/node/agent/scope.ts';
-import { EventRecorder, type EventWrite } from '../../actors/resources/index.ts';
-import { KERNEL_LIMITS } from '../../actors/runtime/index.ts';
+import { EventRecorder, type EventWrite, KERNEL_LIMITS } from '../../actors/resources/index.ts';
 import { decode } from '../../messaging/envelope.ts';
 import type { World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,6 +1,7 @@
 // The simulated world of a scenario: production hosts and agents, the user's kinds, and simulated containers.
 import { DEFINITIONS } from '../../actors/host.ts';
-import type { ActorDefinition, EffectScope, PerformEffect } from '../../actors/resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { SIMULATED_CAPACITY } from '../../library/simulated-node.ts';
 import type { NetworkFaults } from '../../messaging/memory/index.ts';
 import type { Timer } from '../../messaging/ports.ts';

@@ -67,10 +67,6 @@ export function storagePlural(name: string): string {
   return name.replaceAll('.', '_');
 }
 
-export function isCustomPlural(plural: string): boolean {
-  return plural.includes('_');
-}
-
 function versionKind({ metadata, spec }: CustomResourceDefinition, version: CustomVersion): Kind {
   const { group, names, scope } = spec!;
   const { subresources = {}, deprecated, deprecationWarning } = version;

@@ -1,8 +1,7 @@
 // Lists and watches of a kind that the views omit, compared with the store's log, while hosts and services crash and
 // stall. `SEEDS=100` runs more seeds, and `SEED=7` replays one.
 import { startHost } from '../../actors/host.ts';
-import { recordIn } from '../../actors/resources/index.ts';
-import { objectRevisionOf } from '../../actors/runtime/index.ts';
+import { objectRevisionOf, recordIn } from '../../actors/runtime/index.ts';
 import { clientOf } from '../../client/index.ts';
 import type { Entry } from '../../messaging/ports.ts';
 import { CARTS, Cart, cartNames, REMINDER_MS } from '../support/idle-actors.ts';

@@ -1,5 +1,5 @@
 // Hosts on the memory network with a client, and raw access to the NATS API.
-import type { KernelLimits } from '../../actors/runtime/limits.ts';
+import type { KernelLimits } from '../../actors/resources/limits.ts';
 import { decode, HEADER } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -1,7 +1,8 @@
 // An actor kind for kernel specs. It counts `add` events, throws on request, sets a deadline, and requests an effect
 // that the spec can observe.
 import { assign, setup } from 'xstate';
-import { type ActorDefinition, defineActor, type EffectScope } from '../../actors/resources/index.ts';
+import type { EffectScope } from '../../actors/machines/index.ts';
+import { type ActorDefinition, defineActor } from '../../actors/resources/index.ts';
 import { namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 

@@ -2,8 +2,7 @@
 // also paused, paused together with the NATS leader, partitioned and upgraded. Afterwards the cluster must converge:
 // each acknowledged pod exists and runs once, and no deleted pod remains.
 
-import { type ActorRecord, decodeRecord } from '../../actors/runtime/index.ts';
-import { versionOf } from '../../actors/runtime/store/versions.ts';
+import { type ActorRecord, decodeRecord, versionOf } from '../../actors/runtime/index.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,7 +1,7 @@
 // Scheduling on a real nats-server with the CLI: simulated nodes in two zones, pods with placement rules, and `troupe
 // why` for pending and running pods.
 
-import { KERNEL_LIMITS } from '../../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../../actors/resources/index.ts';
 import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-node.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -182,3 +182,32 @@ describe('paths in the documentation', () => {
     expect(missingIn(`Run \`cat ${path}\`.`)).toEqual([`docs/a.md: names ${path}, which does not exist`]);
   });
 });
+
+describe('folders with an interface', () => {
+  const VALID = {
+    'core/index.ts': "export * from './a/one.ts';",
+    'core/a/one.ts': "import '../b/two.ts';",
+    'core/a/three.ts': '',
+    'core/b/two.ts': '',
+    'app/main.ts': "import '../core/index.ts';",
+  };
+
+  test('reports a cycle of subfolders, although their files form none', () => {
+    expect(checks.folderCycles(tree(VALID), 'core')).toEqual([]);
+    const sources = tree({ ...VALID, 'core/b/two.ts': "import type { T } from '../a/three.ts';" });
+    expect(checks.importCycles(sources)).toEqual([]);
+    expect(checks.folderCycles(sources, 'core')).toEqual(['core/a -> core/b -> core/a']);
+  });
+
+  test('reports an import that bypasses index.ts', () => {
+    expect(checks.deepImports(tree(VALID), 'core')).toEqual([]);
+    expect(
+      checks.deepImports(tree({ ...VALID, 'app/main.ts': "import '../core/b/two.ts';" }), 'core'),
+    ).toEqual(['app/main.ts:1: imports core/b/two.ts instead of core/index.ts']);
+  });
+
+  test('reports a forbidden word in code, but not in a comment', () => {
+    const sources = tree({ 'core/a.ts': "// 'pods'\n/** 'pods' */\nconst plural = 'pods';" });
+    expect(checks.forbiddenCode(sources, /'pods'/)).toEqual(["core/a.ts:3: has 'pods'"]);
+  });
+});

@@ -3,6 +3,7 @@
 // tidy-checks.spec.ts shows that each of them can fail.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { KINDS } from '../../schemas/kinds.ts';
 import * as checks from '../support/tidy/checks.ts';
 import { parseSource } from '../support/tidy/source.ts';
 
@@ -12,9 +13,11 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const LAYERS = [
   'schemas',
   'messaging',
+  'actors/runtime',
   'client',
   'actors/flow-control',
-  'actors/runtime|actors/machines|actors/resources',
+  'actors/machines',
+  'actors/resources',
   'actors/access',
   'actors/admission',
   'actors/volume',
@@ -39,7 +42,16 @@ const LAYERS = [
   'bench|examples',
   'specs',
 ];
+const KERNEL = ['actors/runtime', 'actors/machines', 'actors/resources'];
+/** The files of schemas/ that the runtime may import. None of them knows an object. */
+const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|same-json|time)\.ts$/;
+/** The two kinds that actors/resources implements itself: Events, and the definitions of users' kinds. */
+const RESOURCE_KINDS = ['Event', 'CustomResourceDefinition'];
+
 const MAX_FILE_LINES = 350;
+/** Files that each keep one central algorithm together, and may have up to this many lines. */
+const MAX_CENTRAL_LINES = 550;
+const CENTRAL_FILES = ['actors/runtime/activation/activation.ts'];
 /** Specs contain tables of cases, and expected strings stay on one line. */
 const MAX_SPEC_LINES = 500;
 const MAX_SPEC_WIDTH = 150;
@@ -190,6 +202,7 @@ const sources = files
   .map((path) => parseSource(path, read(path)));
 const specs = sources.filter(({ path }) => path.startsWith('specs/'));
 const product = sources.filter(({ path }) => !path.startsWith('specs/'));
+const sourcesIn = (folder: string) => product.filter(({ path }) => path.startsWith(`${folder}/`));
 
 test('a folder imports only from itself and earlier layers', () => {
   expect(checks.layerViolations(sources, LAYERS)).toEqual([]);
@@ -199,6 +212,31 @@ test('the files of actors/ have no import cycle, not even through types', () => 
   const actors = product.filter(({ path }) => path.startsWith('actors/'));
   expect(actors).not.toHaveLength(0);
   expect(checks.importCycles(actors)).toEqual([]);
+});
+
+test.each(KERNEL)('%s has a map and one interface, and its subfolders form no cycle', (folder) => {
+  expect(read(`${folder}/README.md`).split('\n').length).toBeLessThanOrEqual(60);
+  expect(checks.deepImports(product, folder)).toEqual([]);
+  expect(checks.folderCycles(product, folder)).toEqual([]);
+});
+
+test('the runtime knows neither xstate nor Kubernetes', () => {
+  const runtime = sourcesIn('actors/runtime');
+  const targets = new Set(runtime.flatMap(({ imports }) => imports.map(({ target }) => target)));
+  const foreign = [...targets].filter((target) => !/^(actors\/runtime|messaging)\//.test(target));
+  expect(foreign.filter((target) => !GENERAL_SCHEMAS.test(target))).toEqual([]);
+  const words =
+    /xstate|\.machine\b|KubeObject|resourceVersion|finalizers|ownerReferences|isHosted|hostedKind|isPlain\b/;
+  expect(checks.forbiddenCode(runtime, words)).toEqual([]);
+});
+
+test.each(KERNEL)('%s names no built-in kind', (folder) => {
+  const kinds = KINDS.filter(({ kind }) => folder === 'actors/runtime' || !RESOURCE_KINDS.includes(kind));
+  const names = kinds.flatMap(({ kind, plural, singular }) => [
+    `['\`](${kind}|${plural})['.]`,
+    `schemas/${singular}[/.]`,
+  ]);
+  expect(checks.forbiddenCode(sourcesIn(folder), new RegExp(names.join('|')))).toEqual([]);
 });
 
 test('every source file is reachable from an entry point', () => {
@@ -229,7 +267,12 @@ test('no spec is skipped or focused', () => {
 });
 
 test(`files have at most ${MAX_FILE_LINES} lines of at most ${MAX_LINE_WIDTH} characters`, () => {
-  expect(checks.longFiles(product, MAX_FILE_LINES, MAX_LINE_WIDTH)).toEqual([]);
+  const ordinary = product.filter(({ path }) => !CENTRAL_FILES.includes(path));
+  const central = product.filter(({ path }) => CENTRAL_FILES.includes(path));
+  expect(checks.longFiles(ordinary, MAX_FILE_LINES, MAX_LINE_WIDTH)).toEqual([]);
+  expect(checks.longFiles(central, MAX_CENTRAL_LINES, MAX_LINE_WIDTH)).toEqual([]);
+  // An exception that is no longer needed is removed.
+  expect(checks.longFiles(central, MAX_FILE_LINES, MAX_LINE_WIDTH)).toHaveLength(CENTRAL_FILES.length);
   expect(checks.longFiles(specs, MAX_SPEC_LINES, MAX_SPEC_WIDTH)).toEqual([]);
 });
 

@@ -9,13 +9,8 @@ import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import {
-  parseOptionsHeader,
-  READ_VERBS,
-  type Registry,
-  servedKind,
-  withJsonBody,
-} from '../../resources/index.ts';
+import { READ_VERBS, type Registry, servedKind, withJsonBody } from '../../resources/index.ts';
+import { parseOptionsHeader } from '../../runtime/index.ts';
 import { permissionsFor } from '../nats-verbs.ts';
 import { ANNOTATION } from './event.ts';
 import type { AuditedRequest } from './request-audit.ts';

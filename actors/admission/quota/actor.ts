@@ -1,7 +1,7 @@
 // The ResourceQuota kind.
 import { resourceQuotaKind } from '../../../schemas/resource-quota.ts';
+import { stateOf } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
-import { stateOf } from '../../runtime/index.ts';
 import { QUOTA_ADMISSION } from './admission.ts';
 import { QuotaEvent, QuotaReserve } from './events.ts';
 import { decideReservation, totalQuotaUsage } from './ledger.ts';

@@ -2,7 +2,8 @@
 import * as t from 'io-ts';
 import { assign, setup } from 'xstate';
 import type { APIService } from '../../../schemas/extension/api-service.ts';
-import { effect, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { machineTypes } from '../../resources/index.ts';
 
 export const ApiServiceChecked = t.type({
   type: t.literal('apiservice.checked'),

@@ -2,7 +2,8 @@
 
 import { setup } from 'xstate';
 import type { Secret } from '../../../schemas/secret.ts';
-import { effect, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { machineTypes } from '../../resources/index.ts';
 
 export const secretMachine = setup({
   types: machineTypes<{ object: Secret }, { type: 'token.missing' }>(),

@@ -13,13 +13,8 @@ import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
-import {
-  defineKind,
-  deleteObject,
-  type EffectScope,
-  summarize,
-  writeObjects,
-} from '../../resources/index.ts';
+import type { EffectScope } from '../../machines/index.ts';
+import { defineKind, deleteObject, summarize, writeObjects } from '../../resources/index.ts';
 import { hasHost, type View, type ViewEntry } from '../../runtime/index.ts';
 import { definitionMachine } from './machine.ts';
 

@@ -13,23 +13,18 @@ import { RoleBinding } from '../../access/roles.ts';
 import { ADMISSION_POLICIES } from '../../admission/policies/policies.ts';
 import { ResourceQuota } from '../../admission/quota/actor.ts';
 import { WEBHOOK_CONFIGURATIONS } from '../../admission/webhooks/webhooks.ts';
-import { checkSubscriptions, startSubscriptions, WAKE } from '../../machines/index.ts';
+import { checkSubscriptions, startSubscriptions } from '../../machines/index.ts';
 import {
   type ActorDefinition,
   checkRelease,
   Host,
   type HostOptions,
-  passiveActor,
-} from '../../resources/index.ts';
-import {
-  backlogLimits,
-  CompactedLog,
   KERNEL_LIMITS,
   openBuckets,
-  Router,
+  passiveActor,
   resolveLimits,
-  View,
-} from '../../runtime/index.ts';
+} from '../../resources/index.ts';
+import { backlogLimits, CompactedLog, Router, View, WAKE } from '../../runtime/index.ts';
 import { garbageCollection } from '../garbage-collector.ts';
 import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
 import { registerCustomKinds } from './registration.ts';

@@ -4,7 +4,8 @@
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { CustomResourceDefinition } from '../../../schemas/custom/definition.ts';
-import { effect, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { machineTypes } from '../../resources/index.ts';
 
 export interface DefinitionContext {
   readonly object: CustomResourceDefinition;

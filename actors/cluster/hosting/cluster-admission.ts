@@ -9,7 +9,6 @@ import {
   type Admission,
   type AdmissionPlugin,
   type AdmissionRequest,
-  type CommitListener,
   checkCreation,
   checkDepth,
   type Host,
@@ -17,7 +16,7 @@ import {
   runPhase,
   WEBHOOK_ORDER,
 } from '../../resources/index.ts';
-import { decodeRecord } from '../../runtime/index.ts';
+import { type CommitListener, decodeRecord } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import type { ClusterLink } from './cluster-link.ts';
 import type { Part } from './protocol.ts';

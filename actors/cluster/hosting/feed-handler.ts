@@ -1,7 +1,6 @@
 // Serves the records that a service follows, from the host's view. Every request is self-contained, so any host can
 // answer the next one, and a slow service holds no buffer on a host.
-import { idOfKey, toToken } from '../../../messaging/identity.ts';
-import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
+import { idOfKey, isCustomPlural, toToken } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';

@@ -18,16 +18,16 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { permissionsFor } from '../../access/nats-verbs.ts';
 import { allowsKind, checkKind, checkNamespace, checkPublish } from '../../access/service-grant.ts';
-import { CHILD_QUARANTINED, READ, RELEASE } from '../../machines/index.ts';
+import { CHILD_QUARANTINED, READ } from '../../machines/index.ts';
 import {
   apiOptionsOf,
   checkCreation,
   checkDepth,
   checkKindSize,
   type Host,
-  parseOptionsHeader,
   unknownKind,
 } from '../../resources/index.ts';
+import { FORGET, parseOptionsHeader } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import type { Part, RelayedMessage } from './protocol.ts';
 
@@ -37,7 +37,7 @@ const MAX_TIMEOUT_MS = 60_000;
 const STREAM_INFO = /^\$JS\.API\.STREAM\.INFO\.[^\s.*>]+$/;
 const CHILD_VERB = /^object\.(create|apply|replace|patch|delete)$/;
 /** The kernel's own messages from one actor to another. */
-const KERNEL_EVENTS = [CHILD_QUARANTINED, READ, RELEASE];
+const KERNEL_EVENTS = [CHILD_QUARANTINED, READ, FORGET];
 /** The headers that pass to an actor of another kind. */
 const PASSED_HEADERS = [HEADER.session, HEADER.fence, HEADER.timeout, HEADER.traceparent];
 

@@ -5,22 +5,19 @@ import type { World } from '../../../messaging/ports.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
+import { digestIfIdle } from '../../machines/index.ts';
 import {
   type ActorDefinition,
-  ownedKinds,
-  passiveActor,
-  reconciledKinds,
-  watchedKinds,
-} from '../../resources/index.ts';
-import {
-  backlogLimits,
   type OpenBuckets,
   type OpenBucketsOptions,
   openBuckets,
-  pluralOf,
+  ownedKinds,
+  passiveActor,
+  reconciledKinds,
   resolveLimits,
-  View,
-} from '../../runtime/index.ts';
+  watchedKinds,
+} from '../../resources/index.ts';
+import { backlogLimits, pluralOf, View } from '../../runtime/index.ts';
 import { clusterAdmission } from './cluster-admission.ts';
 import { ClusterLink } from './cluster-link.ts';
 import { Feed } from './feed.ts';
@@ -83,6 +80,7 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
     trace: world.trace,
     ...backlogLimits(limits),
     idle: {
+      digestIfIdle,
       maxBytes: limits.idleRecordBytes,
       keptKinds,
       scan: (filter, signal) => feed.scan(pluralOf(filter), signal),

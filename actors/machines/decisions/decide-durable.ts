@@ -1,16 +1,35 @@
-// Decides on a message to a user's actor. It adds the kernel's part to the machine's step: expiry, schedules, the
-// event's name for history, and the fact about a change of state. Pure.
-
+// Decides on a message to a user's actor. To the machine's step it adds upgrades, expiry, schedules, the event's name
+// for history, the fact about a change of state, the outbox and the declared reply. Pure.
+import type { AnyEventObject } from 'xstate';
+import { HEADER } from '../../../messaging/envelope.ts';
 import type { Clock } from '../../../messaging/ports.ts';
+import type { Reply } from '../../../messaging/reply.ts';
+import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
+import { usernameOf } from '../../../messaging/user-header.ts';
+import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { DELETE_SELF } from '../../resources/kinds/machine-types.ts';
-import type { VerbOutcome } from '../../resources/verbs/verbs.ts';
-import { type ActorMessage, isUserEvent, usernameOf } from '../../runtime/activation/mailbox.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
-import { isClockAhead, localDeadlines } from '../../runtime/timers/clock-skew.ts';
+import {
+  type ActorEvent,
+  type ActorHandle,
+  type ActorMessage,
+  type ActorRecord,
+  ANNOUNCE,
+  DEADLINE,
+  DELETE,
+  type Decision,
+  FORGET,
+  isClockAhead,
+  type LoadedRecord,
+  localDeadlines,
+  OUTBOX_DUE,
+  PROGRESS,
+  REFUSED,
+  UPGRADE,
+} from '../../runtime/index.ts';
+import type { MachineDefinition } from '../definition/definition.ts';
 import {
   dueExpiry,
   isExpiry,
@@ -18,99 +37,178 @@ import {
   scheduledEvent,
   withKernelTimers,
 } from '../lifecycle/kernel-timers.ts';
-import { isOutdated, releaseOf, UPGRADE, upgradeStep } from '../lifecycle/release.ts';
-import { timerEventType } from '../record/stored-machine.ts';
+import { isOutdated, releaseOf, upgradeStep } from '../lifecycle/release.ts';
+import { READ } from '../outbox/transport.ts';
+import { outboxOf, stateOf, timerEventType } from '../record/stored-machine.ts';
+import { bytesOf } from '../record/stored-outbox.ts';
 import { isFinalState } from '../xstate/declarations.ts';
+import { DELETE_SELF } from '../xstate/declared-effects.ts';
 import {
-  DEADLINE,
   type DecideContext,
-  type Decision,
-  decide,
-  decideVerb,
+  decideEvent,
+  decideWrite,
   decisionFromStep,
-  type LoadedRecord,
+  noChange,
+  type ObjectWrite,
+  type StepRules,
 } from './decide.ts';
+import { decideProgress, deletedError } from './decide-outbox.ts';
 
-/** `outcome` is the result of admission, for a write verb. */
-export function decideForUser(
+/** A reply to another actor is stored in the records of both. */
+const MAX_REPLY_BYTES = 16 * 1024;
+
+type Request = Pick<ActorMessage, 'event' | 'options'>;
+
+export const DURABLE_RULES: StepRules = {
+  isTrusted: ({ type }) => type === 'observation' || type === 'result' || type === 'report',
+  /** A user's actor answers each event with its object. */
+  onEvent(step, _event, before, message, context) {
+    if (step.changed)
+      return {
+        ...decisionFromStep(before, step, message, context),
+        headers: { [HEADER.result]: 'configured' },
+      };
+    if (message.options?.mustHandle) {
+      const { kind, metadata } = before.object;
+      throw new TroupeError(
+        'CONFLICT',
+        `${kind} "${metadata.name}" does not handle "${message.event.type}" in state ${JSON.stringify(step.value)}`,
+      );
+    }
+    return { ...noChange(), object: before.object, headers: { [HEADER.result]: 'unchanged' } };
+  },
+  fieldsAfter(step, before, { event, origin }) {
+    const isSame = sameJson(before?.actor.value, step.value);
+    const kept = isSame ? before?.actor.observed : undefined;
+    return {
+      machine: step.machine,
+      observed: origin.type === 'observation' ? (event.digest as string | undefined) : kept,
+      isCleaningUp: (event.type === DELETE && !isSame) || before?.actor.isCleaningUp,
+    };
+  },
+  /** A user's object outlives a final state, and can be deleted without reaching one. */
+  isFinished: ({ done }, { object, actor }) =>
+    object.metadata.deletionTimestamp !== undefined && (done || !actor.isCleaningUp),
+};
+
+/** True for an event that a client, another actor or a subscription sent to the machine. */
+export function isUserEvent({ event, origin }: ActorMessage): boolean {
+  return !DURABLE_RULES.isTrusted(origin) && !RESERVED_EVENT.test(event.type);
+}
+
+/** `write` is the result of admission, for a write verb. */
+export function decideDurable(
+  message: ActorMessage,
+  loaded: LoadedRecord | undefined,
+  context: DecideContext,
+  write?: ObjectWrite,
+): Decision {
+  const { event, origin, options } = message;
+  if (write) return decideWithLifecycle(message, loaded, context, write);
+  if (event.type === FORGET) return noChange();
+  if (event.type === PROGRESS)
+    return decideProgress(message, loaded, context, (failure) =>
+      decideWithLifecycle(failure, loaded, context),
+    );
+  if (origin.type === 'timer' && origin.deadline === OUTBOX_DUE && loaded)
+    return noChange({ accepted: true });
+  if (event.type === READ && !loaded) throw notFound(context.id);
+  if (event.type === READ) return { ...noChange(), object: loaded!.record.object };
+  const outbox = outboxOf(loaded?.record);
+  if (outbox?.isDeleted && event.type !== REFUSED) {
+    if (isUserEvent(message)) throw deletedError(message, outbox, context);
+    return noChange();
+  }
+  const isHandled = isQuery(context.definition, event);
+  const given = isHandled ? { ...message, options: { ...options, mustHandle: false } } : message;
+  return decideWithLifecycle(given, loaded, context);
+}
+
+function decideWithLifecycle(
   received: ActorMessage,
   loaded: LoadedRecord | undefined,
   context: DecideContext,
-  outcome?: VerbOutcome,
+  write?: ObjectWrite,
 ): Decision {
+  const { definition, nowMs } = context;
   const before = loaded?.record;
   const message = before ? firstOfSameTime(received, before) : received;
+  const {
+    origin,
+    event: { type },
+  } = message;
   // The upgrade that precedes a message has failed. This repeats its error for the sender.
-  const needsUpgrade = message.event.type !== UPGRADE && message.event.type !== 'object.delete';
-  if (needsUpgrade && before && isOutdated(before, context.definition))
-    upgradeStep(before, context.definition, context.nowMs);
-  const isActivity = outcome ? message.from === 'api' : isUserEvent(message);
-  let decision = outcome
-    ? decideVerb(outcome, message, loaded, context)
-    : decideEvent(message, loaded, context);
+  if (type !== UPGRADE && type !== DELETE && before && isOutdated(before, definition))
+    upgradeStep(before, definition, nowMs);
+  const isActivity = write ? message.from === 'api' : isUserEvent(message);
+  let decision = write
+    ? decideWrite(write, message, loaded, context)
+    : decideMessage(message, loaded, context);
   // A message that changes nothing still restarts the idle timer.
-  if (
-    !decision.record &&
-    before &&
-    isActivity &&
-    context.definition.lifecycle?.expireAfter?.idle !== undefined
-  )
-    decision = { ...decision, record: recommitted(before, message, context.nowMs) };
+  if (!decision.record && before && isActivity && definition.lifecycle?.expireAfter?.idle !== undefined)
+    decision = { ...decision, record: recommitted(before, message, nowMs) };
   if (!decision.record || decision.record.actor.quarantine) return decision;
   const { object, actor } = decision.record;
-  const { nowMs } = context;
-  const deletesSelf = decision.effects.some(({ type }) => type === DELETE_SELF);
-  const deadlines = withKernelTimers(decision.record, context.definition, { nowMs, isActivity, deletesSelf });
+  const deletesSelf = decision.effects.some((effect) => effect.type === DELETE_SELF);
+  const { expireAfter, schedules } = definition.lifecycle ?? {};
+  const deadlines =
+    deletesSelf || expireAfter || schedules || Object.keys(actor.deadlines).length > 0
+      ? withKernelTimers(decision.record, definition, { nowMs, isActivity, deletesSelf })
+      : actor.deadlines;
   const storedAt = Object.keys(deadlines).length > 0 ? nowMs : undefined;
-  const release = releaseOf(decision.record, context.definition);
-  const isTimer = message.event.type === DEADLINE;
-  const event = outcome || isTimer ? undefined : { id: message.id, type: message.event.type };
+  const release = releaseOf(decision.record, definition);
+  const event = write || origin.type === 'timer' ? undefined : { id: message.id, type };
   const record = { object, actor: { ...actor, deadlines, storedAt, event, release } };
   if (!before || sameJson(before.actor.value, actor.value)) return { ...decision, record };
-  const cause = isTimer
-    ? timerEventType(before.actor.machine, String(message.event.deadline))
-    : message.event.type;
+  const cause = origin.type === 'timer' ? timerEventType(before.actor.machine, origin.deadline) : type;
   const params = { fact: 'transitioned', from: before.actor.value, event: cause };
-  return { ...decision, record, effects: [{ type: 'announce', params }, ...decision.effects] };
+  return { ...decision, record, effects: [{ type: ANNOUNCE, params }, ...decision.effects] };
 }
 
 /** As in xstate, timers with the same time fire in the order in which they were set. */
 function firstOfSameTime(message: ActorMessage, { actor: { deadlines } }: ActorRecord): ActorMessage {
-  const { type, deadline } = message.event;
-  if (type !== DEADLINE || isKernelTimer(deadline)) return message;
+  const { origin } = message;
+  if (origin.type !== 'timer' || isKernelTimer(origin.deadline)) return message;
   const first = Object.keys(deadlines).find(
-    (id) => deadlines[id] === deadlines[deadline] && !isKernelTimer(id),
+    (id) => deadlines[id] === deadlines[origin.deadline] && !isKernelTimer(id),
   );
-  return first === undefined ? message : { ...message, event: { type, deadline: first } };
+  return first === undefined ? message : { ...message, origin: { type: 'timer', deadline: first } };
 }
 
-/** The kernel's events that must be committed before this message. Each sees the record that the one before left. */
+/** See {@link Behavior.dueBefore}. */
 export function* eventsDueBefore(
   message: ActorMessage,
-  cache: { readonly current: LoadedRecord | undefined },
-  definition: ActorDefinition,
+  actor: ActorHandle,
+  definition: MachineDefinition,
   clock: Clock,
-): Iterable<ActorMessage['event']> {
-  if (cache.current && isOutdated(cache.current.record, definition)) yield { type: UPGRADE };
+): Iterable<ActorEvent> {
+  if (actor.current && isOutdated(actor.current.record, definition)) yield { type: UPGRADE };
+  if (!actor.current || Object.keys(actor.current.record.actor.deadlines).length === 0) return;
   // A message must not reach an actor that is about to be deleted, since its result would be lost.
   const isWrite = isUserEvent(message) || /^object\.(?!delete)/.test(message.event.type);
-  const deadline = isWrite && cache.current && dueExpiry(cache.current.record, clock.now());
+  const deadline = isWrite && dueExpiry(actor.current.record, clock.now());
   if (deadline) yield { type: DEADLINE, deadline };
 }
 
-function decideEvent(
+function decideMessage(
   message: ActorMessage,
   loaded: LoadedRecord | undefined,
   context: DecideContext,
 ): Decision {
-  if (loaded && message.event.type === UPGRADE) {
-    const step = upgradeStep(loaded.record, context.definition, context.nowMs, message.event.past);
+  const { origin, event } = message;
+  if (loaded && event.type === UPGRADE) {
+    const step = upgradeStep(
+      loaded.record,
+      context.definition,
+      context.nowMs,
+      event.past as ActorRecord[] | undefined,
+    );
     return decisionFromStep(loaded.record, step, message, context);
   }
-  if (!loaded || loaded.record.actor.quarantine) return decide(message, loaded, context);
+  if (!loaded || loaded.record.actor.quarantine) return decideEvent(message, loaded, context);
   const { object, actor } = loaded.record;
-  const { type, deadline } = message.event;
-  if (type === DEADLINE && isKernelTimer(deadline)) {
+  if (origin.type === 'timer' && isKernelTimer(origin.deadline)) {
+    const { deadline } = origin;
     const isDue = actor.deadlines[deadline]! <= context.nowMs && !isClockAhead(actor.storedAt, context.nowMs);
     if (isDue)
       return { ...fire(deadline, message, loaded, context), object: undefined, value: { accepted: true } };
@@ -118,7 +216,7 @@ function decideEvent(
   const isReplaceable = object.metadata.deletionTimestamp && context.definition.initialSpec;
   return isReplaceable && isUserEvent(message)
     ? decideWhileTerminating(message, loaded, context)
-    : decide(message, loaded, context);
+    : decideEvent(message, loaded, context);
 }
 
 function fire(id: string, message: ActorMessage, loaded: LoadedRecord, context: DecideContext): Decision {
@@ -127,14 +225,18 @@ function fire(id: string, message: ActorMessage, loaded: LoadedRecord, context: 
   const rest = { ...loaded, record: { object, actor: { ...actor, deadlines } } };
   if (isExpiry(id)) {
     const deleted = withDeletionTimestamp(object, 0, context.nowMs);
-    const outcome = { object: deleted, event: 'object.deleted', result: 'configured', warnings: [] } as const;
-    return decideVerb(outcome, { ...message, event: { type: 'object.delete' } }, rest, context);
+    const write = {
+      object: deleted,
+      event: 'object.deleted',
+      headers: { [HEADER.result]: 'configured' },
+    } as const;
+    return decideWrite(write, { ...message, event: { type: DELETE } }, rest, context);
   }
   const event = scheduledEvent(id, context.definition);
-  const decision = event && decide({ ...message, event, uid: object.metadata.uid }, rest, context);
+  const origin = { type: 'result', uid: object.metadata.uid } as const;
+  const decision = event && decideEvent({ ...message, event, origin }, rest, context);
   if (decision?.record) return decision;
-  const record = recommitted(rest.record, message, context.nowMs);
-  return { record, remove: false, effects: [], object, value: undefined };
+  return { ...noChange(), record: recommitted(rest.record, message, context.nowMs), object };
 }
 
 /** Only a cleanup state takes events. Any other event is retried by its sender, and creates the next actor. */
@@ -145,7 +247,7 @@ function decideWhileTerminating(
 ): Decision {
   const { object, actor } = loaded.record;
   if (actor.isCleaningUp && !isFinalState(context.definition.machine.root, actor.value)) {
-    const decision = decide(
+    const decision = decideEvent(
       { ...message, options: { ...message.options, mustHandle: false } },
       loaded,
       context,
@@ -165,4 +267,42 @@ function recommitted({ object, actor }: ActorRecord, message: ActorMessage, nowM
     object,
     actor: { ...actor, deadlines, applied: message.id, user: usernameOf(message), traceparent: undefined },
   };
+}
+
+/** True for an event that has a reply and no transition in any state. */
+function isQuery(definition: MachineDefinition, event: AnyEventObject): boolean {
+  const matches = (known: string) =>
+    known === event.type || (/(^|\.)\*$/.test(known) && event.type.startsWith(known.slice(0, -1)));
+  return declaresReply(definition, event) && !definition.machine.events.some(matches);
+}
+
+function declaresReply({ replies }: MachineDefinition, { type }: AnyEventObject): boolean {
+  return replies !== undefined && Object.hasOwn(replies, type);
+}
+
+/** True if the sender of an event is answered with the object. */
+export function wantsObject(definition: MachineDefinition, { event, options }: Request): boolean {
+  if (options?.wants) return options.wants === 'object';
+  return !options?.mustHandle || !declaresReply(definition, event);
+}
+
+/** The reply to an event that led to `record`; undefined if the sender gets the object. Errors: `TOO_LARGE`. */
+export function replyTo(
+  definition: MachineDefinition,
+  { event, options }: Request,
+  record: ActorRecord,
+): Reply | undefined {
+  if (wantsObject(definition, { event, options })) return undefined;
+  if (options?.wants === 'nothing' || !declaresReply(definition, event)) return { kind: 'Reply' };
+  const state = {
+    ...stateOf(record, definition),
+    id: idOf(record.object),
+    object: record.object,
+    event: definition.decodeEvent(event),
+  };
+  const reply: Reply = JSON.parse(
+    JSON.stringify({ kind: 'Reply', value: definition.replies![event.type]!(state) }),
+  );
+  if (!options?.wants || bytesOf(reply.value) <= MAX_REPLY_BYTES) return reply;
+  throw new TroupeError('TOO_LARGE', `the reply to "${event.type}" exceeds ${MAX_REPLY_BYTES} bytes`);
 }

@@ -6,15 +6,20 @@ import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { fromStatus, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { OutboxFailed } from '../../resources/kinds/machine-types.ts';
-import type { VerbOutcome } from '../../resources/verbs/verbs.ts';
-import { type ActorMessage, isUserEvent } from '../../runtime/activation/mailbox.ts';
-import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
-import { UPGRADE } from '../lifecycle/release.ts';
-import { applyProgress, PROGRESS, type Progress } from '../outbox/progress.ts';
-import { deliveryStamp, isQuery, RELEASE } from '../outbox/replies.ts';
-import { isRunActive, slotsAfter, withMovedSlots, withSlots } from '../outbox/runs.ts';
-import { messageOf } from '../outbox/targets.ts';
+import {
+  type ActorMessage,
+  type ActorRecord,
+  DELETE,
+  type Decision,
+  type LoadedRecord,
+  PROGRESS,
+  UPGRADE,
+} from '../../runtime/index.ts';
+import type { OutboxFailed } from '../definition/outbox-protocol.ts';
+import { applyProgress, type Progress } from '../outbox/progress.ts';
+import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
+import { outboxMessageOf } from '../outbox/targets.ts';
+import { stateOf } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
   callOf,
@@ -22,63 +27,23 @@ import {
   fits,
   isPending,
   type NewMessage,
-  OUTBOX_DUE,
   OUTBOX_LIMITS,
-  type Outgoing,
-  type OutgoingMessage,
+  type OutboxMessage,
+  type StoredOutbox,
   withCallsOf,
   withMessages,
 } from '../record/stored-outbox.ts';
-import { REPORT, SEND } from '../xstate/protocol.ts';
-import { DEADLINE, type DecideContext, type Decision, type LoadedRecord, REFUSED } from './decide.ts';
-import { decideForUser } from './decide-durable.ts';
-
-/** Kernel event: returns the object. */
-export const READ = 'actor.read';
+import { SEND } from '../xstate/protocol.ts';
+import { withSlots } from '../xstate/slots.ts';
+import { type DecideContext, noChange } from './decide.ts';
 
 /** The event by which a machine learns that a message of `sendTo` or `publish` was refused or is undeliverable. */
 const OUTBOX_FAILED = 'outbox.failed';
 
-const NO_CHANGE: Decision = {
-  record: undefined,
-  remove: false,
-  effects: [],
-  object: undefined,
-  value: undefined,
-};
-
-/** Decides on any message to a user's actor. `outcome` is the result of admission, for a write verb. */
-export function decideUserMessage(
-  message: ActorMessage,
-  loaded: LoadedRecord | undefined,
-  context: DecideContext,
-  outcome?: VerbOutcome,
-): Decision {
-  const { event, options } = message;
-  if (outcome) return decideForUser(message, loaded, context, outcome);
-  if (event.type === RELEASE) return NO_CHANGE;
-  if (event.type === PROGRESS) return decideProgress(message, loaded, context);
-  if (event.type === DEADLINE && event.deadline === OUTBOX_DUE && loaded)
-    return { ...NO_CHANGE, value: { accepted: true } };
-  if (event.type === READ && !loaded) throw notFound(context.id);
-  if (event.type === READ) return { ...NO_CHANGE, object: loaded!.record.object };
-  const outgoing = loaded?.record.actor.outgoing;
-  if (outgoing?.isDeleted && event.type !== REFUSED) {
-    if (isUserEvent(message)) throw deletedError(message, outgoing, context);
-    return NO_CHANGE;
-  }
-  const isHandled = isQuery(context.definition, event);
-  return decideForUser(
-    isHandled ? { ...message, options: { ...options, mustHandle: false } } : message,
-    loaded,
-    context,
-  );
-}
-
 /** An event that would create the next actor is retried, unless two deleted actors could wait for each other. */
-function deletedError(
+export function deletedError(
   { options }: ActorMessage,
-  { messages }: Outgoing,
+  { messages }: StoredOutbox,
   { id, definition }: DecideContext,
 ): TroupeError {
   if (!definition.initialSpec || (options?.isSenderDeleted && messages)) return notFound(id);
@@ -87,7 +52,7 @@ function deletedError(
 }
 
 /** Moves the messages that a decision sends into its record. Errors: `TOO_MANY_REQUESTS`. */
-export function withOutbox(
+export function withSentMessages(
   decision: Decision,
   message: ActorMessage,
   loaded: LoadedRecord | undefined,
@@ -105,15 +70,14 @@ export function withOutbox(
 }
 
 /** The result of an effect has no sender that could retry it, so only the size of a record limits what it sends. */
-function headroomFor(message: ActorMessage): number {
-  const isReport = REPORT in message.event;
-  if (message.uid !== undefined && !isReport) return Number.POSITIVE_INFINITY;
-  return isReport || deliveryStamp(message) || message.event.type === 'object.delete' ? ACTOR_HEADROOM : 1;
+function headroomFor({ origin, event }: ActorMessage): number {
+  if (origin.type === 'result') return Number.POSITIVE_INFINITY;
+  return origin.type === 'report' || origin.type === 'outbox' || event.type === DELETE ? ACTOR_HEADROOM : 1;
 }
 
 function withSends(
   decision: Decision,
-  before: Outgoing | undefined,
+  before: StoredOutbox | undefined,
   headroom: number,
   { id, nowMs }: DecideContext,
   traceparent?: string,
@@ -125,7 +89,7 @@ function withSends(
   if (sent.length === 0 && !before && !slots) return decision;
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0) checkRoom(added, headroom);
-  const recordWith = (outgoing: Outgoing) => ({ ...record, actor: { ...record.actor, outgoing } });
+  const recordWith = (outgoing: StoredOutbox) => ({ ...record, actor: { ...record.actor, outgoing } });
   const outgoing = withCallsOf(added, (run) => isRunActive(recordWith(added), run));
   const stored = { ...decision, effects, record: recordWith(outgoing) };
   if (!decision.remove && !outgoing.isDeleted) return stored;
@@ -136,7 +100,9 @@ function withSends(
 /** An invalid message is a fault of the machine, so it is not thrown as a refusal. */
 function messagesIn({ effects }: Decision, sender: ActorId): NewMessage[] {
   try {
-    const sent = effects.filter(({ type }) => type === SEND).map(({ params }) => messageOf(params, sender));
+    const sent = effects
+      .filter(({ type }) => type === SEND)
+      .map(({ params }) => outboxMessageOf(params, sender));
     if (sent.length > 0) checkMessagesFit(sent);
     return sent;
   } catch (cause) {
@@ -144,7 +110,7 @@ function messagesIn({ effects }: Decision, sender: ActorId): NewMessage[] {
   }
 }
 
-function checkRoom(outgoing: Outgoing, headroom: number): void {
+function checkRoom(outgoing: StoredOutbox, headroom: number): void {
   if (fits(outgoing, headroom)) return;
   throw new TroupeError(
     'TOO_MANY_REQUESTS',
@@ -159,7 +125,7 @@ function checkRoom(outgoing: Outgoing, headroom: number): void {
 function retained(decision: Decision, nowMs: number): Decision {
   const { object: given, actor } = decision.record!;
   const object = { ...given, metadata: { deletionTimestamp: timestamp(nowMs), ...given.metadata } };
-  const outgoing: Outgoing = { ...actor.outgoing!, isDeleted: true };
+  const outgoing: StoredOutbox = { ...actor.outgoing!, isDeleted: true };
   return {
     ...decision,
     record: { object, actor: { ...actor, deadlines: {}, settled: true, outgoing } },
@@ -169,28 +135,30 @@ function retained(decision: Decision, nowMs: number): Decision {
   };
 }
 
-function decideProgress(
+/** `decide` passes a failure on to the machine. */
+export function decideProgress(
   message: ActorMessage,
   loaded: LoadedRecord | undefined,
   context: DecideContext,
+  decide: (failure: ActorMessage) => Decision,
 ): Decision {
   const progress = message.event.progress as Progress;
   const before = loaded?.record.object.metadata.uid === progress.uid ? loaded?.record : undefined;
   const { outgoing, verdicts, failed } = applyProgress(before, progress);
-  if (!before || outgoing === before.actor.outgoing) return { ...NO_CHANGE, value: verdicts };
+  if (!before || outgoing === before.actor.outgoing) return { ...noChange(), value: verdicts };
   const actor = { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
   const record: ActorRecord = { object: before.object, actor };
   if (failed && !callOf(failed.message) && !outgoing?.isDeleted && !progress.isMinimal) {
     try {
       const event = failureEvent(failed.message, failed.refusal);
-      const step = decideForUser({ ...message, event, uid: progress.uid }, loaded, context);
+      const step = decide({ ...message, event, origin: { type: 'result', uid: progress.uid } });
       if (step.record)
         return withSends({ ...step, object: undefined, value: verdicts }, outgoing, Infinity, context);
     } catch {
       // A machine that throws on the report must not block its outbox. The dead letter is published anyway.
     }
   }
-  return withSends({ ...NO_CHANGE, record, value: verdicts }, outgoing, Infinity, context);
+  return withSends({ ...noChange(), record, value: verdicts }, outgoing, Infinity, context);
 }
 
 function receiverOf(key: string): OutboxFailed['to'] {
@@ -198,7 +166,7 @@ function receiverOf(key: string): OutboxFailed['to'] {
   return { kind: fromToken(plural), namespace, id: idOf({ metadata: { name } }) };
 }
 
-function failureEvent(failed: OutgoingMessage, refusal: Status): AnyEventObject {
+function failureEvent(failed: OutboxMessage, refusal: Status): AnyEventObject {
   const { code, message } = fromStatus(refusal);
   const what =
     'to' in failed

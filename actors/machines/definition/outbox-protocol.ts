@@ -1,8 +1,8 @@
 // What the rest of the kernel uses of an activation's outbox.
 import type { AnyEventObject } from 'xstate';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { ErrorCode } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
 import type { Call, EventMessage } from '../record/stored-outbox.ts';
 
 /** An actor of a user's kind. An address without a namespace is in that of the sender. */
@@ -34,10 +34,21 @@ export interface NewCall {
 }
 
 export interface ActorOutbox {
-  /** Called with each record that the activation loads or commits. */
-  observe(record: ActorRecord | undefined, revision: number): void;
   /** After a reload, an effect can start again while it still runs. Both starts then count as resumed. */
   startRun(run: Run): Run;
   /** Resolves to the receiver's response. */
   call(uid: string, call: NewCall): Promise<unknown>;
+}
+
+/** A message of `sendTo` or `publish` was refused or is undeliverable. */
+export interface OutboxFailed {
+  readonly type: 'outbox.failed';
+  readonly code: ErrorCode;
+  readonly message: string;
+  /** For `sendTo`. `kind` is the name of the receiver's CustomResourceDefinition. */
+  readonly to?: { readonly kind: string; readonly namespace: string; readonly id: string };
+  readonly event?: { readonly type: string; readonly [field: string]: unknown };
+  /** For `publish`. */
+  readonly subject?: string;
+  readonly data?: unknown;
 }

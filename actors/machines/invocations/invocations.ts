@@ -5,12 +5,11 @@
 
 import type { AnyEventObject } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { EffectScope } from '../../resources/definition/definition.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
-import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
-import type { LoadedRecord } from '../decisions/decide.ts';
-import { invocationsOf, messageOf, type Ref } from '../record/stored-machine.ts';
-import type { ActorReader, Report, Runtime } from '../xstate/protocol.ts';
+import type { ActorHandle, LoadedRecord } from '../../runtime/index.ts';
+import type { EffectScope, MachineDefinition, MachineHost } from '../definition/definition.ts';
+import type { EffectRunner } from '../effects/effect-runner.ts';
+import { messageOf, type Ref, stateOf, wantedInvocations } from '../record/stored-machine.ts';
+import type { ActorReader, Report, StepRuntime } from '../xstate/protocol.ts';
 import { LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
 
@@ -23,16 +22,18 @@ interface Run {
   hasResult: boolean;
 }
 
-/** The invocations that a record needs. */
-export function wantedInvocations(record: ActorRecord | undefined): readonly Ref[] {
-  const { quarantine, outgoing, machine } = record?.actor ?? {};
-  return invocationsOf(quarantine || outgoing?.isDeleted ? undefined : machine);
+/** What the invocations use of their activation. */
+export interface InvocationOwner {
+  readonly actor: ActorHandle;
+  readonly host: MachineHost;
+  readonly definition: MachineDefinition;
+  readonly effects: EffectRunner;
 }
 
-export class Invocations implements Runtime {
+export class Invocations implements StepRuntime {
   readonly uid: string | undefined;
-  private readonly activation: ActiveActor;
-  private readonly host: ActivationHost;
+  private readonly owner: InvocationOwner;
+  private readonly host: MachineHost;
   private readonly runs = new Map<Ref, Run>();
   /** Aborts the entry effects of each active state that has any. */
   private readonly states = new Map<string, AbortController>();
@@ -41,16 +42,18 @@ export class Invocations implements Runtime {
   private reader: ActorReader | undefined;
   private isClosed = false;
 
-  constructor(activation: ActiveActor, host: ActivationHost, current: LoadedRecord) {
+  constructor(owner: InvocationOwner, current: LoadedRecord) {
+    const { actor, host } = owner;
     const { uid } = current.record.object.metadata;
     this.uid = uid;
-    this.activation = activation;
+    this.owner = owner;
     this.host = host;
     this.current = current;
     this.reports = new Reports({
       clock: host.world.clock,
       nextId: () => host.nextId(),
-      send: (event, answer) => host.deliverResult(activation.id, event, { uid, answer }),
+      send: (event, answer) =>
+        host.deliverResult(actor.id, event, { origin: { type: 'report', uid }, answer }),
       isWanted: ({ from }) => !host.stopped.aborted && (from === undefined || this.runs.has(from)),
       onRefused: (type, { message }) => this.warn('EventFailed', `${type}: ${message}`),
     });
@@ -148,7 +151,7 @@ export class Invocations implements Runtime {
   log(values: readonly unknown[]): void {
     const value = values.at(-1);
     const text = typeof values[0] === 'string' ? values[0] : 'log';
-    this.host.world.trace.log('info', text, { key: this.activation.key, ...(value !== text && { value }) });
+    this.host.world.trace.log('info', text, { key: this.owner.actor.key, ...(value !== text && { value }) });
   }
 
   report(report: Report): void {
@@ -164,7 +167,7 @@ export class Invocations implements Runtime {
 
   /** A handover lets recent work finish. It does not wait for an older invocation, which may never end. */
   private delayHandover(): () => void {
-    let end: (() => void) | undefined = this.activation.begin();
+    let end: (() => void) | undefined = this.owner.actor.begin();
     const release = () => {
       timer.cancel();
       end?.();
@@ -175,17 +178,17 @@ export class Invocations implements Runtime {
   }
 
   private read(): ActorReader {
-    const { definition } = this.activation;
+    const { definition } = this.owner;
     this.reader ??= definition.stepper!.read(stateOf(this.current.record, definition));
     return this.reader;
   }
 
   private scope(): EffectScope {
-    return this.host.effectRunner.scope(this.activation, this.current.record, this.current.revision);
+    return this.owner.effects.scope(this.current);
   }
 
   private warn(reason: string, message: string): void {
-    this.host.world.trace.log('warn', 'machine error', { key: this.activation.key, reason, message });
+    this.host.world.trace.log('warn', 'machine error', { key: this.owner.actor.key, reason, message });
     this.scope().recordEvent({ type: 'Warning', reason, message });
   }
 }

@@ -2,7 +2,7 @@
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
 
 import { type AnyEventObject, createActor } from 'xstate';
-import type { EffectScope } from '../../resources/definition/definition.ts';
+import type { EffectScope } from '../definition/definition.ts';
 import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';

@@ -4,7 +4,7 @@
 import type { Clock } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
-import type { ActorReply } from '../../runtime/activation/mailbox.ts';
+import type { ActorReply } from '../../runtime/index.ts';
 import { REPORT, type Report, type ReportEvent } from '../xstate/protocol.ts';
 
 /** The limits of the queue. They do not apply to results, since each invocation has only one. */

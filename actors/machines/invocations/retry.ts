@@ -61,7 +61,7 @@ export function invocationOf(self: Pick<AnyActorRef, 'sessionId' | '_parent'>): 
  * @example
  * setup({ actors: { charge: withRetry(fromPromise(charge), { attempts: 5, timeoutMs: 10_000 }) } });
  */
-// biome-ignore lint/suspicious/noExplicitAny: logic both reads and writes its input and output, so `unknown` would not match.
+// biome-ignore lint/suspicious/noExplicitAny: logic reads and writes its input and output, so `unknown` fails.
 export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   logic: Logic,
   policy: RetryPolicy = {},

@@ -4,9 +4,10 @@
 import type { AnyEventObject } from 'xstate';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { nextTime } from '../../../schemas/workload/schedule.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { type ActorRecord, stateOf } from '../../runtime/store/record.ts';
+import type { ActorRecord } from '../../runtime/index.ts';
+import type { MachineDefinition } from '../definition/definition.ts';
 import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
+import { stateOf } from '../record/stored-machine.ts';
 import { isFinalState } from '../xstate/declarations.ts';
 
 const DELETE = 'troupe.expire.self';
@@ -29,7 +30,7 @@ export function dueExpiry({ actor: { deadlines } }: ActorRecord, nowMs: number):
 }
 
 /** The event of a schedule's timer; undefined if the kind no longer has the schedule. */
-export function scheduledEvent(id: string, { lifecycle }: ActorDefinition): AnyEventObject | undefined {
+export function scheduledEvent(id: string, { lifecycle }: MachineDefinition): AnyEventObject | undefined {
   const schedules = Object.entries(lifecycle?.schedules ?? {});
   return schedules.find(([name]) => id.startsWith(`${SCHEDULE}${name} (`))?.[1].event;
 }
@@ -44,7 +45,7 @@ interface Cause {
 /** The deadlines that a record should have. Those of the machine are kept. Throws for a bad duration or schedule. */
 export function withKernelTimers(
   record: ActorRecord,
-  definition: ActorDefinition,
+  definition: MachineDefinition,
   { nowMs, isActivity, deletesSelf }: Cause,
 ): Record<string, number> {
   const { object, actor } = record;

@@ -6,11 +6,9 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { type ActorRecord, type ActorState, stateOf } from '../../runtime/store/record.ts';
-import { inNewestVersion } from '../../runtime/store/versions.ts';
-import { localDeadlines } from '../../runtime/timers/clock-skew.ts';
-import { ROOT } from '../record/stored-machine.ts';
+import { type ActorRecord, type ActorState, inNewestVersion, localDeadlines } from '../../runtime/index.ts';
+import type { MachineDefinition } from '../definition/definition.ts';
+import { inputOf, ROOT, stateOf } from '../record/stored-machine.ts';
 import { contextFields } from '../upgrades/initial-context.ts';
 import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { type Charts, nodesOf } from '../xstate/charts.ts';
@@ -19,9 +17,6 @@ import { isInvocation } from '../xstate/internals.ts';
 import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
-
-/** Kernel event: the record was stored by another release of its kind. */
-export const UPGRADE = 'kernel.upgrade';
 
 /** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
 export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
@@ -47,14 +42,14 @@ export function releaseDigest(given: AnyStateMachine, charts: Charts, options: u
 }
 
 /** True if the record must be upgraded before its machine runs. */
-export function isOutdated({ actor }: ActorRecord, { release }: ActorDefinition): boolean {
+export function isOutdated({ actor }: ActorRecord, { release }: MachineDefinition): boolean {
   if (!release || actor.release?.digest === release()) return false;
   // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
   return actor.quarantine?.event !== 'object.delete' && !actor.outgoing?.isDeleted;
 }
 
 /** The `release` field for a record that this definition stores. */
-export function releaseOf(record: ActorRecord, definition: ActorDefinition): ActorState['release'] {
+export function releaseOf(record: ActorRecord, definition: MachineDefinition): ActorState['release'] {
   const declared = declarationsOf(activeMachines(definition.stepper!.charts, record.actor));
   return {
     digest: definition.release!(),
@@ -66,7 +61,7 @@ export function releaseOf(record: ActorRecord, definition: ActorDefinition): Act
 /** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
 export function upgradeStep(
   stored: ActorRecord,
-  definition: ActorDefinition,
+  definition: MachineDefinition,
   nowMs: number,
   past: readonly ActorRecord[] = [],
 ): Step {
@@ -75,13 +70,13 @@ export function upgradeStep(
   return upgradeMachine(definition.stepper as MachineStepper, stateOf(record, definition), {
     declared: actor.release?.declared ?? [],
     deadlines: localDeadlines(actor, nowMs),
-    input: definition.isPlain ? (object.spec ?? {}) : { object },
+    input: inputOf(object, definition),
     nowMs,
   });
 }
 
 /** True if the upgrade of a stored record cannot wait for the actor's next message. */
-export function needsUpgradeNow(stored: ActorRecord, definition: ActorDefinition, nowMs: number): boolean {
+export function needsUpgradeNow(stored: ActorRecord, definition: MachineDefinition, nowMs: number): boolean {
   if (!isOutdated(stored, definition)) return false;
   try {
     const record = inNewestVersion(stored, definition, '');
@@ -102,7 +97,7 @@ export function needsUpgradeNow(stored: ActorRecord, definition: ActorDefinition
 /** Infers both from the earlier versions. Without those, a timer that may have fired does not fire again. */
 function withRelease(
   record: ActorRecord,
-  definition: ActorDefinition,
+  definition: MachineDefinition,
   all: readonly ActorRecord[],
 ): ActorRecord {
   const { object, actor } = record;

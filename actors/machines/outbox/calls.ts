@@ -1,22 +1,24 @@
 // The calls that one effect or invocation makes to other actors through its actor's outbox.
+
+import type { ActorId } from '../../../messaging/identity.ts';
 import { isReply } from '../../../messaging/reply.ts';
-import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
-import type { CallActor } from '../definition/outbox-protocol.ts';
+import type { ActorRecord } from '../../runtime/index.ts';
+import type { ActorOutbox, CallActor } from '../definition/outbox-protocol.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';
+import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
-import { digestOf, runOfEffect } from './runs.ts';
+import { runOfEffect } from './runs.ts';
 import { eventMessage } from './targets.ts';
 
-/** Undefined for a built-in kind. `newId` names a run that is never repeated. */
+/** `newId` names a run that is never repeated. */
 export function callsOf(
-  { id, outbox }: ActiveActor,
+  id: ActorId,
+  outbox: ActorOutbox,
   record: ActorRecord,
   effect: Effect | undefined,
   newId: () => string,
   traceparent?: string,
-): CallActor | undefined {
-  if (!outbox) return undefined;
+): CallActor {
   const stored = runOfEffect(record, effect?.slot);
   let run = stored && outbox.startRun(stored);
   const counts = new Map<string, number>();

@@ -8,16 +8,14 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { isReply } from '../../../messaging/reply.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus } from '../../../schemas/errors.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
-import { type ActorRecord, decodeRecord } from '../../runtime/store/record.ts';
-import type { ActorCounts } from '../../runtime/telemetry/actor-counts.ts';
+import { type ActorHandle, type ActorRecord, decodeRecord } from '../../runtime/index.ts';
 import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
-import { callOf, isPending, laneOf, type Outgoing, type OutgoingMessage } from '../record/stored-outbox.ts';
+import { callOf, isPending, laneOf, type OutboxMessage, type StoredOutbox } from '../record/stored-outbox.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
 import { type Receipt, Transport, type TransportHost } from './transport.ts';
 
-export interface OutboxHost extends TransportHost, Pick<ActivationHost, 'failures'> {
+export interface OutboxHost extends TransportHost {
   readonly bucket: Bucket;
   readonly view: { readonly revision: number };
   nextId(): string;
@@ -34,26 +32,24 @@ interface Lane {
   readonly name: string;
   failures: number;
   /** A revision at which this message was confirmed to be in the outbox. */
-  confirmed?: { readonly message: OutgoingMessage; readonly revision: number };
+  confirmed?: { readonly message: OutboxMessage; readonly revision: number };
   /** Ends the delay before the release. */
   idle?: AbortController;
 }
 
 export class Outbox implements ActorOutbox {
-  private readonly actor: ActiveActor;
+  private readonly actor: ActorHandle;
   private readonly host: OutboxHost;
-  private readonly counts: ActorCounts;
   private readonly transport: Transport;
   private readonly writer: ProgressWriter;
   private readonly lanes = new Map<string, Lane>();
   /** The latest start of each entry effect that is active. */
   private readonly runs = new Map<string, Run>();
-  private outgoing: Outgoing | undefined;
+  private outgoing: StoredOutbox | undefined;
   private uid = '';
   private revision = 0;
 
-  constructor(actor: ActiveActor, host: OutboxHost, counts: ActorCounts) {
-    this.counts = counts;
+  constructor(actor: ActorHandle, host: OutboxHost) {
     this.actor = actor;
     this.host = host;
     this.transport = new Transport(host, actor);
@@ -85,7 +81,7 @@ export class Outbox implements ActorOutbox {
     return this.writer.call(uid, call);
   }
 
-  private head({ name }: Lane): OutgoingMessage | undefined {
+  private head({ name }: Lane): OutboxMessage | undefined {
     return this.outgoing?.messages?.find((message) => laneOf(message) === name);
   }
 
@@ -116,7 +112,7 @@ export class Outbox implements ActorOutbox {
     this.host.world.trace.log('warn', 'cannot deliver from the outbox; retrying', fields);
   }
 
-  private async deliver(lane: Lane, message: OutgoingMessage): Promise<void> {
+  private async deliver(lane: Lane, message: OutboxMessage): Promise<void> {
     const { uid } = this;
     const missing = isCheckDue(lane) && (await this.transport.missingDestination(message));
     const receipt = missing ? { isHeld: false, refusal: missing } : await this.send(lane, message, uid);
@@ -127,7 +123,7 @@ export class Outbox implements ActorOutbox {
     await this.writer.update(uid, { delivered: message.sequence, isHeld, result }, callOf(message), receipt);
   }
 
-  private async send(lane: Lane, message: OutgoingMessage, uid: string): Promise<Receipt> {
+  private async send(lane: Lane, message: OutboxMessage, uid: string): Promise<Receipt> {
     const { confirmed } = lane;
     const isCurrent = uid === this.uid && this.head(lane)?.sequence === message.sequence;
     const since = Math.max(
@@ -150,7 +146,7 @@ export class Outbox implements ActorOutbox {
     }
   }
 
-  private async isStillQueued({ sequence }: OutgoingMessage, uid: string): Promise<boolean> {
+  private async isStillQueued({ sequence }: OutboxMessage, uid: string): Promise<boolean> {
     const entry = await this.host.bucket.get(this.actor.key, { confirmed: true });
     const record = entry?.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
     const messages = record?.object.metadata.uid === uid ? record.actor.outgoing?.messages : undefined;
@@ -174,7 +170,7 @@ export class Outbox implements ActorOutbox {
   }
 
   /** Published before the commit, so a crash can repeat a dead letter but not skip it. */
-  private deadLetter(message: OutgoingMessage, uid: string, { refusal }: Receipt): void {
+  private deadLetter(message: OutboxMessage, uid: string, { refusal }: Receipt): void {
     const error = fromStatus(refusal!);
     // A refusal is an ordinary answer to a caller that waits.
     if (callOf(message) && error.code === 'CONFLICT') return;
@@ -184,9 +180,8 @@ export class Outbox implements ActorOutbox {
       'to' in message
         ? [idOfKey(message.to), message.event]
         : [actor.id, { type: 'publish', ...publication }];
-    const failed = { event, id: `${uid}-${sequence}`, from: actor.key, answer: () => {} };
-    this.counts.deadLetters += 1;
-    this.host.failures.deadLetter(to, failed, error, actor.definition.kind);
+    const failed = { event, id: `${uid}-${sequence}`, from: actor.key };
+    actor.deadLetter(to, failed, error);
   }
 }
 

@@ -6,12 +6,16 @@ import type { World } from '../../../messaging/ports.ts';
 import { exponential, onCodes, retry } from '../../../messaging/retry.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
-import type { ActiveActor } from '../../runtime/activation/activation-host.ts';
-import type { ActorReply } from '../../runtime/activation/mailbox.ts';
-import { actorMovedError } from '../../runtime/messages/retry-errors.ts';
+import {
+  type ActorHandle,
+  type ActorReply,
+  actorMovedError,
+  hostMessage,
+  PROGRESS,
+} from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
-import { type Call, callId, callLogOf, callOf, type Outgoing } from '../record/stored-outbox.ts';
-import { MAX_CALL_BYTES, PROGRESS, type Progress, type Update, type Verdict } from './progress.ts';
+import { type Call, callId, callLogOf, callOf, type StoredOutbox } from '../record/stored-outbox.ts';
+import { MAX_CALL_BYTES, type Progress, type Update, type Verdict } from './progress.ts';
 import type { Receipt, Transport } from './transport.ts';
 
 const MAX_BATCH = 100;
@@ -39,10 +43,10 @@ interface WriterHost {
 }
 
 export class ProgressWriter {
-  private readonly actor: ActiveActor;
+  private readonly actor: ActorHandle;
   private readonly host: WriterHost;
   private readonly transport: Transport;
-  private readonly outgoing: () => Outgoing | undefined;
+  private readonly outgoing: () => StoredOutbox | undefined;
   private readonly updates: PendingUpdate[] = [];
   /** Calls that are not committed yet, in order. */
   private readonly unstored: Caller[] = [];
@@ -50,10 +54,10 @@ export class ProgressWriter {
   private isWriting = false;
 
   constructor(
-    actor: ActiveActor,
+    actor: ActorHandle,
     host: WriterHost,
     transport: Transport,
-    outgoing: () => Outgoing | undefined,
+    outgoing: () => StoredOutbox | undefined,
   ) {
     this.actor = actor;
     this.host = host;
@@ -124,7 +128,7 @@ export class ProgressWriter {
     // Not retry(): it ends when the activation closes, and a batch that is too large is replaced.
     for (let failures = 0; !actor.closed; failures += 1) {
       const reply = await new Promise<ActorReply>((answer) =>
-        actor.deliver({ event: { type: PROGRESS, progress }, id: host.nextId(), answer }),
+        actor.deliver(hostMessage(host.nextId(), { type: PROGRESS, progress }, answer)),
       );
       if (reply.ok) return reply.value as Verdict[];
       if (hasCode(reply.error, 'TOO_LARGE') && !progress.isMinimal) {

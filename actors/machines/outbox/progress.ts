@@ -1,8 +1,7 @@
 // Applies a batch of progress to an outbox: the outcomes of deliveries, releases, and new calls from effects. Pure.
 // Applying a batch again changes nothing, so one whose commit has an unknown outcome can be repeated.
 import type { Status } from '../../../schemas/errors.ts';
-import type { DeliveryResult } from '../../runtime/ledger/deliveries.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { ActorRecord, DeliveryResult } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
 import {
   ACTOR_HEADROOM,
@@ -12,17 +11,14 @@ import {
   callLogOf,
   callOf,
   fits,
-  type Outgoing,
-  type OutgoingMessage,
+  type OutboxMessage,
+  type StoredOutbox,
   withCallLog,
   withMessages,
   withoutMessage,
   withoutReceiver,
 } from '../record/stored-outbox.ts';
 import { isRunActive } from './runs.ts';
-
-/** Kernel event: a batch of progress, from the actor's own host. */
-export const PROGRESS = 'kernel.outbox.progress';
 
 /** The limit of the calls and replies that an actor remembers for its running effects. */
 export const MAX_CALL_BYTES = 128 * 1024;
@@ -55,10 +51,10 @@ export interface Progress {
 export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge';
 
 export interface Applied {
-  readonly outgoing: Outgoing | undefined;
+  readonly outgoing: StoredOutbox | undefined;
   /** One for each call, up to the first that does not fit in the outbox. */
   readonly verdicts: readonly Verdict[];
-  readonly failed?: { readonly message: OutgoingMessage; readonly refusal: Status };
+  readonly failed?: { readonly message: OutboxMessage; readonly refusal: Status };
 }
 
 export function applyProgress(
@@ -94,10 +90,10 @@ export function applyProgress(
 }
 
 function withResult(
-  outgoing: Outgoing,
+  outgoing: StoredOutbox,
   call: Call | undefined,
   result: DeliveryResult | undefined,
-): Outgoing {
+): StoredOutbox {
   const log = call && result && callLogOf(outgoing, call);
   if (!log || bytesOf(outgoing.calls) > 2 * MAX_CALL_BYTES) {
     // Without room, keep only whether the call was refused.
@@ -110,11 +106,11 @@ function withResult(
 
 /** Undefined if the outbox is full. `room` is the number of bytes that the record has for it. */
 function withCall(
-  outgoing: Outgoing | undefined,
+  outgoing: StoredOutbox | undefined,
   { message, isResumed }: NewCall,
   isActive: boolean,
   room: number,
-): Outgoing | Verdict | undefined {
+): StoredOutbox | Verdict | undefined {
   const { call } = message;
   const log = callLogOf(outgoing, call);
   const id = callId(call);

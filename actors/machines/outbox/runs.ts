@@ -3,35 +3,19 @@
 //
 // An entry effect has a slot, which names its state and its place there. The record maps each slot of an active state
 // to the commit that entered it, and the two together are the effect's run. The run of an invocation is its ref.
-import { sha256 } from '../../../messaging/system/digest.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
-import type { Outgoing } from '../record/stored-outbox.ts';
+import type { ActorRecord } from '../../runtime/index.ts';
+import type { StoredOutbox } from '../record/stored-outbox.ts';
+import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 
 const INVOCATION = 'invocation.';
 
-export function digestOf(text: string): string {
-  return sha256(text).slice(0, 12);
-}
-
-/** Gives a slot to each entry effect whose state is still active after these effects. */
-export function withSlots(effects: readonly Effect[]): Effect[] {
-  const counts = new Map<string, number>();
-  return effects.map((effect, index) => {
-    const { state, type } = effect;
-    if (state === undefined || effects.slice(index).some(({ exits }) => exits === state)) return effect;
-    const name = `${state} ${type}`;
-    counts.set(name, (counts.get(name) ?? 0) + 1);
-    return { ...effect, slot: `${digestOf(state)}.${type}.${counts.get(name)}` };
-  });
-}
-
 /** The slots after the commit `applied`, which requests these effects. */
 export function slotsAfter(
-  before: Outgoing['slots'],
+  before: StoredOutbox['slots'],
   effects: readonly Effect[],
   applied: string,
-): Outgoing['slots'] {
+): StoredOutbox['slots'] {
   const left = effects.flatMap(({ exits }) => (exits === undefined ? [] : digestOf(exits)));
   const slots = Object.entries(before ?? {}).filter(
     ([slot]) => !left.some((state) => slot.startsWith(state)),
@@ -45,9 +29,9 @@ export function slotsAfter(
  * so that it does not repeat its calls.
  */
 export function withMovedSlots(
-  outgoing: Outgoing | undefined,
+  outgoing: StoredOutbox | undefined,
   active: readonly Effect[],
-): Outgoing | undefined {
+): StoredOutbox | undefined {
   if (!outgoing?.slots) return outgoing;
   const { slots, calls, messages } = outgoing;
   const current = active.flatMap(({ slot }) => slot ?? []);

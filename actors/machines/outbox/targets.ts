@@ -45,7 +45,7 @@ export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId)
 }
 
 /** The message that the parameters of a `sendTo` describe. Throws if they are invalid. */
-export function messageOf(params: unknown, sender: ActorId): NewMessage {
+export function outboxMessageOf(params: unknown, sender: ActorId): NewMessage {
   const { to, event } = params as { to: Target; event: AnyEventObject };
   return event?.type === PUBLISH ? publication(event.publication) : eventMessage(to, event, sender);
 }

@@ -7,16 +7,22 @@ import type { Message, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
-import { storedRefusal } from '../../runtime/activation/repeated-requests.ts';
-import type { KernelLimits } from '../../runtime/limits.ts';
-import type { Router, Sender } from '../../runtime/sharding/router.ts';
-import { READ } from '../decisions/decide-outbox.ts';
-import type { EventMessage, NewMessage, OutgoingMessage, Publication } from '../record/stored-outbox.ts';
-import { deliveryOptions, RELEASE } from './replies.ts';
+import {
+  type ActorMessage,
+  FORGET,
+  type Router,
+  type RuntimeLimits,
+  type Sender,
+  storedRefusal,
+} from '../../runtime/index.ts';
+import type { EventMessage, NewMessage, OutboxMessage, Publication } from '../record/stored-outbox.ts';
+
+/** Returns the object of a user's actor. */
+export const READ = 'actor.read';
 
 export interface TransportHost {
   readonly world: World;
-  readonly limits: KernelLimits;
+  readonly limits: RuntimeLimits;
   readonly subjects: Subjects;
   readonly router: Router;
   owns(id: ActorId): boolean;
@@ -56,7 +62,7 @@ export class Transport {
   }
 
   /** `since` is a revision that the store had reached while the message was still in the outbox of `uid`. */
-  async send(message: OutgoingMessage, uid: string, since: number, isDeleted?: true): Promise<Receipt> {
+  async send(message: OutboxMessage, uid: string, since: number, isDeleted?: true): Promise<Receipt> {
     const id = `${uid}-${message.sequence}`;
     try {
       if (!('to' in message)) return await this.publish(message, id);
@@ -82,7 +88,7 @@ export class Transport {
   /** `revision` is that of a commit that no longer has the message. */
   async release(to: string, uid: string, sequence: number, revision: number): Promise<void> {
     try {
-      await this.host.router.ask(idOfKey(to), { type: RELEASE }, this.numbered(uid, sequence, revision));
+      await this.host.router.ask(idOfKey(to), { type: FORGET }, this.numbered(uid, sequence, revision));
     } catch (error) {
       // COMPAT(0.2.0): such a receiver has no entry, and refuses the event.
       if (!hasCode(error, 'FORBIDDEN', 'BAD_REQUEST', 'INVALID', 'NOT_FOUND')) throw error;
@@ -91,13 +97,13 @@ export class Transport {
 
   /** Sends an event once without an outbox, for an effect whose object no longer exists. */
   async sendDirectly(message: EventMessage): Promise<unknown> {
-    const how = { from: this.sender.key, isHosted: true, options: deliveryOptions(message) };
+    const how = { from: this.sender.key, hasShardGroup: true, options: deliveryOptions(message) };
     return (await this.host.router.ask(idOfKey(message.to), message.event, how)).value;
   }
 
   /** The current object of an actor. */
   async read(to: string): Promise<unknown> {
-    const how = { from: this.sender.key, isHosted: true, options: deliveryOptions({ wants: 'object' }) };
+    const how = { from: this.sender.key, hasShardGroup: true, options: deliveryOptions({ wants: 'object' }) };
     return (await this.host.router.ask(idOfKey(to), { type: READ }, how)).value;
   }
 
@@ -123,7 +129,7 @@ export class Transport {
     return {
       from: sender.key,
       identity: { session, sequence, floor: sequence, since, isRetry: true, isFromOutbox: true },
-      isHosted: true,
+      hasShardGroup: true,
       callerRetries: true,
       withinMs: host.limits.attemptTimeoutMs,
       shouldContinue: () => host.owns(sender.id),
@@ -175,4 +181,12 @@ function streamReceipt({ data }: Message, stream: string): Receipt {
   const text = `stream "${stream}": ${error?.description ?? 'the response is not an acknowledgement'}`;
   if (error?.code === 400) return { isHeld: false, refusal: statusOf(new TroupeError('BAD_REQUEST', text)) };
   throw new TroupeError('UNAVAILABLE', text);
+}
+
+/** The options of a message from an outbox. */
+export function deliveryOptions(
+  { wants }: Pick<EventMessage, 'wants'>,
+  isSenderDeleted?: true,
+): ActorMessage['options'] {
+  return { mustHandle: true, wants: wants ?? 'nothing', isSenderDeleted };
 }

@@ -1,5 +1,36 @@
-// The stored form of a user's machine beyond its state value and context: child actors, history and timer payloads.
-// It is the `machine` field of a record, and is absent while the machine has used none of them.
+// The record of an actor that runs a machine. Beyond its state value and context, a user's machine can have child
+// actors, history and timer payloads. They are in the field `machine`, which is absent while it has used none of them.
+
+import { idOf } from '../../../schemas/custom/actor-name.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { ActorRecord } from '../../runtime/index.ts';
+import { isPending, type StoredOutbox } from './stored-outbox.ts';
+
+declare module '../../runtime/store/record.ts' {
+  interface ObjectTypes {
+    '*': KubeObject;
+  }
+
+  interface BehaviorFields {
+    /** The children, history and timer payloads of a user's machine. */
+    readonly machine?: StoredMachine;
+    /** The event that a user's actor handled in the commit whose `applied` is `id`. */
+    readonly event?: { readonly id: string; readonly type: string };
+    /** For a user's actor: a digest of the kind that stored it, and the timers and invokes of its active states. */
+    readonly release?: {
+      readonly digest: string;
+      readonly declared?: readonly string[];
+      /** The state value for selectors, since a rolling update stores `value` with the former release's names. */
+      readonly state?: unknown;
+    };
+    /** The stored name of the outbox. Use {@link outboxOf} and {@link withOutbox}. */
+    readonly outgoing?: StoredOutbox;
+    /** Digest of the related objects that the machine last handled in this state. */
+    readonly observed?: string;
+    /** True if a user's actor changed state on deletion. It is then kept until it reaches a final state. */
+    readonly isCleaningUp?: true;
+  }
+}
 
 /** Identifies an actor among a machine and its descendants. A number is never used twice for one object. */
 export type Ref = number;
@@ -87,4 +118,107 @@ export function compact<T extends object>(fields: T): T {
     value === undefined ||
     (['history', 'children', 'actors', 'timers'].includes(name) && Object.keys(value as object).length === 0);
   return Object.fromEntries(Object.entries(fields).filter(([name, value]) => !isEmpty(name, value))) as T;
+}
+
+/** The stored state of a machine between steps. */
+// biome-ignore lint/suspicious/noExplicitAny: `status` and `reply` of `defineActor` may read any context field.
+export interface State<Context = any> {
+  readonly value: unknown;
+  readonly context: Context;
+  readonly machine?: StoredMachine;
+  /** The ID of a user's actor. */
+  readonly id?: string;
+}
+
+/** The record of a machine with this context. */
+export type MachineRecord<Context extends { readonly object: unknown }> = ActorRecord<
+  Context['object'],
+  Omit<Context, 'object'>
+>;
+
+/** The context of a record's machine. It is unchecked if the type of the record does not name its fields. */
+type FullContext<T, Context> = string extends keyof Context
+  ? State['context']
+  : Context & { readonly object: T };
+
+/** How a kind's machine sees its record. */
+interface Layout {
+  /** The context does not include the object. */
+  readonly isPlain?: boolean;
+  /** Only a user's machine has its own stepper, and an ID. */
+  readonly stepper?: unknown;
+}
+
+/** Rebuilds the machine's state from a record. */
+export function stateOf<T, Context extends object>(
+  record: ActorRecord<T, Context>,
+  layout?: Layout,
+): State<FullContext<T, Context>> {
+  const { value, context, machine } = record.actor;
+  const id = layout?.stepper ? idOf(record.object as KubeObject) : undefined;
+  if (layout?.isPlain) return { id, value, context: context as never, machine };
+  // On Node.js 20, a literal that starts with a spread and then adds a field is several times slower.
+  return { id, value, context: Object.assign({}, context, { object: record.object }), machine };
+}
+
+export function inputOf(object: KubeObject, { isPlain }: Layout): unknown {
+  return isPlain ? (object.spec ?? {}) : { object };
+}
+
+/** Separates the object from the rest of a machine's context. `written` is the object that the step started with. */
+export function splitContext(
+  state: State,
+  written: KubeObject,
+  { isPlain }: Layout,
+): { object: KubeObject; context: Record<string, unknown> } {
+  if (isPlain) return { object: written, context: state.context };
+  const { object, ...context } = state.context;
+  return { object, context };
+}
+
+/** The messages to actors and subjects that are committed and not yet delivered. */
+export function outboxOf(record: ActorRecord | undefined): StoredOutbox | undefined {
+  return record?.actor.outgoing;
+}
+
+export function withOutbox({ object, actor }: ActorRecord, outbox: StoredOutbox | undefined): ActorRecord {
+  return { object, actor: { ...actor, outgoing: outbox } };
+}
+
+/** The number of the last message, while the outbox has something to deliver. */
+export function outboxPosition(record: ActorRecord): number | undefined {
+  const outbox = outboxOf(record);
+  return outbox && isPending(outbox) ? outbox.sequence : undefined;
+}
+
+/** The invocations that a record needs. */
+export function wantedInvocations(record: ActorRecord | undefined): readonly Ref[] {
+  const { quarantine, machine } = record?.actor ?? {};
+  return invocationsOf(quarantine || outboxOf(record)?.isDeleted ? undefined : machine);
+}
+
+/**
+ * The digest of the release that stored a user's actor, if that has nothing to do until its next message. No host then
+ * has to find it, not even to collect garbage. A malformed record is not idle, so that it stays in the view.
+ */
+export function digestIfIdle(record: ActorRecord): string | undefined {
+  const {
+    object: { metadata },
+    actor,
+  } = record;
+  const digest = actor.release?.digest;
+  try {
+    const isIdle =
+      typeof digest === 'string' &&
+      actor.settled &&
+      !actor.quarantine &&
+      Object.keys(actor.deadlines ?? {}).length === 0 &&
+      outboxPosition(record) === undefined &&
+      invocationsOf(actor.machine).length === 0 &&
+      metadata.deletionTimestamp === undefined &&
+      !metadata.ownerReferences?.length;
+    return isIdle ? digest : undefined;
+  } catch {
+    return undefined;
+  }
 }

@@ -3,7 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Headers } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { DeliveryResult } from '../../runtime/ledger/deliveries.ts';
+import type { DeliveryResult } from '../../runtime/index.ts';
 
 /** The size of an outbox at which events from clients and timers are refused. */
 const MAX_MESSAGES = 1_000;
@@ -11,9 +11,6 @@ const MAX_OUTBOX_BYTES = 256 * 1024;
 export const OUTBOX_LIMITS = `${MAX_MESSAGES} messages and ${MAX_OUTBOX_BYTES} bytes`;
 /** Events from actors are refused at this multiple, so that actors that answer each other can still drain. */
 export const ACTOR_HEADROOM = 2;
-
-/** The pseudo-deadline by which the owner of a shard finds the actors that have something to deliver. */
-export const OUTBOX_DUE = 'kernel.outbox.due';
 
 /** A call of `scope.send`, `scope.ask` or `askActor`. It is the same when its effect runs again after a crash. */
 export interface Call {
@@ -45,7 +42,7 @@ export interface Publication {
 }
 
 export type NewMessage = EventMessage | Publication;
-export type OutgoingMessage = NewMessage & { readonly sequence: number };
+export type OutboxMessage = NewMessage & { readonly sequence: number };
 
 export interface CallLog {
   readonly count: number;
@@ -55,10 +52,10 @@ export interface CallLog {
   readonly results?: Readonly<Record<number, DeliveryResult>>;
 }
 
-export interface Outgoing {
+export interface StoredOutbox {
   /** The number of the last message. */
   readonly sequence: number;
-  readonly messages?: readonly OutgoingMessage[];
+  readonly messages?: readonly OutboxMessage[];
   /** By receiver: the last delivered message, whose outcome the receiver keeps until it is released. */
   readonly unreleased?: Readonly<Record<string, number>>;
   /** The entry effects of the active states (runs.ts). */
@@ -69,7 +66,7 @@ export interface Outgoing {
   readonly isDeleted?: true;
 }
 
-export function isPending(outgoing: Outgoing | undefined): boolean {
+export function isPending(outgoing: StoredOutbox | undefined): boolean {
   return outgoing?.messages !== undefined || outgoing?.unreleased !== undefined;
 }
 
@@ -86,7 +83,7 @@ export function callId({ run, name, index }: Call): string {
   return `${run} ${name} ${index}`;
 }
 
-export function withMessages(outgoing: Outgoing | undefined, added: readonly NewMessage[]): Outgoing {
+export function withMessages(outgoing: StoredOutbox | undefined, added: readonly NewMessage[]): StoredOutbox {
   const { sequence = 0, messages = [] } = outgoing ?? {};
   const numbered = added.map((message, index) => ({ ...message, sequence: sequence + index + 1 }));
   return { ...outgoing, sequence: sequence + added.length, messages: [...messages, ...numbered] };
@@ -97,7 +94,7 @@ export function bytesOf(value: unknown): number {
 }
 
 /** True if the outbox is within this multiple of its limits. */
-export function fits({ messages = [], unreleased = {} }: Outgoing, multiple: number): boolean {
+export function fits({ messages = [], unreleased = {} }: StoredOutbox, multiple: number): boolean {
   const count = messages.length + Object.keys(unreleased).length;
   return count <= multiple * MAX_MESSAGES && bytesOf([messages, unreleased]) <= multiple * MAX_OUTBOX_BYTES;
 }
@@ -109,7 +106,11 @@ export function checkMessagesFit(messages: readonly NewMessage[]): void {
 }
 
 /** Removes a message whose outcome is known. `isHeld` is true if the receiver has stored that outcome. */
-export function withoutMessage(outgoing: Outgoing, message: OutgoingMessage, isHeld: boolean): Outgoing {
+export function withoutMessage(
+  outgoing: StoredOutbox,
+  message: OutboxMessage,
+  isHeld: boolean,
+): StoredOutbox {
   const messages = outgoing.messages?.filter(({ sequence }) => sequence !== message.sequence);
   const unreleased = isHeld
     ? { ...outgoing.unreleased, [laneOf(message)]: message.sequence }
@@ -117,22 +118,22 @@ export function withoutMessage(outgoing: Outgoing, message: OutgoingMessage, isH
   return { ...outgoing, messages: messages?.length ? messages : undefined, unreleased };
 }
 
-export function withoutReceiver(outgoing: Outgoing, to: string, sequence: number): Outgoing {
+export function withoutReceiver(outgoing: StoredOutbox, to: string, sequence: number): StoredOutbox {
   const { [to]: held, ...rest } = outgoing.unreleased ?? {};
   if (held !== sequence) return outgoing;
   return { ...outgoing, unreleased: Object.keys(rest).length > 0 ? rest : undefined };
 }
 
-export function callLogOf(outgoing: Outgoing | undefined, { run, name }: Call): CallLog | undefined {
+export function callLogOf(outgoing: StoredOutbox | undefined, { run, name }: Call): CallLog | undefined {
   return outgoing?.calls?.[run]?.[name];
 }
 
-export function withCallLog(outgoing: Outgoing, { run, name }: Call, log: CallLog): Outgoing {
+export function withCallLog(outgoing: StoredOutbox, { run, name }: Call, log: CallLog): StoredOutbox {
   return { ...outgoing, calls: { ...outgoing.calls, [run]: { ...outgoing.calls?.[run], [name]: log } } };
 }
 
 /** Drops the calls of the effects that cannot run again. */
-export function withCallsOf(outgoing: Outgoing, isActive: (run: string) => boolean): Outgoing {
+export function withCallsOf(outgoing: StoredOutbox, isActive: (run: string) => boolean): StoredOutbox {
   if (!outgoing.calls) return outgoing;
   const kept = Object.entries(outgoing.calls).filter(([run]) => isActive(run));
   return { ...outgoing, calls: kept.length > 0 ? Object.fromEntries(kept) : undefined };

@@ -7,19 +7,17 @@ import { isFinal, staleStampRevision, wasApplied, withoutFinal } from '../../../
 import { exponential, type RetryPolicy, retryUntilAborted } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { Host } from '../../resources/host.ts';
-import { storedRefusal } from '../../runtime/activation/repeated-requests.ts';
-import type { StreamOrigin } from '../../runtime/ledger/stream-marks.ts';
+import { type Runtime, type StreamOrigin, storedRefusal } from '../../runtime/index.ts';
 import { type StreamSubscription, streamMessageOf } from '../definition/subscription.ts';
-import { deliveryOptions } from '../outbox/replies.ts';
 import { eventMessage } from '../outbox/targets.ts';
+import { deliveryOptions } from '../outbox/transport.ts';
 
 const RETRY_DELAY = exponential(50, 5_000);
 /** A warning is logged at this attempt and at each multiple of it. */
 const WARN_EVERY = 10;
 const MAX_DEAD_LETTER_BYTES = 16 * 1024;
 
-export type SubscriptionHost = Pick<Host, 'world' | 'subjects' | 'limits' | 'router' | 'view'>;
+export type SubscriptionHost = Pick<Runtime, 'world' | 'subjects' | 'limits' | 'router' | 'view'>;
 
 export interface Source extends ConsumerRef {
   readonly key: string;
@@ -98,7 +96,7 @@ async function send(
       id: `${key}-${sequence}-${timeMicros}`,
       identity: { session: key, sequence, floor: sequence, since, isRetry: true },
       options: { ...deliveryOptions({}), origin },
-      isHosted: true,
+      hasShardGroup: true,
       callerRetries: true,
       withinMs: limits.attemptTimeoutMs,
       shouldContinue: () => !signal.aborted,

@@ -5,8 +5,8 @@ import type { Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import type { Host } from '../../resources/host.ts';
+import type { Runtime } from '../../runtime/index.ts';
+import type { MachineDefinition } from '../definition/definition.ts';
 import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
 import { Reader } from './reader.ts';
 
@@ -21,7 +21,7 @@ const MAX_RETRY_MS = 5_000;
 export async function checkSubscriptions(
   consumers: Consumers,
   cluster: string,
-  { kind, subscribes = [] }: ActorDefinition,
+  { kind, subscribes = [] }: MachineDefinition,
 ): Promise<void> {
   for (const subscription of subscribes) {
     const options = consumerOf(cluster, kind, subscription);
@@ -39,13 +39,13 @@ export async function checkSubscriptions(
 }
 
 /** They run until the host stops. */
-export function startSubscriptions(host: Host, consumers: Consumers, definition: ActorDefinition): void {
+export function startSubscriptions(host: Runtime, consumers: Consumers, definition: MachineDefinition): void {
   for (const subscription of definition.subscribes ?? [])
     void subscribe(host, consumers, definition.kind, subscription);
 }
 
 async function subscribe(
-  host: Host,
+  host: Runtime,
   consumers: Consumers,
   kind: Kind,
   subscription: StreamSubscription,

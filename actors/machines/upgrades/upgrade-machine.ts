@@ -6,6 +6,7 @@ import {
   messageOf,
   type Ref,
   ROOT,
+  type State,
   type StoredChild,
   type StoredSnapshot,
 } from '../record/stored-machine.ts';
@@ -20,7 +21,7 @@ import {
 } from '../xstate/declarations.ts';
 import { isMachine } from '../xstate/internals.ts';
 import { isActive, type Member } from '../xstate/snapshots.ts';
-import type { State, Step } from '../xstate/step.ts';
+import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import type { System } from '../xstate/system.ts';
 import { newChildFields, newRootFields } from './initial-context.ts';

@@ -2,17 +2,18 @@
 
 import type { AnyEventObject, ExecutableActionObject } from 'xstate';
 import { toToken } from '../../../messaging/identity.ts';
-import { effect, kernelEffects } from '../../resources/kinds/machine-types.ts';
+import { ANNOUNCE } from '../../runtime/index.ts';
 import type { Ref } from '../record/stored-machine.ts';
 import type { Marker } from './charts.ts';
+import { COMMON_EFFECTS, effect } from './declared-effects.ts';
 import { copyJson } from './json.ts';
-import { localEffect, type Runtime, SEND } from './protocol.ts';
+import { localEffect, SEND, type StepRuntime } from './protocol.ts';
 import type { Effect } from './step.ts';
 
 /** True if the kernel or the kind's `effects` implement the action. */
 export function isEffect(name: string, body: unknown, effects: ReadonlySet<string>): boolean {
   if (effects.has(name)) return true;
-  const isKernelEffect = Object.hasOwn(kernelEffects, name) || name.startsWith('troupe.');
+  const isKernelEffect = COMMON_EFFECTS.has(name) || name.startsWith('troupe.');
   return isKernelEffect && (body === undefined || body === effect());
 }
 
@@ -24,7 +25,7 @@ export function stateKey(ref: Ref, state: string): string {
 export class Actions {
   readonly effects: Effect[] = [];
   /** Set once the effects are being performed. */
-  runtime: Runtime | undefined;
+  runtime: StepRuntime | undefined;
   private readonly named: ReadonlySet<string>;
   private readonly isStrict: boolean;
   /** The state whose entry effect is the next action. */
@@ -35,7 +36,7 @@ export class Actions {
     this.isStrict = isStrict;
   }
 
-  local(perform: (runtime: Runtime) => void): void {
+  local(perform: (runtime: StepRuntime) => void): void {
     this.effects.push(
       localEffect((runtime) => {
         this.runtime = runtime;
@@ -70,7 +71,7 @@ export class Actions {
       emitted,
       event: copyJson({ ...event }, `the emitted event "${event.type}"`),
     };
-    this.effects.push({ type: 'announce', params });
+    this.effects.push({ type: ANNOUNCE, params });
   }
 
   send(to: unknown, event: AnyEventObject): void {

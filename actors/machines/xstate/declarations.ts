@@ -2,10 +2,9 @@
 // A record lists these, so that a later release can tell a timer that has fired from one that is new. Pure.
 
 import type { AnyStateNode } from 'xstate';
-import { type Ref, ROOT, type StoredChild } from '../record/stored-machine.ts';
+import { type Ref, ROOT, type State, type StoredChild } from '../record/stored-machine.ts';
 import type { Chart, Charts } from './charts.ts';
 import { isInvocation, isMachine } from './internals.ts';
-import type { State } from './step.ts';
 
 /** A stored state that the machine cannot continue. The message says which upgrade to write. */
 export class UpgradeNeeded extends Error {}

@@ -1,18 +1,18 @@
 // What passes between the pure step of a user's machine and the code that runs after the commit.
 
 import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
-import type { Ref } from '../record/stored-machine.ts';
+import type { Ref, State } from '../record/stored-machine.ts';
 import type { Charts } from './charts.ts';
-import type { Effect, State, Steps } from './step.ts';
+import type { Effect, Steps } from './step.ts';
 
 /** The effect of a `sendTo` whose target is an actor of another object. Its parameters are `{ to, event }`. */
 export const SEND = 'troupe.send';
 
-/** An effect whose parameter is a function of the {@link Runtime}. */
+/** An effect whose parameter is a function of the {@link StepRuntime}. */
 export const LOCAL = 'troupe.local';
 
 /** The operations that a step can request from its activation. */
-export interface Runtime {
+export interface StepRuntime {
   start(ref: Ref): void;
   stop(ref: Ref): void;
   /** Sends an event to a running callback. */
@@ -25,7 +25,7 @@ export interface Runtime {
   report(report: Report): void;
 }
 
-export function localEffect(perform: (runtime: Runtime) => void): Effect {
+export function localEffect(perform: (runtime: StepRuntime) => void): Effect {
   return { type: LOCAL, params: perform };
 }
 

@@ -15,29 +15,18 @@ import {
   type MachineContext,
   type StateValue,
 } from 'xstate';
-import type { StoredMachine } from '../record/stored-machine.ts';
+import type { ActorEffect } from '../../runtime/index.ts';
+import type { State } from '../record/stored-machine.ts';
 import type { ActionInternals } from './internals.ts';
 
 /** An effect that a machine requested, as data. */
-export interface Effect {
-  readonly type: string;
-  readonly params: unknown;
+export interface Effect extends ActorEffect {
   /** For an entry effect of a user's machine: the state whose exit aborts it. */
   readonly state?: string;
-  /** For an entry effect: its place in that state, which is the same when it is resumed (outbox/runs.ts). */
+  /** For an entry effect: its place in that state, which is the same when it is resumed (slots.ts). */
   readonly slot?: string;
   /** Marks the exit of a state that has entry effects. */
   readonly exits?: string;
-}
-
-/** The stored state of a machine between steps. */
-// biome-ignore lint/suspicious/noExplicitAny: the `status` and `reply` of `defineActor` may read any field of the context.
-export interface State<Context = any> {
-  readonly value: unknown;
-  readonly context: Context;
-  readonly machine?: StoredMachine;
-  /** The ID of a user's actor. */
-  readonly id?: string;
 }
 
 /** The result of a step: the new state, with the requested effects and deadlines. */

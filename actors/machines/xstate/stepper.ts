@@ -2,15 +2,22 @@
 
 import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { withSlots } from '../outbox/runs.ts';
-import { compact, invocationsOf, messageOf, ROOT, type StoredMachine } from '../record/stored-machine.ts';
+import {
+  compact,
+  invocationsOf,
+  messageOf,
+  ROOT,
+  type State,
+  type StoredMachine,
+} from '../record/stored-machine.ts';
 import { isEffect, stateKey } from './actions.ts';
 import { type Charts, nameOf } from './charts.ts';
 import type { ActionInternals } from './internals.ts';
 import { copyJson } from './json.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
+import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
-import { type Effect, entryActions, type State, type Step, type TimerParams } from './step.ts';
+import { type Effect, entryActions, type Step, type TimerParams } from './step.ts';
 import { System, type SystemOptions } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */

@@ -5,7 +5,13 @@
 // is replaced by a stand-in, and invocations.ts runs the real one after the commit.
 
 import { type ActorOptions, type AnyActorLogic, type AnyEventObject, createActor } from 'xstate';
-import { type Ref, ROOT, type StoredChild, type StoredMachine } from '../record/stored-machine.ts';
+import {
+  type Ref,
+  ROOT,
+  type State,
+  type StoredChild,
+  type StoredMachine,
+} from '../record/stored-machine.ts';
 import { Actions } from './actions.ts';
 import type { Charts } from './charts.ts';
 import {
@@ -20,7 +26,6 @@ import { copyJson, fromJson, REF, refOf } from './json.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
 import { Scheduler } from './scheduler.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
-import type { State } from './step.ts';
 
 /** The maximum number of events between machines in one step. Machines that exceed it are assumed to loop. */
 const MAX_EVENTS = 10_000;

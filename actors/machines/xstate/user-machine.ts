@@ -3,11 +3,11 @@
 import { type AnyStateMachine, type AnyStateNode, createMachine, type UnknownMachineConfig } from 'xstate';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import { effect } from '../../resources/kinds/machine-types.ts';
 import { isEffect } from './actions.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
+import { effect } from './declared-effects.ts';
 import type { ActionInternals, Implementations } from './internals.ts';
+import type { MachineSteps } from './protocol.ts';
 import { MachineStepper } from './stepper.ts';
 
 /** With a `spec`, the machine's context includes `object`. Errors: `INVALID`. */
@@ -16,7 +16,7 @@ export function prepareMachine(
   given: AnyStateMachine,
   effects: readonly string[],
   spec: object | undefined,
-): Pick<ActorDefinition, 'machine' | 'stepper'> {
+): { machine: AnyStateMachine; stepper: MachineSteps } {
   if (!given?.config) throw new TroupeError('INVALID', `${kind}: machine must be an xstate 5 machine`);
   const charts = new Charts(spec ? withObject(given, spec) : given, effects, spec !== undefined);
   const problems = charts.all.flatMap((chart) =>

@@ -3,8 +3,8 @@
 // `budget.claim` requests an eviction.
 
 import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
+import { stateOf } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
-import { stateOf } from '../../runtime/index.ts';
 import { budgetStatus, decideEviction } from './budget.ts';
 import { BudgetEvent, type DisruptionReply } from './events.ts';
 import { budgetMachine } from './machine.ts';

@@ -8,7 +8,8 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { effect, eventOf, kernelEffect } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { eventOf, kernelEffect } from '../../resources/index.ts';
 import {
   type BudgetContext,
   budgetTotals,

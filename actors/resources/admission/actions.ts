@@ -5,9 +5,8 @@ import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { isDryRun } from '../../../messaging/verb-options.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import type { AdmissionHost, AdmissionRequest, Operation } from '../definition/admission.ts';
-import type { Registry } from '../registry/registry.ts';
-import { type PendingRequest, runPhase } from './chain.ts';
+import type { AdmissionRequest, Operation } from '../definition/admission.ts';
+import { type PendingRequest, type PipelineHost, runPhase } from './chain.ts';
 
 type Action = readonly [Operation, subresource: string, apiVersion: string, kind: string];
 
@@ -30,7 +29,7 @@ interface ActionRequest extends Pick<AdmissionRequest, 'body' | 'options' | 'use
 export async function admitAction(
   { verb, node, ...id }: ApiAddress,
   { read, ...given }: ActionRequest,
-  host: AdmissionHost & { readonly registry: Registry },
+  host: PipelineHost,
 ): Promise<unknown> {
   const body = given.body ?? {};
   const isRead = verb === 'scale' && Object.keys(body).length === 0;

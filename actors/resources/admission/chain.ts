@@ -87,3 +87,11 @@ export async function runMutation(
 function fail(error: unknown): never {
   throw asTroupeError(error);
 }
+
+/** A host that runs admission. */
+export interface PipelineHost extends AdmissionHost {
+  readonly registry: AdmissionHost['registry'] & {
+    get(plural: string): ActorDefinition | undefined;
+    pluginsFor(plural: string, operation: Operation): readonly Admission[];
+  };
+}

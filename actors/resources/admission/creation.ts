@@ -3,7 +3,7 @@
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
-import { decodeRecord } from '../../runtime/store/record.ts';
+import { decodeRecord } from '../../runtime/index.ts';
 import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
 import { forbidden } from './objects.ts';
 

@@ -3,25 +3,21 @@
 
 import { fromToken, keyOf } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
-import type { Decision, LoadedRecord } from '../../machines/decisions/decide.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
-import { type ActorMessage, isUserEvent } from '../../runtime/activation/mailbox.ts';
+import { type ActorMessage, CREATE, type Decision, type LoadedRecord } from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
 import type { VerbOutcome } from '../verbs/verbs.ts';
+import type { PipelineHost } from './chain.ts';
 import { checkCreation } from './creation.ts';
+import type { AdmittedActor } from './pipeline.ts';
 import { admitOnce } from './slow-results.ts';
 
 type Decide = (message: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome) => Decision;
 
-/** True if the message creates its actor when that does not exist. */
-export function createsActor({ definition }: ActiveActor, message: ActorMessage): boolean {
-  return definition.initialSpec !== undefined && isUserEvent(message);
-}
-
 /** Errors: those of a create, and those of the event. */
 export async function decideFirstMessage(
-  actor: ActiveActor,
+  actor: AdmittedActor,
   message: ActorMessage,
-  host: ActivationHost,
+  host: VerbHost & PipelineHost,
   decide: Decide,
 ): Promise<Decision> {
   const { id, definition } = actor;
@@ -34,7 +30,8 @@ export async function decideFirstMessage(
   const { apiVersion, kind } = definition.kind;
   const body = { apiVersion, kind, metadata: { name: id.name }, spec: definition.initialSpec!(id) };
   const creation: ActorMessage = {
-    event: { type: 'object.create', body },
+    origin: message.origin,
+    event: { type: CREATE, body },
     id: message.id,
     from: message.from,
     user: message.user,

@@ -2,16 +2,15 @@
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import { detailsOf, qualifiedName } from '../../../schemas/qualified-resource.ts';
-import { readPlainRecord } from '../../runtime/store/plain-records.ts';
+import { type ObjectIn, readPlainRecord } from '../../runtime/index.ts';
 import type { AdmissionHost } from '../definition/admission.ts';
 
 /** Reads the view first and then the store, because the object may have been created a moment ago. */
 export async function findObject<Plural extends string>(
   { view, bucket }: Pick<AdmissionHost, 'view' | 'bucket'>,
   id: ActorId<Plural>,
-): Promise<ObjectOfPlural<Plural> | undefined> {
+): Promise<ObjectIn<Plural> | undefined> {
   return (view.get(keyOf(id)) ?? (await readPlainRecord(bucket, id)))?.record.object;
 }
 

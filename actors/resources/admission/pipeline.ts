@@ -2,6 +2,7 @@
 //
 //   merge and decode → mutating plugins → schema validation → validating plugins → decide → reserve
 import { asTroupeError } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { Deferral } from '../../../schemas/custom/costly.ts';
@@ -10,25 +11,33 @@ import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
-import { type Decision, type LoadedRecord, verbOf } from '../../machines/decisions/decide.ts';
-import type { ActivationHost, ActiveActor } from '../../runtime/activation/activation-host.ts';
-import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
-import { objectRevisionOf } from '../../runtime/store/record.ts';
-import type { CommitListener } from '../definition/admission.ts';
+import {
+  type ActorMessage,
+  type CommitListener,
+  type Decision,
+  type LoadedRecord,
+  objectRevisionOf,
+  verbOf,
+} from '../../runtime/index.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
 import { withManagedFields } from '../verbs/ownership/managed-fields.ts';
 import { performVerb, type VerbOutcome } from '../verbs/verbs.ts';
-import { type PendingRequest, runMutation, runPhase } from './chain.ts';
+import { type PendingRequest, type PipelineHost, runMutation, runPhase } from './chain.ts';
 import { paced } from './pacing.ts';
 
-type Actor = Pick<ActiveActor, 'id' | 'definition'>;
+export interface AdmittedActor {
+  readonly id: ActorId;
+  readonly definition: ActorDefinition;
+}
+
 type Step = (outcome: VerbOutcome) => Decision;
 
 /** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
 export async function admit(
-  actor: Actor,
+  actor: AdmittedActor,
   message: ActorMessage,
   loaded: LoadedRecord | undefined,
-  host: ActivationHost,
+  host: PipelineHost,
   step: Step,
 ): Promise<Decision> {
   const { id, definition } = actor;
@@ -104,11 +113,11 @@ function writeOf(message: ActorMessage, stored: Kind) {
 
 /** Returns a function that runs the next stage of the verb: first merge and decode, then schema validation. */
 function startVerb(
-  { id, definition }: Actor,
+  { id, definition }: AdmittedActor,
   write: Parameters<typeof performVerb>[0],
   kind: Kind,
   current: Parameters<typeof performVerb>[1]['current'],
-  { world }: ActivationHost,
+  { world }: PipelineHost,
   user: UserInfo | undefined,
 ) {
   const stored = definition.kind;

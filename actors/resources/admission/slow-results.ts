@@ -3,7 +3,7 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
-import type { Decision } from '../../machines/decisions/decide.ts';
+import type { Decision } from '../../runtime/index.ts';
 import { admit } from './pipeline.ts';
 
 const SLOW_MS = 1_000;

@@ -1,17 +1,9 @@
 // The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
 // writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
 
-import {
-  asTroupeError,
-  decode,
-  encode,
-  errorHeaders,
-  HEADER,
-  respondError,
-  statusOf,
-} from '../../../messaging/envelope.ts';
+import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
-import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
+import type { Bucket, Message, Subscription } from '../../../messaging/ports.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
@@ -24,33 +16,32 @@ import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
-import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
+import { messageIdOf, parseNumberHeader, VERBS } from '../../runtime/index.ts';
 import { admitAction } from '../admission/actions.ts';
-import type { VerbHost } from '../definition/definition.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
-import { batchedRequests, handleNodeEvent } from '../events/node-events.ts';
 import type { Inspector } from '../inspect/inspector.ts';
 import { discover, servedKind } from '../registry/discovery.ts';
+import type { ResourceHost } from '../registry/registry.ts';
 import { resultHeaders } from '../verbs/result-headers.ts';
 import { checkKindSize } from '../verbs/sizes.ts';
-import { VERBS } from '../verbs/verb-request.ts';
 import { checkDepth } from '../verbs/verbs.ts';
 import { addressedKind } from './addressed-kind.ts';
 import { ApiTelemetry } from './api-telemetry.ts';
 import { verbsOf } from './kind-verbs.ts';
 import { asBatch, asList } from './list-reply.ts';
 import { matchesConverted, parseListCriteria } from './listing.ts';
+import { batchedRequests, handleNodeEvent } from './node-events.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
 import { type ApiReply, ReadHandler } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { type GatedRequest, type Renewal, RequestGate, STREAM_VERBS } from './request-gate.ts';
 import type { RequestObserver } from './request-observer.ts';
-import { apiOptionsOf, messageIdOf, type Options, parseNumberHeader, writeIdentityOf } from './requests.ts';
+import { apiOptionsOf, isStreamed, type Options, streamErrorHeaders, writeIdentityOf } from './requests.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
 
 export interface ApiServiceOptions {
-  readonly host: VerbHost & ActivationHost;
+  readonly host: ResourceHost;
   readonly hosts: Renewal;
   readonly events: Bucket;
   readonly inspector: Inspector;
@@ -340,13 +331,4 @@ export class ApiService {
     await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
     host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
   }
-}
-
-function isStreamed(subject: string): boolean {
-  return /\.api\.(watch|logs|exec|attach|portforward)\./.test(subject);
-}
-
-/** The headers that close a stream with an error. */
-export function streamErrorHeaders(error: TroupeError): Headers {
-  return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
 }

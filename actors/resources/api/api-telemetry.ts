@@ -6,11 +6,10 @@ import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { RequestMetrics } from '../../../messaging/telemetry/metrics.ts';
 import { isTraceparent, type Span } from '../../../messaging/telemetry/tracer.ts';
 import { ERRORS, type TroupeError } from '../../../schemas/errors.ts';
-import { objectAttributes } from '../../runtime/telemetry/actor-spans.ts';
+import { objectAttributes, VERBS } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { servedKind } from '../registry/discovery.ts';
 import type { Registry } from '../registry/registry.ts';
-import { VERBS } from '../verbs/verb-request.ts';
 
 const WRITES: ReadonlySet<string> = new Set([...VERBS, 'scale', 'evict', 'send', 'ask']);
 const STREAMS: ReadonlySet<string> = new Set(['watch', 'logs', 'exec', 'attach', 'portforward']);

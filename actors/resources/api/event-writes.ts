@@ -7,20 +7,23 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
-import type { Decision } from '../../machines/decisions/decide.ts';
-import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
-import { commit } from '../../runtime/activation/commit.ts';
-import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
-import { commitFailedError } from '../../runtime/messages/retry-errors.ts';
-import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
-import { plainRecord } from '../../runtime/store/plain-records.ts';
 import {
+  type ActorEvent,
+  type ActorMessage,
+  type ActorResponse,
+  commit,
+  commitFailedError,
+  type Decision,
   decodeRecord,
   encodeRecord,
   encodeTombstone,
-  withResourceVersion,
-} from '../../runtime/store/record.ts';
+  originOf,
+  plainRecord,
+  type Sender,
+} from '../../runtime/index.ts';
+import type { PipelineHost } from '../admission/chain.ts';
 import { admit } from '../admission/pipeline.ts';
+import { withResourceVersion } from '../definition/stored-objects.ts';
 import { revisionOffset } from '../events/event-reader.ts';
 import { passiveActor } from '../kinds/passive.ts';
 import { resultHeaders } from '../verbs/result-headers.ts';
@@ -33,11 +36,14 @@ const MAX_BUCKET_BYTES = 256 * 1024 * 1024;
 export const eventDefinition = passiveActor(eventKind);
 
 export async function writeEvent(
-  host: ActivationHost,
+  host: PipelineHost,
   bucket: Bucket,
   id: ActorId,
-  message: ActorMessage,
+  event: ActorEvent,
+  sender: Sender,
 ): Promise<ActorResponse> {
+  const messageId = sender.id ?? host.world.random.uuid();
+  const message = { ...sender, origin: originOf(sender), id: messageId, event, answer: () => {} };
   const key = keyOf(id);
   const offset = await revisionOffset(bucket);
   const { commitAttempts: attempts } = host.limits;

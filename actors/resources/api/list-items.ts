@@ -4,8 +4,8 @@ import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { LARGE_BYTES } from '../../flow-control/flow-control.ts';
 import type { Pace } from '../../flow-control/pacer.ts';
-import { presentRecord } from '../../runtime/store/record.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
+import { presentRecord } from '../definition/stored-objects.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
 import { storedJson } from './stored-object.ts';
 

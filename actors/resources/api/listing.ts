@@ -13,8 +13,7 @@ import {
   parseSelector,
   type Selector,
 } from '../../../schemas/selector.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
-import type { EntryOf } from '../../runtime/store/view-entry.ts';
+import type { ActorRecord, EntryOf } from '../../runtime/index.ts';
 
 const MAX_NAME_LENGTH = 253;
 

@@ -4,8 +4,7 @@
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import { listKindOf } from '../../../schemas/kind.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
 import type { Snapshot } from '../history/view-history.ts';
 import { encodeItems, ITEM_BYTES, type ItemOptions } from './list-items.ts';
 import { type ListCriteria, selectEntries } from './listing.ts';

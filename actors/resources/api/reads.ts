@@ -4,17 +4,15 @@
 // A user's kind that is too large for the view is listed from the store, and loaded for as long as it is watched.
 
 import { HEADER } from '../../../messaging/envelope.ts';
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { type ActorId, isCustomPlural, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
-import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
-import { succeedsWithin, throwNoLeader } from '../../runtime/store/freshness.ts';
-import { decodeRecord, presentRecord } from '../../runtime/store/record.ts';
-import type { View } from '../../runtime/store/view.ts';
+import { decodeRecord, succeedsWithin, throwNoLeader, type View } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
+import { presentRecord } from '../definition/stored-objects.ts';
 import { type BucketReader, EventReader } from '../events/event-reader.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { recentChanges, Snapshot } from '../history/view-history.ts';

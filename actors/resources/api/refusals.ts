@@ -4,9 +4,7 @@ import { statusOf } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { isFinal, isRefusal } from '../../../messaging/outcome.ts';
 import { mayHaveDuplicates } from '../../../messaging/session.ts';
-import { REFUSED } from '../../machines/decisions/decide.ts';
-import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
-import type { Router, Sender } from '../../runtime/sharding/router.ts';
+import { type ActorResponse, REFUSED, type Router, type Sender } from '../../runtime/index.ts';
 
 /** Resolves to the reply of an earlier attempt that was applied. Otherwise it throws the rejection, or `TIMEOUT`. */
 export async function finalizeRefusal(

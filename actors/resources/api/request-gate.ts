@@ -13,9 +13,9 @@ import { type FairQueue, tooMany } from '../../flow-control/fair-queue.ts';
 import { FlowControl, tenantOf } from '../../flow-control/flow-control.ts';
 import type { Pace } from '../../flow-control/pacer.ts';
 import { Ticket } from '../../flow-control/ticket.ts';
-import type { HostMembership } from '../../runtime/sharding/host-membership.ts';
+import { type HostMembership, parseNumberHeader } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
-import { parseNumberHeader, READ_VERBS } from './requests.ts';
+import { READ_VERBS } from './requests.ts';
 import { WatchOutput } from './watch-output.ts';
 
 export const STREAM_VERBS = ['logs', 'exec', 'attach', 'portforward'] as const;

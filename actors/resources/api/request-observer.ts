@@ -1,7 +1,7 @@
 // The hook through which the audit log sees the requests and responses of the NATS API.
 import type { Message, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
-import type { View } from '../../runtime/store/view.ts';
+import type { View } from '../../runtime/index.ts';
 import type { Registry } from '../registry/registry.ts';
 
 export interface RequestObserverHost {

@@ -10,9 +10,10 @@ import { orThrow } from '../../../schemas/or-throw.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../../schemas/selector.ts';
-import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
-import { decodeRecord, presentRecord } from '../../runtime/store/record.ts';
+import { decodeRecord } from '../../runtime/index.ts';
 import type { KindVerb } from '../definition/definition.ts';
+import { presentRecord } from '../definition/stored-objects.ts';
+import { checkHosted } from '../registry/hosted-kinds.ts';
 import { finalizeRefusal } from './refusals.ts';
 
 interface ScaleBody {

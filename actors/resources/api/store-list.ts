@@ -6,10 +6,9 @@
 import { toToken } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind, listKindOf } from '../../../schemas/kind.ts';
-import { presentRecord } from '../../runtime/store/record.ts';
-import { ViewEntry } from '../../runtime/store/view-entry.ts';
+import { recordIn, ViewEntry } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
-import { recordIn } from '../history/changes.ts';
+import { presentRecord } from '../definition/stored-objects.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { readStorePage } from '../history/store-page.ts';
 import { changesSince, recentChanges } from '../history/view-history.ts';

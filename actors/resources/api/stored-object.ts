@@ -1,6 +1,6 @@
 // Cuts the JSON of an object out of its stored record, so that lists and watches need not decode and encode it. Pure.
 import type { Kind } from '../../../schemas/kind.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 
 const [QUOTE, BACKSLASH, COLON, SPACE] = [0x22, 0x5c, 0x3a, 0x20];
 const [OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET, CLOSE_BRACKET] = [0x7b, 0x7d, 0x5b, 0x5d];

@@ -13,18 +13,17 @@ import { isStatus, TroupeError } from '../../../schemas/errors.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActivationHost } from '../../runtime/activation/activation-host.ts';
-import { respond } from '../../runtime/messages/message-codec.ts';
-import type { ActorResponse } from '../../runtime/sharding/actor-requester.ts';
-import { checkHosted } from '../../runtime/sharding/shard-groups.ts';
+import { type ActorResponse, messageIdOf, parseNumberHeader, respond } from '../../runtime/index.ts';
 import { checkCreation } from '../admission/creation.ts';
 import type { VerbHost } from '../definition/definition.ts';
+import { checkHosted } from '../registry/hosted-kinds.ts';
+import type { ResourceHost } from '../registry/registry.ts';
 import { checkKindSize } from '../verbs/sizes.ts';
 import { checkDepth } from '../verbs/verbs.ts';
 import { eventDefinition, writeEvent } from './event-writes.ts';
 import { resolveName } from './naming.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { messageIdOf, type Options, parseNumberHeader, writeIdentityOf } from './requests.ts';
+import { type Options, writeIdentityOf } from './requests.ts';
 
 /** Verbs that carry an event to the actor of a user's kind. `ask` fails when the current state does not handle it. */
 export const EVENT_VERBS: readonly string[] = ['send', 'ask'];
@@ -44,7 +43,7 @@ interface WriteRequest {
 }
 
 export async function handleWrite(
-  host: VerbHost & ActivationHost,
+  host: ResourceHost,
   { events, kind: addressed, address, message, options, user, traceparent, isObserved }: WriteRequest,
 ): Promise<void> {
   const definition = address.plural === 'events' ? eventDefinition : host.registry.get(address.plural);
@@ -101,10 +100,7 @@ export async function handleWrite(
     if (definition === eventDefinition) throw error;
     earlier = await finalizeRefusal(host.router, target, event.type, sender, error);
   }
-  if (definition === eventDefinition) {
-    const actorMessage = { ...sender, id: id ?? host.world.random.uuid(), event, answer: () => {} };
-    return send(await writeEvent(host, events, target, actorMessage));
-  }
+  if (definition === eventDefinition) return send(await writeEvent(host, events, target, event, sender));
   if (!kind.convertAll) return earlier ? send(earlier) : host.ask(target, event, sender, send);
   const { value, headers } = earlier ?? (await host.router.ask(target, event, sender));
   const shown = isStatus(value)

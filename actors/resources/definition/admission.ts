@@ -6,10 +6,9 @@ import type { UserInfo } from '../../../schemas/access/user.ts';
 import type { UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { KernelLimits } from '../../runtime/limits.ts';
-import type { Router } from '../../runtime/sharding/router.ts';
-import type { View } from '../../runtime/store/view.ts';
+import type { CommitListener, Router, View } from '../../runtime/index.ts';
 import type { EventRecorder } from '../events/event-recorder.ts';
+import type { KernelLimits } from '../limits.ts';
 
 export const WEBHOOK_ORDER = 100;
 
@@ -29,7 +28,7 @@ export interface AdmissionHost {
   readonly router: Router;
 }
 
-// Untyped: a program's hook may read any field of an object whose type it does not state.
+// Untyped: a program's hook may read any field of an untyped object.
 export interface AdmissionRequest<T = UntypedObject> {
   readonly id: ActorId;
   /** The kind in the API version of the request. */
@@ -64,13 +63,10 @@ export interface AdmissionRequest<T = UntypedObject> {
   afterCommit(listener: CommitListener): void;
 }
 
-/** The new revision; undefined if nothing was stored; `unsure` if the store's reply was lost. */
-export type CommitListener = (result: number | undefined | 'unsure') => void;
-
 /**
  * A hook denies a request by throwing a TroupeError. It may be asynchronous, and runs again when a commit is retried.
  */
-// biome-ignore lint/suspicious/noExplicitAny: a program's hook may read any field of an object whose type it does not state.
+// biome-ignore lint/suspicious/noExplicitAny: a program's hook may read any field of an untyped object.
 export interface Admission<T = any> {
   readonly name?: string;
   /** Plurals of the kinds that it admits, or `*` for all. Default: the definition's own kind. */

@@ -1,26 +1,17 @@
 // The definition of a kind of actor: its machine, events, effects and status. A definition is data for the kernel; it
 // has no state and does no I/O.
 
-import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, Headers, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
-import type { AnyType, Untyped, UntypedObject } from '../../../schemas/any.ts';
+import type { Untyped, UntypedObject } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { LifecycleOptions } from '../../machines/definition/lifecycle-options.ts';
-import type { CallActor } from '../../machines/definition/outbox-protocol.ts';
-import type { StreamSubscription } from '../../machines/definition/subscription.ts';
-import type { MachineSteps } from '../../machines/xstate/protocol.ts';
-import type { CheckStep, State } from '../../machines/xstate/step.ts';
-import type { KernelLimits } from '../../runtime/limits.ts';
-import type { Router, Sender } from '../../runtime/sharding/router.ts';
-import type { ActorRecord, RecordPacking, RecordUpgrade } from '../../runtime/store/record.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
-import type { EventDetails } from '../events/event-correlator.ts';
-import type { DeprecatedRequestOptions } from '../renamed.ts';
+import type { MachineDefinition } from '../../machines/index.ts';
+import type { Router, Sender, View, ViewEntry } from '../../runtime/index.ts';
+import type { KernelLimits } from '../limits.ts';
 import type { Admission } from './admission.ts';
 import type {
   DeprecatedAdmission,
@@ -35,51 +26,6 @@ export interface ActorContext {
   /** The object that users see. The kernel writes `metadata` and `spec`; the definition computes `status`. */
   readonly object: KubeObject;
 }
-
-export type { EventDetails };
-
-/** The services available to an effect. Effects must be idempotent and leave decisions to the machine. */
-export interface EffectScope<Own = KubeObject> {
-  /** Aborted when this host stops. For an entry effect of a user's kind, also when its state is left. */
-  readonly signal: AbortSignal;
-  readonly self: ActorId;
-  readonly uid: string;
-  /** The revision of the commit that requested this effect. */
-  readonly fence: number;
-  readonly object: Own;
-  readonly world: World;
-  readonly cluster: string;
-  /** This process's read model of all objects. */
-  readonly view: View;
-  /**
-   * Sends an event to another actor and waits until it is stored. Requests with the same `id` are applied only
-   * once.
-   */
-  ask(id: ActorId, event: AnyEventObject, options?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
-  /**
-   * Sends a request to a node's agent, retrying for `withinMs` (default: the host's request timeout). With
-   * `callerRetries`, a timeout or an UNAVAILABLE reply is not retried.
-   */
-  askNode(
-    node: string,
-    verb: string,
-    body: unknown,
-    options?: Pick<Sender, 'withinMs' | 'callerRetries'> & DeprecatedRequestOptions,
-  ): Promise<unknown>;
-  /** @internal Sends an event through the outbox. Only for a user's kind. */
-  readonly callActor?: CallActor;
-  /** Records a Kubernetes Event about this object. */
-  recordEvent(details: EventDetails): void;
-  // COMPAT(0.2.0): the former name of `recordEvent`.
-  /** @deprecated Use `recordEvent`. */
-  note(details: EventDetails): void;
-}
-
-/** Performs one effect. Its result is sent back to the actor as an event. */
-export type PerformEffect<Own = KubeObject> = (
-  params: AnyType,
-  scope: EffectScope<Own>,
-) => Promise<AnyEventObject | undefined>;
 
 /** The parts of the receiving host that a kind's own verbs may use. */
 export interface VerbHost {
@@ -137,18 +83,6 @@ export interface ActionSubresource {
 
 export type Subresource<Own = UntypedObject> = WriteSubresource<Own> | ActionSubresource;
 
-export interface ActorLimits {
-  /** Maximum queued messages per actor; further ones are rejected with TOO_MANY_REQUESTS. */
-  readonly mailbox: number;
-  /** Idle time after which a settled actor is unloaded from memory. */
-  readonly idleMs: number;
-  /** Retries of a failing step allowed within `periodMs` before the actor is quarantined. */
-  readonly intensity: number;
-  readonly periodMs: number;
-}
-
-export const DEFAULT_LIMITS: ActorLimits = { mailbox: 256, idleMs: 60_000, intensity: 5, periodMs: 60_000 };
-
 // COMPAT(0.2.0): the former hooks, which the registry converts.
 interface DeprecatedHooks<Own> extends DeprecatedWriteHooks<Own> {
   /** @deprecated Use `reply`. */
@@ -160,12 +94,7 @@ interface DeprecatedHooks<Own> extends DeprecatedWriteHooks<Own> {
 }
 
 /** `Own` is the type of the objects that the hooks receive. The kernel holds every kind with the default. */
-export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> {
-  readonly kind: Kind;
-  readonly machine: AnyStateMachine;
-  /** Decodes an incoming event; throws BAD_REQUEST or INVALID. */
-  readonly decodeEvent: (value: unknown) => AnyEventObject;
-  readonly effects: Readonly<Record<string, PerformEffect>>;
+export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own>, DeprecatedHooks<Own> {
   /** Kinds whose objects an actor controls. It reconciles when one of them changes. */
   readonly owns?: readonly Owns[];
   /** Other objects that an actor depends on. */
@@ -174,8 +103,6 @@ export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> 
   readonly observe?: Observe;
   /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
   readonly needsReconcile?: (entry: ViewEntry<Own>, view: View) => boolean;
-  /** Computes the object's status from the state at every commit. */
-  readonly status?: (state: State & { readonly object: Own }) => Record<string, unknown> | undefined;
   /**
    * After a client's write, the actor corrects the fields of the status except `clientFields`, and the conditions that
    * it computes or lists in `ownConditions`. A user's kind corrects only what it computes.
@@ -184,12 +111,6 @@ export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> 
     readonly clientFields?: readonly string[];
     readonly ownConditions?: readonly string[];
   };
-  /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
-  readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
-  /** A user's kind: by event type, computes the reply to `ask` from the event and the committed state. */
-  readonly replies?: Readonly<Record<string, (state: AnyType) => unknown>>;
-  /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
-  readonly replyIfMissing?: (event: AnyEventObject) => unknown;
   /** Changes or denies writes, in the turn of the actor that is written. */
   readonly admission?: Admission<Own> | readonly Admission[] | DeprecatedAdmission;
   /** By name. `status` and `scale` follow from the schema. */
@@ -206,29 +127,9 @@ export interface ActorDefinition<Own = KubeObject> extends DeprecatedHooks<Own> 
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
   readonly isHosted?: boolean;
-  /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
-  readonly isPlain?: boolean;
-  /** The spec of an actor that its first message creates. If absent, such a message fails with NOT_FOUND. */
-  readonly initialSpec?: (id: ActorId) => unknown;
-  readonly subscribes?: readonly StreamSubscription[];
-  /** The expiry and schedules of a user's kind. */
-  readonly lifecycle?: LifecycleOptions;
-  /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
-  readonly release?: () => string;
-  /** Runs the machine of a user's kind, which may use all of xstate. */
-  readonly stepper?: MachineSteps;
-  /** Throws when a step cannot be stored or performed. */
-  readonly checkStep?: CheckStep;
   readonly crd?: UntypedObject;
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;
-  readonly limits?: Partial<ActorLimits>;
-  /** Migrations of stored records, in order: the first converts version 1 to 2. */
-  readonly upgrades?: readonly RecordUpgrade[];
-  /** Applies to the records that are stored in the newest version. */
-  readonly packing?: RecordPacking;
-  /** The fields for readers of `ViewEntry.outline`. Stored in the newest version, while there are other hosts. */
-  readonly outline?: (record: ActorRecord) => ActorRecord | undefined;
 }
 
 /** The admission hooks of a definition from the registry, which has converted the deprecated forms. */
@@ -239,13 +140,6 @@ export function admissionOf({ admission = [] }: ActorDefinition): readonly Admis
 /** The subresources of a definition from the registry. */
 export function subresourcesOf({ subresources = {} }: ActorDefinition): ReadonlyMap<string, Subresource> {
   return new Map(Object.entries(subresources));
-}
-
-/** Returns an error that is safe to log. For a confidential kind it drops the message, which may quote the object. */
-export function redactError({ kind }: ActorDefinition, error: unknown): Error {
-  const fault = error instanceof Error ? error : new Error(String(error));
-  if (!kind.confidential) return fault;
-  return new Error(`${fault.name} (its text is withheld: it may quote a ${kind.kind})`);
 }
 
 /** The low-level form of a definition, which every host of the cluster must be given. Prefer `defineKind`. */

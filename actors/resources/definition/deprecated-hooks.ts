@@ -2,15 +2,15 @@
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { UntypedObject } from '../../../schemas/any.ts';
-import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { ObjectIn } from '../../runtime/index.ts';
 import type { Admission, AdmissionHost } from './admission.ts';
 
 type SpecFields = Readonly<Record<string, unknown>>;
 
 interface ObjectReader {
-  find<Plural extends string>(id: ActorId<Plural>): Promise<ObjectOfPlural<Plural> | undefined>;
-  all<Plural extends string>(plural: Plural): Iterable<ObjectOfPlural<Plural>>;
+  find<Plural extends string>(id: ActorId<Plural>): Promise<ObjectIn<Plural> | undefined>;
+  all<Plural extends string>(plural: Plural): Iterable<ObjectIn<Plural>>;
 }
 
 interface AllocationRequest<Own> extends Pick<AdmissionHost, 'bucket' | 'view' | 'world'> {

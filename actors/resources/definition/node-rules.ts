@@ -2,7 +2,7 @@
 // these rules. They are implemented in actors/access/node-authorizer.
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import type { View } from '../../runtime/store/view.ts';
+import type { NodeAuthorizer, View } from '../../runtime/index.ts';
 
 /** The parts of an API request that the rules inspect. */
 export interface NodeApiRequest extends ActorId {
@@ -17,15 +17,8 @@ export interface NodeApiRequest extends ActorId {
  * Each method throws FORBIDDEN, with Kubernetes' wording, if the node is not authorized, and NAME_TAKEN if another
  * machine has since registered with the node's name.
  */
-export interface NodeRules {
+export interface NodeRules extends NodeAuthorizer {
   authorizeRequest(node: string, request: NodeApiRequest): Promise<void>;
-  /** Returns a promise only if a lookup is needed. Other events are checked synchronously, which keeps their order. */
-  authorizeEvent(
-    node: string,
-    id: ActorId,
-    event: { readonly type: string },
-    epoch: number | undefined,
-  ): Promise<void> | undefined;
   authorizeFact(node: string, id: ActorId, fact: string): Promise<void>;
 }
 

@@ -4,12 +4,8 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Selector } from '../../../schemas/selector.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { EntryOf, ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { EntryOf, View, ViewEntry } from '../../runtime/index.ts';
 import type { KindRef, ReferenceWatch, SelectorWatch, SourceWatch } from './watch.ts';
-
-/** The message by which the dispatcher asks an actor to reconcile. */
-export const RECONCILE = 'actor.reconcile';
 
 /** The reply to a reconcile message. */
 export interface Reconciled {
@@ -19,7 +15,7 @@ export interface Reconciled {
   readonly read?: number;
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: a program's `observe` may read any field of a context whose type it omits.
+// biome-ignore lint/suspicious/noExplicitAny: a program's `observe` may read any field of an untyped context.
 export interface ObserveScope<Context = any> {
   readonly self: ActorId;
   /** The actor's state, context and revision. They can be newer than the view. */
@@ -44,7 +40,7 @@ export interface ObserveScope<Context = any> {
  * actor's own object. A step that leaves state and context equal writes nothing; its effects still run, and the next
  * reconcile waits for them.
  */
-// biome-ignore lint/suspicious/noExplicitAny: as for `ObserveScope`; `defineActor` does not know the type of the context.
+// biome-ignore lint/suspicious/noExplicitAny: as for `ObserveScope`; `defineActor` has no type of the context.
 export type Observe<Context = any> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
 
 /** A rule for the objects of every kind, such as garbage collection. It runs before the kind's own `observe`. */

@@ -6,9 +6,8 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Selector } from '../../../schemas/selector.ts';
-import type { KernelLimits } from '../../runtime/limits.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
+import type { KernelLimits } from '../limits.ts';
 
 /** A kind, by its schema or its definition. */
 export type KindRef<Plural extends string = string> = Kind<Plural> | { readonly kind: Kind<Plural> };

@@ -1,12 +1,6 @@
 // Aggregates and rate-limits Events by the rules of client-go. Many Events that differ only in their message are
 // combined into one, and each object has a token bucket. It does no I/O.
-
-/** A Kubernetes Event to be shown by `describe`. */
-export interface EventDetails {
-  readonly type: 'Normal' | 'Warning';
-  readonly reason: string;
-  readonly message: string;
-}
+import type { EventDetails } from '../../machines/index.ts';
 
 /** After this many different messages within the window below, further similar Events are combined. */
 const MAX_DISTINCT_MESSAGES = 10;

@@ -10,10 +10,8 @@ import type {
   World,
 } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { KernelLimits } from '../../runtime/limits.ts';
-import { backlogLimits } from '../../runtime/store/backlog.ts';
-import { CompactedLog } from '../../runtime/store/compacted-log.ts';
-import { View } from '../../runtime/store/view.ts';
+import { backlogLimits, CompactedLog, View } from '../../runtime/index.ts';
+import type { KernelLimits } from '../limits.ts';
 
 /** Higher than any bucket's write rate, so the revisions of one bucket never reach the offset of the next. */
 const REVISIONS_PER_MS = 100;

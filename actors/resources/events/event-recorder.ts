@@ -6,7 +6,8 @@ import { hashOf, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Trace } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { EventCorrelator, type EventDetails, type InvolvedObject, setInLru } from './event-correlator.ts';
+import type { EventDetails } from '../../machines/index.ts';
+import { EventCorrelator, type InvolvedObject, setInLru } from './event-correlator.ts';
 
 export interface EventWrite {
   readonly key: string;

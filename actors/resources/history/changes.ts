@@ -5,19 +5,9 @@
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import { type ActorRecord, decodeRecord, decodeTombstone } from '../../runtime/store/record.ts';
-import { inNewestVersion } from '../../runtime/store/versions.ts';
+import { type ActorRecord, decodeTombstone, inNewestVersion, recordIn } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import { boundedDiff, diffOf } from './diff.ts';
-
-/** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
-export function recordIn({ key, value, operation }: Entry): ActorRecord | undefined {
-  try {
-    return operation === 'put' ? decodeRecord(value, key) : undefined;
-  } catch {
-    return undefined;
-  }
-}
 
 /** True for a version that only stores the outcome of a request which changed nothing. */
 export function isOutcomeOnly(entry: Entry): boolean {

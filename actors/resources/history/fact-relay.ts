@@ -6,13 +6,21 @@
 
 import { FactLog } from '../../../messaging/fact-log.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { cloudEvent, factName } from '../../runtime/facts/facts.ts';
-import { factSettingIn, factsIn } from '../../runtime/facts/stored-facts.ts';
-import { RecentCache } from '../../runtime/store/recent.ts';
-import type { ActorRecord, CommittedFact } from '../../runtime/store/record.ts';
-import { clusterId, type FactSetting } from '../../runtime/store/retention.ts';
-import type { Host } from '../host.ts';
-import { isOutcomeOnly, recordIn } from './changes.ts';
+import {
+  type ActorRecord,
+  type CommittedFact,
+  cloudEvent,
+  clusterId,
+  type FactSetting,
+  factName,
+  factSettingIn,
+  factsIn,
+  RecentCache,
+  type Runtime,
+  recordIn,
+} from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { isOutcomeOnly } from './changes.ts';
 import { storeStart } from './window.ts';
 
 const CHECK_MS = 500;
@@ -22,6 +30,8 @@ const WARN_EVERY_FAILURES = 20;
 /** A user's kind can use any fact name. One that is not a valid subject would stall the relay. */
 const PUBLISHABLE = /^(?=.{1,256}$)[^\s.*>]+(\.[^\s.*>]+)*$/;
 
+type RelayHost = Runtime & { readonly registry: VerbHost['registry'] };
+
 interface Summary {
   readonly kind: string;
   readonly uid: string;
@@ -29,20 +39,18 @@ interface Summary {
 }
 
 export class FactRelay {
-  private readonly host: Host;
+  private readonly host: RelayHost;
   private isSupervising = false;
   private relayController: AbortController | undefined;
   private failures = 0;
 
-  constructor(host: Host) {
+  constructor(host: RelayHost) {
     this.host = host;
   }
 
   /** Runs until the host stops. It has no timer and no watch while the stream is off. */
   start(): void {
-    this.host.view.onChange(({ key }) => {
-      if (key.startsWith('clusters.')) void this.supervise();
-    });
+    this.host.view.onChange(() => void this.supervise(), ['clusters']);
     void this.supervise();
   }
 

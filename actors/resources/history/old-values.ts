@@ -1,10 +1,7 @@
 // Reads the old values that the changes of a partial kind lack (idle-records.ts) from the store's history.
 import type { Bucket } from '../../../messaging/ports.ts';
-import type { PastChange } from '../../runtime/store/backlog.ts';
-import { throwNoLeader } from '../../runtime/store/freshness.ts';
-import type { View } from '../../runtime/store/view.ts';
-import { ViewEntry } from '../../runtime/store/view-entry.ts';
-import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
+import { type PastChange, recordIn, throwNoLeader, type View, ViewEntry } from '../../runtime/index.ts';
+import { isCreation, isOutcomeOnly } from './changes.ts';
 
 const BATCH = 64;
 

@@ -6,7 +6,8 @@
 import { MAX_HISTORY } from '../../../messaging/buckets.ts';
 import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
+import { recordIn } from '../../runtime/index.ts';
+import { isCreation, isOutcomeOnly } from './changes.ts';
 import { type HistorySource, type Stamp, tooOldError, windowStart } from './window.ts';
 
 export interface PastIndex {

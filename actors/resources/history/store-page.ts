@@ -4,8 +4,7 @@
 // The log also holds replaced values. Each candidate is therefore compared with the newest entry of its key.
 import type { Bucket, Clock, Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { throwNoLeader } from '../../runtime/store/freshness.ts';
-import type { View } from '../../runtime/store/view.ts';
+import { throwNoLeader, type View } from '../../runtime/index.ts';
 
 /** A page ends after this many entries of the log or this much time, even if it is empty. */
 const MAX_EXAMINED = 10_000;

@@ -1,9 +1,7 @@
 // The recent history that API clients can read from a view: the changes after a revision, and snapshots at one.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
-import type { PastChange } from '../../runtime/store/backlog.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { Change, ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { Change, PastChange, View, ViewEntry } from '../../runtime/index.ts';
 
 /** A replaced or deleted Secret value is not served after this long. */
 const CONFIDENTIAL_MS = 10_000;

@@ -4,8 +4,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, WatchOptions } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import { readCompactedAt, readMark } from '../../runtime/store/compaction-mark.ts';
-import { clusterId } from '../../runtime/store/retention.ts';
+import { clusterId, readCompactedAt, readMark } from '../../runtime/index.ts';
 
 const SCAN_MS = 30_000;
 

@@ -9,23 +9,31 @@ import { type ActorId, fromToken, idOfKey, keyOf, shardOf } from '../../../messa
 import { type ActorInspection, RECORDING_MS } from '../../../messaging/inspection.ts';
 import type { Message, Timer } from '../../../messaging/ports.ts';
 import { parseInspect } from '../../../messaging/subjects.ts';
+import type { Attributes } from '../../../schemas/access/attributes.ts';
 import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
-import { hasHost } from '../../runtime/sharding/shard-groups.ts';
-import { inNewestVersion } from '../../runtime/store/versions.ts';
-import { MessageLog, timerName } from '../../runtime/telemetry/message-log.ts';
-import { DEFAULT_LIMITS, type VerbHost } from '../definition/definition.ts';
-import { recordIn } from '../history/changes.ts';
-import type { HostOptions } from '../host-options.ts';
+import {
+  DEFAULT_LIMITS,
+  hasHost,
+  inNewestVersion,
+  MessageLog,
+  recordIn,
+  type View,
+} from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
 import { statechartOf } from './statechart.ts';
 
 type Owner = NonNullable<ActorInspection['owner']>;
 
 export interface InspectorHost extends VerbHost {
   readonly stopped: AbortSignal;
+  messageLog: MessageLog | undefined;
   owns(id: ActorId): boolean;
 }
+
+/** Decides which other actors the verb reveals to a limited user. */
+export type IsAllowed = (view: View, user: UserInfo, attributes: Attributes) => unknown;
 
 interface Activations {
   find(key: string): { readonly workload: Owner['activation'] } | undefined;
@@ -35,14 +43,12 @@ const OWNER_MS = 2_000;
 const ACTOR_KEY = /^[^./]+\.[^.]+\.[^.]+$/;
 
 export class Inspector {
-  /** Undefined while the host does not record. */
-  log: MessageLog | undefined;
   private readonly host: InspectorHost;
   private readonly activations: Activations;
-  private readonly isAllowed: HostOptions['isAllowed'];
+  private readonly isAllowed: IsAllowed | undefined;
   private expiry: Timer | undefined;
 
-  constructor(host: InspectorHost, activations: Activations, { isAllowed }: HostOptions) {
+  constructor(host: InspectorHost, activations: Activations, isAllowed: IsAllowed | undefined) {
     this.host = host;
     this.activations = activations;
     this.isAllowed = isAllowed;
@@ -109,10 +115,10 @@ export class Inspector {
 
   private receive(message: Message): void {
     const { world, registry, name, limits } = this.host;
-    this.log ??= new MessageLog(world.clock);
+    this.host.messageLog ??= new MessageLog(world.clock, timerName);
     this.expiry?.cancel();
     this.expiry = world.clock.after(RECORDING_MS, () => {
-      this.log = undefined;
+      this.host.messageLog = undefined;
     });
     const key = parseInspect(message.subject);
     const id = idOfKey(key);
@@ -127,8 +133,12 @@ export class Inspector {
       periodMs,
       mailboxLimit: mailbox,
       activation: this.activations.find(key)?.workload,
-      ...this.log.of(key),
+      ...this.host.messageLog.of(key),
     };
     message.respond(encode(owner));
   }
+}
+
+function timerName(deadline: string): string {
+  return deadline.replace(/^xstate\.after\./, '');
 }

@@ -9,13 +9,8 @@ import { subjectsOf } from '../../../messaging/subjects.ts';
 import { CHECKED_RELEASE, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { isOutdated, upgradeStep } from '../../machines/lifecycle/release.ts';
-import { messageOf } from '../../machines/record/stored-machine.ts';
-import { nodesOf } from '../../machines/xstate/charts.ts';
-import { unknownState } from '../../machines/xstate/declarations.ts';
-import { hasHost } from '../../runtime/sharding/shard-groups.ts';
-import { newestVersion, upgradeRecord, versionOf } from '../../runtime/store/versions.ts';
-import type { View } from '../../runtime/store/view.ts';
+import { isOutdated, messageOf, nodesOf, unknownState, upgradeStep } from '../../machines/index.ts';
+import { hasHost, newestVersion, upgradeRecord, type View, versionOf } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 
 /** The check yields to the event loop after this many records. */

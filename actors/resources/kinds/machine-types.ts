@@ -3,7 +3,7 @@
 import type { MachineContext, StateMachine } from 'xstate';
 import type { UntypedObject } from '../../../schemas/any.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
-import type { EventDetails } from '../definition/definition.ts';
+import { DELETE_SELF, type EventDetails, effect, type OutboxFailed } from '../../machines/index.ts';
 import type { DependentsOutdated } from '../reconcile/writes.ts';
 
 /** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
@@ -13,19 +13,6 @@ export interface RelatedChanged {
   readonly children: readonly UntypedObject[];
   // Untyped: as for `children`.
   readonly watched: readonly UntypedObject[];
-}
-
-/** A message of `sendTo` or `publish` was refused or is undeliverable. */
-export interface OutboxFailed {
-  readonly type: 'outbox.failed';
-  readonly code: ErrorCode;
-  readonly message: string;
-  /** For `sendTo`. `kind` is the name of the receiver's CustomResourceDefinition. */
-  readonly to?: { readonly kind: string; readonly namespace: string; readonly id: string };
-  readonly event?: { readonly type: string; readonly [field: string]: unknown };
-  /** For `publish`. */
-  readonly subject?: string;
-  readonly data?: unknown;
 }
 
 /** Events that the kernel sends to every machine. */
@@ -68,15 +55,6 @@ export function machineTypes<
 >(): MachineTypes<Context, Event> {
   return {} as MachineTypes<Context, Event>;
 }
-
-const DECLARED = (): void => {};
-
-/** Declares an effect among the `actions` of `setup()`. Its implementation in `effects` runs after the commit. */
-export function effect<Params = undefined>(): (args: unknown, params: Params) => void {
-  return DECLARED;
-}
-
-export const DELETE_SELF = 'troupe.deleteSelf';
 
 /** Effects that the kernel implements. */
 export const kernelEffects = {

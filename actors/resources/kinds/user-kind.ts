@@ -8,16 +8,18 @@ import { findKind, type Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { selectorOf } from '../../../schemas/selector.ts';
-import { lifecycleOf } from '../../machines/definition/lifecycle-options.ts';
-import { checkedSubscriptions } from '../../machines/definition/subscription.ts';
-import { releaseDigest } from '../../machines/lifecycle/release.ts';
-import { checkedReplies } from '../../machines/outbox/replies.ts';
-import { resultOf } from '../../machines/record/stored-machine.ts';
-import { copyStatus } from '../../machines/xstate/json.ts';
-import { prepareMachine } from '../../machines/xstate/user-machine.ts';
-import type { ActorDefinition, PerformEffect } from '../definition/definition.ts';
+import {
+  checkedSubscriptions,
+  copyStatus,
+  DELETE_SELF,
+  lifecycleOf,
+  type PerformEffect,
+  prepareMachine,
+  releaseDigest,
+  resultOf,
+} from '../../machines/index.ts';
+import type { ActorDefinition } from '../definition/definition.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
-import { DELETE_SELF } from './machine-types.ts';
 import { scalePathsOf, userAdmission, userSubresources } from './user-admission.ts';
 import { OPTIONS, type Options, type RelatedKind, type UserObject } from './user-options.ts';
 import { crdFor, eventDecoderFor, isCodec, schemaFor } from './user-schema.ts';
@@ -122,4 +124,13 @@ function wrapUserEffect(name: string, run: UserEffect, owns: readonly Kind[]): P
       throw error;
     }
   };
+}
+
+/** Checks the `replies` option of a kind. */
+function checkedReplies(replies: unknown, refuse: (text: string) => Error): ActorDefinition['replies'] {
+  if (replies === undefined) return undefined;
+  const isValid =
+    typeof replies === 'object' && Object.values(replies ?? [0]).every((one) => typeof one === 'function');
+  if (!isValid) throw refuse('replies must have a function for each event type');
+  return replies as ActorDefinition['replies'];
 }

@@ -13,8 +13,7 @@ import type {
 import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
-import type { LifecycleOptions } from '../../machines/definition/lifecycle-options.ts';
-import type { StreamSubscription } from '../../machines/definition/subscription.ts';
+import type { LifecycleOptions, StreamSubscription } from '../../machines/index.ts';
 import type { ActorDefinition, WriteSubresource } from '../definition/definition.ts';
 import type { KindRef, ObjectName } from '../definition/watch.ts';
 import type { ActionOf, KernelEvent } from './machine-types.ts';

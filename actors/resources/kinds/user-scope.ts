@@ -9,11 +9,10 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
-import { targetOf } from '../../machines/outbox/targets.ts';
-import { objectRevisionOf, presentRecord } from '../../runtime/store/record.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
-import type { EffectScope } from '../definition/definition.ts';
+import { type EffectScope, targetOf } from '../../machines/index.ts';
+import { objectRevisionOf, type ViewEntry } from '../../runtime/index.ts';
 import type { Observe } from '../definition/observation.ts';
+import { presentRecord } from '../definition/stored-objects.ts';
 import type { ReferenceWatch, SelectorWatch } from '../definition/watch.ts';
 import { createObject, deleteObject, type Write, writeObjects } from '../reconcile/writes.ts';
 

@@ -12,11 +12,10 @@
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { Router } from '../../runtime/sharding/router.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { Change, ViewEntry } from '../../runtime/store/view-entry.ts';
+import { RECONCILE } from '../../machines/index.ts';
+import type { Change, Router, View, ViewEntry } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
-import { RECONCILE, type Reconciled, type SharedRule } from '../definition/observation.ts';
+import type { Reconciled, SharedRule } from '../definition/observation.ts';
 import type { SourceHost } from '../definition/watch.ts';
 import type { Registry } from '../registry/registry.ts';
 import { ReconcileTraces } from './reconcile-traces.ts';

@@ -1,6 +1,6 @@
 // A read model in the memory of each host, for inputs that are not one stored object: heartbeats, the order of
 // unschedulable pods, the graph of owners. It names the actors that have to reconcile, and their `observe` reads it.
-import type { View } from '../../runtime/store/view.ts';
+import type { View } from '../../runtime/index.ts';
 import type { Notify, SourceHost, SourceWatch } from '../definition/watch.ts';
 
 export interface ReadModel<T> extends SourceWatch {

@@ -2,8 +2,7 @@
 // several changes coalesce, one is the parent and the others are links.
 import { idOfKey } from '../../../messaging/identity.ts';
 import { endWith, isTraceparent, type Tracer } from '../../../messaging/telemetry/tracer.ts';
-import type { View } from '../../runtime/store/view.ts';
-import { objectAttributes } from '../../runtime/telemetry/actor-spans.ts';
+import { objectAttributes, type View } from '../../runtime/index.ts';
 import { POSTPONE_MS } from './reconciler.ts';
 import type { Processed } from './work-queue.ts';
 

@@ -1,12 +1,16 @@
 // The actor's side of a reconcile message: runs the kind's `observe` and builds the message that the machine receives.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import { isVerb, type LoadedRecord } from '../../machines/decisions/decide.ts';
-import type { Effect } from '../../machines/xstate/step.ts';
-import type { ActorMessage, ActorReply } from '../../runtime/activation/mailbox.ts';
-import { stateOf } from '../../runtime/store/record.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { EntryOf, ViewEntry } from '../../runtime/store/view-entry.ts';
+import { type Effect, stateOf } from '../../machines/index.ts';
+import {
+  type ActorMessage,
+  type ActorReply,
+  type EntryOf,
+  type LoadedRecord,
+  type View,
+  type ViewEntry,
+  verbOf,
+} from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import type { ObserveScope, SharedRule } from '../definition/observation.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
@@ -66,8 +70,8 @@ export class Reconciler {
       const event =
         this.sharedRule?.verbFor(entry, this.view) ??
         this.actor.definition.observe?.(this.scope(loaded, entry, nowMs, reply));
-      if (event && isVerb(event)) return { ...idle, event, options: event.options };
-      return event && !isQuarantined ? { ...idle, event, isObserved: true } : idle;
+      if (event && verbOf(event)) return { ...idle, event, options: event.options };
+      return event && !isQuarantined ? { ...idle, event, origin: { type: 'observation' } } : idle;
     } catch (error) {
       if (isQuarantined) return idle;
       // A TroupeError would count as a rejected request, but this is a fault in the kind's code.

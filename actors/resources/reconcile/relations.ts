@@ -5,8 +5,7 @@ import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import { matches, type Selector } from '../../../schemas/selector.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
 import {
   type KindWatch,
   type ObjectName,

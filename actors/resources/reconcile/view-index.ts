@@ -1,8 +1,7 @@
 // Secondary indexes over a view, and cached summaries of its entries. Both are declared once in a module and hold
 // their data per view, from the first use on, so an index that no actor reads costs nothing.
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { View } from '../../runtime/store/view.ts';
-import type { EntryOf, ViewEntry } from '../../runtime/store/view-entry.ts';
+import type { EntryOf, View, ViewEntry } from '../../runtime/index.ts';
 
 /**
  * Caches `read` for each revision of an object, so that the record is decoded once. The parameter of `read` declares

@@ -4,8 +4,8 @@ import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
-import type { ViewEntry } from '../../runtime/store/view-entry.ts';
-import type { EffectScope } from '../definition/definition.ts';
+import type { EffectScope } from '../../machines/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 
 export const WRITE_OBJECTS = 'writeObjects';
 

@@ -3,13 +3,13 @@
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { admissionChain } from '../admission/chain.ts';
+import { admissionChain, type PipelineHost } from '../admission/chain.ts';
 import type { Admission, Operation } from '../definition/admission.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
 import { withCurrentHooks } from './convert-hooks.ts';
 
 export class Registry {
-  /** The kind whose objects are the namespaces. Without one, a namespace needs no object. */
+  /** The first kind whose objects are namespaces. Without one, a namespace needs no object. */
   namespaceKind: Kind | undefined;
   private readonly definitions = new Map<string, ActorDefinition>();
   private readonly chains = new Map<string, readonly Admission[]>();
@@ -50,7 +50,7 @@ export class Registry {
     if (other !== kind) {
       throw new TroupeError('CONFLICT', `the kinds ${other} and ${kind} both have the plural "${plural}"`);
     }
-    if (definition.kind.isNamespace) this.namespaceKind = definition.kind;
+    if (definition.kind.isNamespace) this.namespaceKind ??= definition.kind;
     this.definitions.set(plural, withCurrentHooks(definition));
     this.chains.clear();
     for (const listener of this.listeners) listener(plural);
@@ -67,3 +67,6 @@ export class Registry {
     return () => this.listeners.delete(listener);
   }
 }
+
+/** A host that admits and serves the kinds of its registry. */
+export type ResourceHost = VerbHost & PipelineHost & { readonly registry: Registry };

@@ -8,9 +8,7 @@ import { HEADER } from '../../../messaging/envelope.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import { DEADLINE, type DecideContext, type Decision } from '../../machines/decisions/decide.ts';
-import type { ActorMessage } from '../../runtime/activation/mailbox.ts';
-import type { ActorRecord } from '../../runtime/store/record.ts';
+import type { ActorMessage, ActorRecord, Decision } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import type { VerbOutcome } from './verbs.ts';
 
@@ -19,16 +17,21 @@ const CORRECTION = 'kernel.status';
 
 type Status = Readonly<Record<string, unknown>>;
 
+interface StatusContext {
+  readonly definition: ActorDefinition;
+  readonly nowMs: number;
+}
+
 interface Condition {
   readonly type?: unknown;
 }
 
 /** The decision for the deadline of a correction; undefined for any other message. */
 export function decideCorrection(
-  { event, id }: ActorMessage,
+  { origin, id }: ActorMessage,
   before: ActorRecord | undefined,
 ): Decision | undefined {
-  if (event.type !== DEADLINE || event.deadline !== CORRECTION || !before?.actor.correctedStatus)
+  if (origin.type !== 'timer' || origin.deadline !== CORRECTION || !before?.actor.correctedStatus)
     return undefined;
   const { correctedStatus: status, ...actor } = before.actor;
   const record = {
@@ -43,7 +46,7 @@ export function withClientStatus(
   decision: Decision,
   before: ActorRecord | undefined,
   outcome: VerbOutcome | undefined,
-  context: DecideContext,
+  context: StatusContext,
 ): Decision {
   const { record: computed } = decision;
   if (!computed || !before || !context.definition.status) return decision;
@@ -82,7 +85,7 @@ function afterWrite(
   before: ActorRecord,
   written: Status,
   { object, actor }: ActorRecord,
-  { definition, nowMs }: DecideContext,
+  { definition, nowMs }: StatusContext,
 ): ActorRecord {
   const clientStatus = clientPartOf(written, statusOf(object), before, definition);
   const corrected = merge(statusOf(object), clientStatus);

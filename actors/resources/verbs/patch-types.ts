@@ -6,7 +6,7 @@ import { applyPatch, PATCH_MEDIA_TYPES } from '../../../schemas/patch/apply-patc
 import { difference } from '../../../schemas/patch/difference.ts';
 import { markNulls } from '../../../schemas/patch/merge-patch.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
-import { withResourceVersion } from '../../runtime/store/record.ts';
+import { withResourceVersion } from '../definition/stored-objects.ts';
 import type { VerbContext } from './verb-context.ts';
 import type { VerbRequest } from './verb-request.ts';
 

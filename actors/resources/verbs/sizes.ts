@@ -1,13 +1,11 @@
 // Object size limits. They leave room in a NATS message for the actor's state and for headers, so that every accepted
 // object can be read, listed, changed and deleted.
-import { OWN_MAX_PAYLOAD_BYTES, payloadAdvice } from '../../../messaging/checks.ts';
+import { OWN_MAX_PAYLOAD_BYTES } from '../../../messaging/checks.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 
-const MAX_OBJECT_BYTES = 1_048_576;
-const RESERVE_BYTES = 8 * 1024;
+export const MAX_OBJECT_BYTES = 1_048_576;
 
 /** Errors: `TOO_LARGE` if the JSON exceeds the limit for this kind. */
 export function checkKindSize(kind: Kind, { plural, name }: ActorId, bytes: number): void {
@@ -15,25 +13,4 @@ export function checkKindSize(kind: Kind, { plural, name }: ActorId, bytes: numb
   if (bytes <= limit) return;
   const text = `${bytes} bytes exceed the object size limit of ${limit}`;
   throw new TroupeError('TOO_LARGE', `${plural} "${name}": ${text}`);
-}
-
-/** Errors: `TOO_LARGE`. A change that does not enlarge the object always passes. */
-export function checkObjectSize(
-  kind: Kind,
-  id: ActorId,
-  before: KubeObject | undefined,
-  after: KubeObject,
-  maxPayloadBytes: number,
-): void {
-  const bytes = bytesOf(after);
-  const room = maxPayloadBytes - RESERVE_BYTES;
-  if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
-  checkKindSize(kind, id, bytes);
-  if (bytes <= room) return;
-  const text = `${bytes} bytes exceed the NATS message limit of ${room}`;
-  throw new TroupeError('TOO_LARGE', `${id.plural} "${id.name}": ${text}${payloadAdvice(maxPayloadBytes)}`);
-}
-
-function bytesOf(object: KubeObject): number {
-  return Buffer.byteLength(JSON.stringify(object));
 }

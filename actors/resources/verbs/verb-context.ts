@@ -1,7 +1,7 @@
 // The inputs of a write verb besides its request.
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActorState } from '../../runtime/store/record.ts';
+import type { ActorState } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 
 export interface VerbContext {

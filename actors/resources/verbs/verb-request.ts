@@ -1,9 +1,6 @@
-// The write verbs of the API and their request type.
+// A write verb of the API. Admission turns it into `object.created`, `.changed` or `.deleted` for the machine.
 import type { PatchType } from '../../../schemas/patch/apply-patch.ts';
-
-/** Every actor accepts these verbs. The kernel turns them into `object.created`, `.changed` and `.deleted`. */
-export const VERBS = ['create', 'apply', 'replace', 'patch', 'delete'] as const;
-export type Verb = (typeof VERBS)[number];
+import type { Verb } from '../../runtime/index.ts';
 
 export interface VerbRequest {
   readonly verb: Verb;

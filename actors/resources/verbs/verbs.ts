@@ -12,6 +12,8 @@ import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { detailsOf, notFound, qualifiedName } from '../../../schemas/qualified-resource.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { isTooDeep, MAX_DEPTH, validateUpdate } from '../../../schemas/validate.ts';
+import type { ObjectWrite } from '../../machines/index.ts';
+import type { Verb } from '../../runtime/index.ts';
 import { subresourcesOf, type WriteSubresource } from '../definition/definition.ts';
 import { checkDeleteOptions, type DeleteOptions } from './delete-options.ts';
 import { applyDocument, asApplied, withLastApplied } from './merge.ts';
@@ -23,12 +25,9 @@ import { checkDeletePreconditions, checkRevision, checkUid } from './preconditio
 import { statusPartOf, withWrittenStatus } from './status-writes.ts';
 import type { AdmissionSteps } from './validation.ts';
 import type { VerbContext } from './verb-context.ts';
-import type { Verb, VerbRequest } from './verb-request.ts';
+import type { VerbRequest } from './verb-request.ts';
 
-export interface VerbOutcome {
-  readonly object: KubeObject;
-  /** The event for the machine; undefined if nothing changed. */
-  readonly event: 'object.created' | 'object.changed' | 'object.statusChanged' | 'object.deleted' | undefined;
+export interface VerbOutcome extends Omit<ObjectWrite, 'headers'> {
   readonly result: 'created' | 'configured' | 'unchanged';
   readonly warnings: readonly string[];
 }

@@ -1,92 +1,54 @@
 // The interface between an activation and its host: the store, shard ownership and lifecycle callbacks.
 
-import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Subjects } from '../../../messaging/subjects.ts';
-import type { Span } from '../../../messaging/telemetry/tracer.ts';
-import type { TroupeError } from '../../../schemas/errors.ts';
-import type { Kind } from '../../../schemas/kind.ts';
-import type { ActorOutbox } from '../../machines/definition/outbox-protocol.ts';
-import type { Effect, Steps } from '../../machines/xstate/step.ts';
-import type { AdmissionHost } from '../../resources/definition/admission.ts';
-import type { ActorDefinition, ActorLimits, EffectScope } from '../../resources/definition/definition.ts';
-import type { SharedRule } from '../../resources/definition/observation.ts';
-import type { Registry } from '../../resources/registry/registry.ts';
-import type { KernelLimits } from '../limits.ts';
-import type { Router } from '../sharding/router.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
+import type { ActorHandle, Behavior, Decider } from '../behavior.ts';
+import type { FactPublisher } from '../facts/facts.ts';
+import type { ActorLimits, RuntimeLimits } from '../limits.ts';
 import type { ActorRecord } from '../store/record.ts';
+import type { View } from '../store/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
-import type { ActorMessage } from './mailbox.ts';
 
 /** The state shared by all activations of one kind. */
 export interface ActorKind {
-  readonly definition: ActorDefinition;
-  readonly stepper: Steps;
+  readonly behavior: Behavior;
   readonly limits: ActorLimits;
   readonly counts: ActorCounts;
 }
 
-/** The part of an activation that its host uses. */
-export interface ActiveActor {
-  readonly id: ActorId;
-  readonly key: string;
-  readonly definition: ActorDefinition;
-  /** The span of the latest message. */
-  readonly span?: Span;
-  /** Only for a user's kind. */
-  readonly outbox?: ActorOutbox;
-  /** True once it is deactivated. */
-  readonly closed: boolean;
-  deliver(message: ActorMessage): void;
-  /** Counts an effect as running until the returned function is called. */
-  begin(): () => void;
-  /** For a user's kind: the signal of an entry effect, which is aborted when its state is left. */
-  readonly work?: { signalOf(effect: Effect): AbortSignal | undefined };
-}
-
-export interface ActivationHost extends AdmissionHost {
-  readonly registry: Registry;
-  readonly router: Router;
-  readonly subjects: Subjects;
-  readonly sharedRule: SharedRule | undefined;
-  readonly limits: KernelLimits;
-  readonly deadlines: Pick<Deadlines, 'backlog'>;
-  readonly inspector: { readonly log: MessageLog | undefined };
+export interface ActivationHost {
+  readonly world: World;
+  readonly limits: RuntimeLimits;
+  readonly view: View;
+  readonly bucket: Bucket;
+  readonly deadlines: Pick<Deadlines, 'backlog' | 'set'>;
+  readonly facts: FactPublisher;
+  /** Undefined while the host does not record messages. */
+  readonly messageLog: MessageLog | undefined;
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;
   readonly ownership: { acquiredAt(id: ActorId): number };
-  /** False if the shard's previous owner released it with no work in flight, so effects need not be requested again. */
+  /** False if the shard's previous owner handed it over with no work in flight, so no effect needs to be repeated. */
   mustResumeEffects(id: ActorId): boolean;
   /** Called when an activation has no queued messages and no effects in flight. */
-  onIdle(activation: ActiveActor): void;
+  onIdle(activation: { readonly id: ActorId }): void;
   /** The newest record version of a kind that every running host can read. */
   newestCommonVersion(plural: string): number;
   /** True if other hosts read what this one stores. */
   readonly hasPeers: boolean;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
-  /** Called after a commit or a load, so that the host can index the record's deadlines. */
-  committed(activation: ActiveActor, record: ActorRecord | undefined, revision: number): void;
-  /** Aborted when the host stops. */
-  readonly stopped: AbortSignal;
   nextId(): string;
-  /** Delivers the result of an effect. It fails with `UNAVAILABLE` if this host no longer owns the actor. */
-  deliverResult(id: ActorId, event: AnyEventObject, fields: Partial<ActorMessage>): void;
-  readonly effectRunner: {
-    /** Performs one effect; never throws. */
-    perform(
-      activation: ActiveActor,
-      effect: Effect,
-      record: ActorRecord,
-      revision: number,
-    ): Promise<void> | undefined;
-    scope(activation: ActiveActor, record: ActorRecord, revision: number): EffectScope;
-  };
-  /** Reports what supervision has given up on. */
-  readonly failures: {
-    deadLetter(id: ActorId, message: ActorMessage, error: TroupeError, kind: Kind): void;
-    quarantined(activation: ActiveActor, record: ActorRecord, message: ActorMessage, error: Error): void;
-  };
+}
+
+/** An activation, as its deduplicator and its handling of faults use it. */
+export interface ActiveActor extends ActorHandle {
+  readonly kind: ActorKind;
+  readonly decider: Decider;
+  /** Sends a write. Invalidates the cached record if the write fails, since it may then be stale. */
+  write<T>(send: () => Promise<T>): Promise<T>;
+  /** Caches what a commit has stored, and passes it on to the deadline index and the running work. */
+  stored(record: ActorRecord | undefined, revision: number): void;
 }

@@ -1,7 +1,7 @@
 // An activation is one actor in the memory of one host. It processes one message at a time, in five steps:
 //
 //   load     read the record from the stream's leader, unless it is in memory
-//   decide   compute the next state and its effects, without I/O (decide.ts, step.ts)
+//   decide   compute the next record and its effects, without I/O (the kind's Behavior)
 //   commit   write the record with a compare-and-set on its revision
 //   reply    answer the sender, so an acknowledged change is always stored
 //   perform  run the effects, only after the commit
@@ -11,81 +11,109 @@
 // cached record and loads it again. Because effects follow the commit, a decision that lost is never visible. If the
 // reply to a write is lost, commit.ts resolves its outcome before the next decision.
 //
-// The events that wait for a user's actor can share one commit (commit-group.ts).
+// A behavior can let waiting messages share one commit. They are decided one after another, each on the record of the
+// one before. No member of such a group is answered, and no effect starts, before the write is stored.
 //
-// A request can arrive more than once. Its commit records it in the outcome table (store/outcomes.ts), and a duplicate
-// gets the first reply again. Once a request has been retried, even a rejection is committed, so that the other copy
-// cannot be applied afterwards.
+// A request can arrive more than once. Its commit records it in the outcome table (ledger/), and a duplicate gets the
+// first reply again. Once a request has been retried, even a rejection is committed, so that the other copy cannot be
+// applied afterwards.
 //
 // The host that committed a record may have crashed before its effects, so loading an unsettled one repeats them.
 // Each carries the record's revision as a fence, so receivers can reject late messages from a former owner.
 //
-// An exception from the machine is a fault: the state is kept, and failed-steps.ts decides what follows.
+// An exception from the behavior is a fault: the record is kept, and failed-steps.ts decides what follows.
 
-import { asTroupeError } from '../../../messaging/envelope.ts';
+import { asTroupeError, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { asFinal, isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { DEADLINE, type Decision, factEffect, type LoadedRecord } from '../../machines/decisions/decide.ts';
-import { eventsDueBefore } from '../../machines/decisions/decide-durable.ts';
-import { MachineWork } from '../../machines/invocations/machine-work.ts';
-import { isOutdated, UPGRADE } from '../../machines/lifecycle/release.ts';
-import { Outbox } from '../../machines/outbox/outbox.ts';
-import { decideOnCached } from '../../resources/as-resource.ts';
-import { type ActorDefinition, redactError } from '../../resources/definition/definition.ts';
-import { RECONCILE } from '../../resources/definition/observation.ts';
-import { Reconciler } from '../../resources/reconcile/reconciler.ts';
+import type { Behavior, Decider, Decision } from '../behavior.ts';
+import { ANNOUNCE } from '../facts/facts.ts';
 import { withFacts } from '../facts/stored-facts.ts';
-import { actorMovedError, commitFailedError, LostCommit } from '../messages/retry-errors.ts';
-import { type ActorRecord, stateOf } from '../store/record.ts';
-import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spans.ts';
-import type { ActivationHost, ActorKind } from './activation-host.ts';
+import type { CurrentRequest, GroupedRequest } from '../ledger/outcomes.ts';
+import {
+  type ActorEvent,
+  type ActorMessage,
+  type ActorReply,
+  actorMovedError,
+  commitFailedError,
+  hostMessage,
+  isAwaited,
+  UPGRADE,
+} from '../message.ts';
+import type { ActorRecord, CommittedFact, LoadedRecord } from '../store/record.ts';
+import { commitAttributes, messageSpan } from '../telemetry/actor-spans.ts';
+import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.ts';
 import { CachedRecord } from './cached-record.ts';
-import { type CommitGroup, type Decided, failGroup, gatherGroup, groupOfOne } from './commit-group.ts';
-import { FailedSteps } from './failed-steps.ts';
+import { FailedSteps, redactError } from './failed-steps.ts';
 import { Fences } from './fences.ts';
-import { type ActorMessage, Mailbox } from './mailbox.ts';
-import { replyOf } from './reply.ts';
-import { awaitsOutcome, RequestDeduplicator } from './request-deduplicator.ts';
+import { Mailbox } from './mailbox.ts';
+import { storedRefusal } from './repeated-requests.ts';
+import { RequestDeduplicator } from './request-deduplicator.ts';
 
-export class Activation {
+/** A group is decided without a pause, so this also limits how long it keeps other actors waiting. */
+const MAX_MEMBERS = 128;
+/** The outcomes of a group's members are stored with it, so that a retry gets its own reply. */
+const MAX_OUTCOME_BYTES = 32 * 1024;
+
+interface Decided {
+  readonly message: ActorMessage;
+  readonly span: Span | undefined;
+  readonly decision: Decision;
+}
+
+type Member = Decided | (Omit<Decided, 'decision'> & { readonly refusal: TroupeError });
+
+interface CommitGroup {
+  /** In the order of their decisions. */
+  readonly members: readonly Member[];
+  /** The last member that changed the record. Its record is the one to store. */
+  readonly last: Decided;
+  /** The outcomes of all members. */
+  readonly request: CurrentRequest | undefined;
+}
+
+/** Another writer won the compare-and-set. It never leaves the activation, which loads the record and decides again. */
+class LostCommit extends Error {}
+
+export class Activation implements ActiveActor {
   readonly id: ActorId;
   readonly key: string;
-  readonly definition: ActorDefinition;
+  readonly kind: ActorKind;
+  readonly decider: Decider;
   /** Monotonic time of the last message. */
   usedAt: number;
   span: Span | undefined;
-  /** The invocations of a user's machine. */
-  readonly work: MachineWork | undefined;
   closed = false;
-  readonly outbox: Outbox | undefined;
   /** The number of effects in flight. */
   private pendingEffects = 0;
-  private readonly kind: ActorKind;
+  private readonly behavior: Behavior;
   private readonly host: ActivationHost;
   private readonly mailbox: Mailbox;
   private readonly failedSteps: FailedSteps;
-  private readonly fences = new Fences();
   private readonly cache: CachedRecord;
   private readonly requests: RequestDeduplicator;
-  private reconciler: Reconciler | undefined;
+  private fences: Fences | undefined;
   private isProcessing = false;
   private wasLoaded = false;
 
   constructor(id: ActorId, kind: ActorKind, host: ActivationHost) {
     this.id = id;
     this.key = keyOf(id);
-    this.definition = kind.definition;
     this.kind = kind;
+    this.behavior = kind.behavior;
     this.host = host;
-    this.cache = new CachedRecord(id, this.key, kind.definition, host);
+    this.cache = new CachedRecord(id, this.key, kind.behavior.codec ?? {}, host);
     this.requests = new RequestDeduplicator(this, this.cache, host);
-    this.work = kind.definition.stepper && new MachineWork(this, host);
-    this.outbox = kind.definition.isHosted ? new Outbox(this, host, kind.counts) : undefined;
     this.mailbox = new Mailbox(kind.limits.mailbox);
-    this.failedSteps = new FailedSteps(this, kind, this.cache, host);
+    this.failedSteps = new FailedSteps(this, this.cache, host);
+    this.decider = kind.behavior.attach(this);
     this.usedAt = host.world.clock.monotonic();
+  }
+
+  get current(): LoadedRecord | undefined {
+    return this.cache.current;
   }
 
   /** True if no message is queued or being processed and no effect is in flight. */
@@ -95,14 +123,13 @@ export class Activation {
 
   /** True if the cached record is in a settled state, or if no record is cached. */
   get settled(): boolean {
-    return !this.work?.isRunning && (this.cache.current?.record.actor.settled ?? true);
+    return !this.decider.work?.isRunning && (this.current?.record.actor.settled ?? true);
   }
 
   get workload(): { mailbox: number; effects: number; failures: number } {
     return { mailbox: this.mailbox.depth, effects: this.pendingEffects, failures: this.failedSteps.recent };
   }
 
-  /** Counts an effect as in flight until the returned function is called. */
   begin(): () => void {
     this.pendingEffects += 1;
     return () => {
@@ -111,14 +138,28 @@ export class Activation {
     };
   }
 
+  versioned(record: ActorRecord): ActorRecord {
+    return this.cache.versioned(record);
+  }
+
   deliver(message: ActorMessage): void {
     if (this.closed) {
       message.answer({ ok: false, error: actorMovedError(this.key) });
       return;
     }
     this.usedAt = this.host.world.clock.monotonic();
-    const logged = this.host.inspector.log?.received(this.key, message, this.cache);
+    const logged = this.host.messageLog?.received(this.key, message, this);
     if (this.mailbox.push(logged ?? message) && !this.isProcessing) void this.drainMailbox();
+  }
+
+  deadLetter(
+    to: ActorId,
+    { event, id, from }: Pick<ActorMessage, 'event' | 'id' | 'from'>,
+    error: TroupeError,
+  ): void {
+    this.kind.counts.deadLetters += 1;
+    const shown = this.behavior.isConfidential ? { type: event.type } : event;
+    this.host.facts.deadLetter(to, { event: shown, id, from, reason: statusOf(error) });
   }
 
   /** Reports a revision of this record from the view. A higher one than the cached one means another host wrote it. */
@@ -131,7 +172,7 @@ export class Activation {
   close(): void {
     this.closed = true;
     this.failedSteps.close();
-    this.work?.close();
+    this.decider.work?.close();
     for (const message of this.mailbox.takeAll())
       message.answer({ ok: false, error: actorMovedError(this.key) });
   }
@@ -147,7 +188,7 @@ export class Activation {
         span?.fail(error);
         if (!(error instanceof TroupeError)) {
           this.cache.invalidate();
-          const fault = redactError(this.definition, error);
+          const fault = redactError(this.behavior, error);
           const fields = { key: this.key, event: message.event.type, message: String(fault) };
           this.host.world.trace.log('error', 'message failed', fields);
         }
@@ -161,19 +202,24 @@ export class Activation {
     if (this.idle) this.host.onIdle(this);
   }
 
-  startSpan(message: ActorMessage): Span | undefined {
-    this.span = messageSpan(this.host.world, this.id, message);
+  private startSpan(message: ActorMessage): Span | undefined {
+    const { tracer } = this.host.world;
+    this.span = tracer && messageSpan(tracer, this.id, message);
     return this.span;
   }
 
   private async process(message: ActorMessage): Promise<void> {
+    const { cache, behavior } = this;
     // Not retry(): a message is decided again after a lost compare-and-set, and also without an error or a limit.
     for (let attempt = 1; ; attempt += 1) {
-      this.checkProcessable(message);
-      const isPresumed = !this.cache.isLoaded && attempt === 1 && this.cache.presumeAbsent(message);
-      if (!this.cache.isLoaded) await this.load(attempt === 1);
+      this.checkOwnership();
+      if (this.isExpired(message))
+        throw new TroupeError('TIMEOUT', `the request to "${this.key}" expired before it was processed`);
+      const isPresumed =
+        !cache.isLoaded && attempt === 1 && behavior.mayPresumeAbsent?.(message) && cache.presumeAbsent();
+      if (!cache.isLoaded) await this.load(attempt === 1);
       try {
-        if (this.definition.isHosted && !(await this.attemptDueEvents(message))) continue;
+        if (behavior.dueBefore && !(await this.attemptDueEvents(message))) continue;
         if (await this.attempt(message, attempt === 1)) return;
       } catch (error) {
         if (!(error instanceof LostCommit)) throw error;
@@ -181,16 +227,46 @@ export class Activation {
         if (attempt >= this.host.limits.commitAttempts) throw commitFailedError(this.key, error.cause);
       } finally {
         // Only a commit confirms that the key was absent.
-        if (isPresumed && !this.cache.current) this.cache.invalidate();
+        if (isPresumed && !cache.current) cache.invalidate();
       }
     }
   }
 
-  /** Commits the kernel's events that are due before a message. Returns false if the record must be loaded again. */
+  private checkOwnership(): void {
+    if (this.closed || !this.host.owns(this.id)) throw actorMovedError(this.key);
+  }
+
+  private isExpired({ untilMs }: ActorMessage): boolean {
+    return untilMs !== undefined && untilMs < this.host.world.clock.monotonic();
+  }
+
+  /** Reads the record and resumes the effects of an unsettled one, since its previous host may have crashed. */
+  private async load(resume: boolean): Promise<void> {
+    const known = this.cache.revision;
+    const revision = await this.cache.load();
+    const { current } = this;
+    this.observe(current?.record, revision);
+    // No handover has run the effects of a quarantined actor. Those of an outdated one wait for its upgrade.
+    this.wasLoaded ||= current?.record.actor.quarantine !== undefined;
+    if (current && this.behavior.release?.isOutdated(current.record)) return;
+    const wereAborted = this.decider.work?.loaded(current, revision !== known);
+    if (!current) return;
+    const isHandedOver = !this.wasLoaded && !this.host.mustResumeEffects(this.id);
+    this.wasLoaded = true;
+    const { settled, quarantine } = current.record.actor;
+    if (((resume && !isHandedOver) || wereAborted) && !settled && !quarantine)
+      this.perform(this.behavior.effectsToResume?.(current.record) ?? [], current, true);
+  }
+
+  private dueBefore(message: ActorMessage): Iterable<ActorEvent> {
+    return this.behavior.dueBefore?.(message, this, this.host.world.clock) ?? [];
+  }
+
+  /** Commits the events that are due before a message. Returns false if the record must be loaded again. */
   private async attemptDueEvents(message: ActorMessage): Promise<boolean> {
-    for (const event of eventsDueBefore(message, this.cache, this.definition, this.host.world.clock)) {
+    for (const event of this.dueBefore(message)) {
       try {
-        if (!(await this.attempt({ event, id: this.host.nextId(), answer: () => {} }))) return false;
+        if (!(await this.attempt(hostMessage(this.host.nextId(), event)))) return false;
         if (event.type === UPGRADE) await this.load(true);
       } catch (error) {
         if (!hasCode(error, 'STEP_FAILED')) throw error;
@@ -201,7 +277,7 @@ export class Activation {
 
   /** Answers the message from the loaded record. Returns false if its step failed and is to be retried. */
   private async attempt(received: ActorMessage, mayGroup = false): Promise<boolean> {
-    const { cache, requests } = this;
+    const { decider, requests } = this;
     const earlier = requests.earlierReply(received);
     if (earlier) {
       received.answer(await earlier);
@@ -211,81 +287,68 @@ export class Activation {
     let message = received;
     let decision: Decision;
     try {
-      this.fences.check(message, cache.current?.record);
-      if (message.event.type === RECONCILE) {
-        this.reconciler ??= new Reconciler(this, this.host);
-        message = this.reconciler.observe(message, cache.current, this.host.world.clock.now());
-      }
-      const decided = decideOnCached(this, this.kind, cache, this.host, message);
+      this.checkFence(message);
+      message = decider.prepare?.(message) ?? message;
+      const decided = decider.decide(message);
       decision = decided instanceof Promise ? await decided : decided;
     } catch (thrown) {
       const error = thrown instanceof TroupeError ? thrown : await this.failedSteps.handle(message, thrown);
       if (!error) return false;
-      throw isRefusal(error) && awaitsOutcome(message)
+      throw isRefusal(error) && isAwaited(message.origin)
         ? await this.write(() => requests.recordRefusal(message, error))
         : error;
     }
     if (decision.record) await this.commit({ message, decision, span: this.span }, mayGroup);
     else {
-      if (awaitsOutcome(message)) await this.write(() => requests.recordUnchanged(message, decision));
+      if (isAwaited(message.origin)) await this.write(() => requests.recordUnchanged(message, decision));
       this.answerUnchanged(message, decision);
     }
     return true;
   }
 
-  /** Throws if this host no longer owns the actor or the message has expired. */
-  private checkProcessable(message: ActorMessage): void {
-    if (this.closed || !this.host.owns(this.id)) throw actorMovedError(this.key);
-    if (message.untilMs !== undefined && message.untilMs < this.host.world.clock.monotonic()) {
-      throw new TroupeError('TIMEOUT', `the request to "${this.key}" expired before it was processed`);
-    }
-  }
-
-  /** Reads the record and resumes the effects of an unsettled one, since its previous host may have crashed. */
-  private async load(resume: boolean): Promise<void> {
-    const known = this.cache.revision;
-    const revision = await this.cache.load();
-    const record = this.cache.current?.record;
-    this.host.committed(this, record, revision);
-    // No handover has run the effects of a quarantined actor. Those of an outdated one wait for its upgrade.
-    this.wasLoaded ||= record?.actor.quarantine !== undefined;
-    if (record && isOutdated(record, this.definition)) return;
-    const wereAborted = this.work?.loaded(this.cache.current, revision !== known);
-    if (!record) return;
-    const isHandedOver = !this.wasLoaded && !this.host.mustResumeEffects(this.id);
-    this.wasLoaded = true;
-    if ((resume && !isHandedOver) || wereAborted) this.resumeEffects(record, revision);
+  private checkFence({ from, fence }: ActorMessage): void {
+    if (from === undefined || fence === undefined) return;
+    this.fences ??= new Fences();
+    this.fences.check(from, fence, this.current?.record);
   }
 
   private async commit(first: Decided, mayGroup: boolean): Promise<void> {
-    const { kind, cache, host, requests, mailbox, fences } = this;
-    const group = mayGroup
-      ? gatherGroup(first, { actor: this, kind, host, mailbox, cache, requests, fences })
-      : groupOfOne(first, requests);
+    const { cache, requests } = this;
+    const group =
+      mayGroup && this.startsGroup(first)
+        ? cache.speculate(() => this.gatherGroup(first))
+        : { members: [first], last: first, request: requests.entryFor(first.message, first.decision) };
     const { message, decision, span } = group.last;
-    const record = decision.record!;
     this.span = span;
     let revision: number;
     try {
       revision = await this.write(() =>
         decision.remove
-          ? cache.remove(message.id, record.actor.user, group.request)
-          : cache.store(withTrace(withFacts(record, decision, host.view), span), group.request),
+          ? cache.remove(message.id, decision.record!.actor.user, group.request)
+          : cache.store(this.recordToStore(decision, span), group.request),
       );
     } catch (error) {
       this.span = first.span;
       for (const listener of decision.afterCommit ?? [])
         listener(hasCode(error, 'TIMEOUT') ? 'unsure' : undefined);
-      throw failGroup(group, mailbox, error);
+      throw this.failGroup(group, error);
     }
     this.applyCommitted(group, revision);
   }
 
-  /** Sends a write. Invalidates the cached record if the write fails, since it may then be stale. */
+  /** Adds the commit's facts, and its traceparent, with which any host can continue the trace. */
+  private recordToStore(decision: Decision, span: Span | undefined): ActorRecord {
+    const mayHaveFacts = decision.fact !== undefined || decision.effects.length > 0;
+    const record = mayHaveFacts ? withFacts(decision.record!, decision, this.host.view) : decision.record!;
+    const traceparent = span?.traceparent;
+    if (record.actor.traceparent === traceparent) return record;
+    return { object: record.object, actor: Object.assign({}, record.actor, { traceparent }) };
+  }
+
   async write<T>(send: () => Promise<T>): Promise<T> {
     try {
       // Loading and admission take time: this host may have been paused meanwhile.
-      if (this.closed || !this.host.owns(this.id)) throw actorMovedError(this.key);
+      this.checkOwnership();
       return await send();
     } catch (error) {
       this.cache.invalidate();
@@ -293,58 +356,141 @@ export class Activation {
     }
   }
 
+  private startsGroup({ message, decision }: Decided): boolean {
+    const { groupCommit } = this.behavior;
+    if (!groupCommit || (this.mailbox.depth === 0 && !this.requests.hasParked)) return false;
+    return groupCommit.accepts(message) && !groupCommit.endsWith(decision);
+  }
+
+  /** Returns the group that starts with `first`, which changes the record. Takes the other members from the mailbox. */
+  private gatherGroup(first: Decided): CommitGroup {
+    const { mailbox, cache, requests } = this;
+    const members: Member[] = [];
+    const outcomes: GroupedRequest[] = [];
+    let last = first;
+    let bytes = 0;
+    for (let member: Member | undefined = first; member; member = this.decideNext()) {
+      const change = 'decision' in member && member.decision.record ? member : undefined;
+      const result = 'decision' in member ? member.decision : { refusal: storedRefusal(member.refusal) };
+      const outcome = requests.groupedEntry(member.message, result);
+      const isLast = 'decision' in member && this.behavior.groupCommit!.endsWith(member.decision);
+      if (!isLast) bytes += JSON.stringify(outcome).length;
+      const isFull = bytes > MAX_OUTCOME_BYTES || members.length + 1 >= MAX_MEMBERS;
+      if (!change && (isLast || isFull)) break;
+      if (member !== first) mailbox.shift();
+      members.push(member);
+      outcomes.push(outcome);
+      last = change ?? last;
+      if (isLast || isFull) break;
+      cache.stage(change?.decision.record, outcome);
+      requests.resumeParked();
+    }
+    const others = outcomes.filter((_, index) => members[index] !== last);
+    const request = requests.entryFor(last.message, last.decision);
+    return { members, last, request: others.length > 0 ? { ...request, others } : request };
+  }
+
+  /** Decides on the next message, and leaves it in the mailbox. Undefined if it needs a turn of its own. */
+  private decideNext(): Member | undefined {
+    const { mailbox, requests } = this;
+    for (let message = mailbox.peek(); message; message = mailbox.peek()) {
+      if (this.isExpired(message) || !this.behavior.groupCommit!.accepts(message) || !requests.isNew(message))
+        return undefined;
+      if (requests.park(message)) {
+        mailbox.shift();
+        continue;
+      }
+      for (const _ of this.dueBefore(message)) return undefined;
+      const span = this.startSpan(message);
+      try {
+        this.checkFence(message);
+        return { message, span, decision: this.decider.decide(message) as Decision };
+      } catch (error) {
+        // A decision has no side effects, so any other error recurs in the message's own turn, which handles it.
+        return error instanceof TroupeError && isRefusal(error)
+          ? { message, span, refusal: error }
+          : undefined;
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Handles a failed write, and returns the error for the first member. If the write was lost or too large, all members
+   * are decided again. Otherwise they share its error, since it may have been stored.
+   */
+  private failGroup({ members }: CommitGroup, error: unknown): unknown {
+    const others = members.slice(1);
+    if (others.length > 0 && (error instanceof LostCommit || hasCode(error, 'TOO_LARGE'))) {
+      this.mailbox.putBack(others.map(({ message }) => message));
+      return error instanceof LostCommit ? error : new LostCommit('the group is too large', { cause: error });
+    }
+    for (const { message, span } of others) {
+      span?.fail(error);
+      span?.end();
+      message.answer({ ok: false, error: asTroupeError(error) });
+    }
+    return error;
+  }
+
   private applyCommitted({ members, last: { decision } }: CommitGroup, revision: number): void {
-    this.cache.set(decision.remove ? undefined : decision.record, revision);
-    if (decision.remove) this.fences.clear();
+    if (decision.remove) this.fences = undefined;
     this.kind.counts.commits += 1;
     this.kind.counts.messages += members.length - 1;
-    this.host.committed(this, this.cache.current?.record, revision);
+    this.stored(decision.remove ? undefined : decision.record, revision);
     if (decision.afterCommit) for (const listener of decision.afterCommit) listener(revision);
     for (const member of members) {
-      member.span?.set(commitAttributes(this.cache.current?.record, revision));
+      member.span?.set(commitAttributes(this.current?.record, revision));
       if ('refusal' in member) member.message.answer({ ok: false, error: asFinal(member.refusal) });
       else this.answerCommitted(member, revision);
       if (member !== members[0]) member.span?.end();
     }
   }
 
-  /** The waiting sender gets its reply first. The effects start before the next message is processed. */
-  private answerCommitted({ message, decision }: Decided, revision: number): void {
-    const { record } = decision;
-    message.answer(replyOf(decision, this.cache.current, revision));
-    if (!record) return;
-    const effects = decision.fact ? [factEffect(decision.fact), ...decision.effects] : decision.effects;
-    if (effects.length === 0 && !this.work) return;
-    const perform = () => this.perform(effects, { record, revision }, true);
-    queueMicrotask(this.work?.afterCommit({ record, revision }, decision.remove, perform) ?? perform);
+  stored(record: ActorRecord | undefined, revision: number): void {
+    this.cache.set(record, revision);
+    this.observe(record, revision);
   }
 
-  private perform(
-    effects: Decision['effects'],
-    { record, revision }: LoadedRecord,
-    isCommitted: boolean,
-  ): void {
-    for (const effect of effects) {
-      if (this.work?.perform(effect)) continue;
-      const work = this.host.effectRunner.perform(this, effect, record, revision);
-      this.reconciler?.track(effect, work, isCommitted);
-    }
+  private observe(record: ActorRecord | undefined, revision: number): void {
+    this.host.deadlines.set(this.key, record, revision, this.behavior);
+    this.decider.work?.observe(record, revision);
+  }
+
+  /** The waiting sender gets its reply first. The effects start before the next message is processed. */
+  private answerCommitted({ message, decision }: Decided, revision: number): void {
+    const { record, fact, remove } = decision;
+    const { work } = this.decider;
+    message.answer(this.replyOf(decision, revision));
+    if (!record) return;
+    const effects = fact ? [{ type: ANNOUNCE, params: { fact } }, ...decision.effects] : decision.effects;
+    const perform = () => this.perform(effects, { record, revision }, true);
+    if (work) queueMicrotask(() => work.committed({ record, revision }, remove, perform));
+    else if (effects.length > 0) queueMicrotask(perform);
   }
 
   private answerUnchanged(message: ActorMessage, decision: Decision): void {
-    const { current: now } = this.cache;
+    const { current } = this;
     // The deadline is not due or no longer exists, so correct the deadline index.
-    if (now && message.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
-    if (now) this.perform(decision.effects, now, false);
-    message.answer(replyOf(decision, now));
+    if (current && message.origin.type === 'timer') this.observe(current.record, current.revision);
+    if (current) this.perform(decision.effects, current, false);
+    message.answer(this.replyOf(decision, current?.revision ?? 0));
   }
 
-  private resumeEffects(record: ActorRecord, revision: number): void {
-    if (record.actor.settled || record.actor.quarantine) return;
-    this.perform(
-      this.kind.stepper.resume(stateOf(record, this.definition)).effects,
-      { record, revision },
-      true,
-    );
+  /** `revision` is that of the record or, since a deletion leaves no record, of the commit. */
+  private replyOf({ object, value, headers }: Decision, revision: number): ActorReply {
+    const version = this.current?.record.actor.objectRevision ?? revision;
+    const shown = object && version > 0 ? this.behavior.present?.(object, version) : undefined;
+    return { ok: true, value: shown ?? object ?? value, headers };
+  }
+
+  private perform(effects: Decision['effects'], stored: LoadedRecord, isCommitted: boolean): void {
+    for (const effect of effects) {
+      if (effect.type === ANNOUNCE) {
+        const fact = effect.params as CommittedFact;
+        this.host.messageLog?.add('fact', this.key, '', fact.fact);
+        this.host.facts.announce(this.id, this.behavior.name, fact, stored);
+      } else this.decider.perform?.(effect, stored, isCommitted);
+    }
   }
 }

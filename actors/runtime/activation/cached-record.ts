@@ -5,8 +5,6 @@ import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { LoadedRecord } from '../../machines/decisions/decide.ts';
-import { type ActorDefinition, admissionOf } from '../../resources/definition/definition.ts';
 import {
   type CurrentRequest,
   fromRequestIds,
@@ -24,12 +22,13 @@ import {
   decodeTombstone,
   encodeRecord,
   encodeTombstone,
+  type LoadedRecord,
   objectRevisionOf,
+  type RecordCodec,
 } from '../store/record.ts';
 import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../store/versions.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { commit } from './commit.ts';
-import type { ActorMessage } from './mailbox.ts';
 
 /** The pause before a stale read is repeated. It doubles each time. */
 const STALE_READ_MS = 25;
@@ -43,10 +42,10 @@ const STAGED = Number.MAX_SAFE_INTEGER;
 export class CachedRecord {
   private readonly id: ActorId;
   private readonly key: string;
-  private readonly definition: ActorDefinition;
+  private readonly codec: RecordCodec;
   private readonly host: ActivationHost;
   private cached: LoadedRecord | undefined;
-  /** The cached object of a user's kind, as JSON, because its machine may change the context in place. */
+  /** The cached object as JSON, if the kind's code may modify it in place. */
   private objectJson: string | undefined;
   private loaded = false;
   /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
@@ -58,10 +57,10 @@ export class CachedRecord {
   /** The outcomes of recent requests to this key, kept even while it has no object. */
   outcomes: Outcomes | undefined;
 
-  constructor(id: ActorId, key: string, definition: ActorDefinition, host: ActivationHost) {
+  constructor(id: ActorId, key: string, codec: RecordCodec, host: ActivationHost) {
     this.id = id;
     this.key = key;
-    this.definition = definition;
+    this.codec = codec;
     this.host = host;
   }
 
@@ -89,7 +88,7 @@ export class CachedRecord {
   private async read(): Promise<void> {
     const entry = await this.host.bucket.get(this.key);
     const stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
-    const record = stored && upgradeRecord(stored, this.definition, this.key);
+    const record = stored && upgradeRecord(stored, this.codec, this.key);
     this.storedVersion = stored ? versionOf(stored) : 1;
     this.set(record, entry?.revision ?? 0);
     this.outcomes = entry ? outcomesIn(entry, stored) : this.compactedOutcomes();
@@ -110,14 +109,9 @@ export class CachedRecord {
     return forgotten > 0 ? { forgotten } : undefined;
   }
 
-  /**
-   * Skips the read when creating a key that this host has not seen: the compare-and-set fails if the key exists. A kind
-   * that allocates addresses reads first, since a needless allocation would have to be released.
-   */
-  presumeAbsent({ event, options }: ActorMessage): boolean {
-    const isCreation = event.type === 'object.create' && !options?.dryRun;
-    if (!isCreation || this.host.hasSeen(this.key)) return false;
-    if (admissionOf(this.definition).some(({ kinds, reserve }) => reserve && !kinds)) return false;
+  /** Skips the read if this host has not seen the key. The compare-and-set fails if the key exists. */
+  presumeAbsent(): boolean {
+    if (this.host.hasSeen(this.key)) return false;
     this.loaded = true;
     this.set(undefined, 0);
     this.outcomes = this.compactedOutcomes();
@@ -132,8 +126,8 @@ export class CachedRecord {
   }
 
   /**
-   * Returns the record to store next. An unchanged object keeps its resourceVersion, unless it belongs to a user's
-   * actor whose state has changed, which watches can select by.
+   * Returns the record to store next. An unchanged object keeps its revision, unless it belongs to a user's actor
+   * whose state has changed, which watches can select by.
    */
   versioned(record: ActorRecord): ActorRecord {
     const { object, actor } = record;
@@ -152,10 +146,10 @@ export class CachedRecord {
 
   /** Stores the record in the newest version that every running host can read. Errors: those of {@link commit}. */
   async store(record: ActorRecord, current?: CurrentRequest): Promise<number> {
-    const { host, key, definition } = this;
+    const { host, key, codec } = this;
     const readable = host.newestCommonVersion(this.id.plural);
-    const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(definition));
-    const { object, actor } = downgradeRecord(record, definition, version);
+    const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(codec));
+    const { object, actor } = downgradeRecord(record, codec, version);
     const recordWith = (outcomes: Outcomes | undefined): ActorRecord => ({
       object,
       actor: Object.assign({}, actor, { outcomes, requests: undefined }),
@@ -167,10 +161,9 @@ export class CachedRecord {
       stored = recordWith(this.outcomesWith(current, smallestOutcomes));
       value = encodeRecord(stored);
     }
-    const outline = host.hasPeers && version === newestVersion(definition) && definition.outline?.(stored);
+    const outline = host.hasPeers && version === newestVersion(codec) && codec.outline?.(stored);
     if (outline) value = withOutline(value, outline, maxBytes);
-    // A user's machine might modify its context later.
-    if (!definition.isHosted) host.view.expect(key, value, stored);
+    if (!codec.isModifiedInPlace) host.view.expect(key, value, stored);
     const revision = await this.write(value, (expected) => {
       const write = host.bucket.update(key, value, expected);
       host.deadlines.backlog.track(write);
@@ -235,7 +228,7 @@ export class CachedRecord {
   /** Caches the record that was stored; undefined if it was deleted. */
   set(record: ActorRecord | undefined, revision: number): void {
     this.cached = record && { record, revision };
-    if (this.definition.isHosted) this.objectJson = JSON.stringify(record?.object);
+    if (this.codec.isModifiedInPlace) this.objectJson = JSON.stringify(record?.object);
     this.revision = revision;
   }
 

@@ -2,13 +2,12 @@
 // and idle. A deactivated actor costs only its stored record.
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
-import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
+import { type ActorId, isCustomPlural, keyOf, shardOf } from '../../../messaging/identity.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
-import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { Stepper } from '../../machines/xstate/step.ts';
-import { type ActorDefinition, DEFAULT_LIMITS } from '../../resources/definition/definition.ts';
-import type { Registry } from '../../resources/registry/registry.ts';
+import type { Behavior } from '../behavior.ts';
+import { DEFAULT_LIMITS } from '../limits.ts';
+import { newestVersion, type ReadableVersions } from '../store/versions.ts';
 import { ActorCounts } from '../telemetry/actor-counts.ts';
 import { Activation } from './activation.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
@@ -23,35 +22,35 @@ export class Catalog {
   private readonly clock: Clock;
   private readonly kinds = new Map<string, ActorKind>();
   private readonly activations = new Map<string, Activation>();
-  /** The activations by shard, so that releasing all shards visits each activation once. */
+  /** The activations by shard, so that giving up all shards visits each activation once. */
   private readonly byShard = new Map<number, Set<Activation>>();
   /** By shard, the callback of a pending {@link untilIdle}. */
   private readonly idleWaiters = new Map<number, () => void>();
   private sweeper: Timer | undefined;
   private trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
 
-  constructor(host: ActivationHost, clock: Clock, registry: Registry) {
+  constructor(host: ActivationHost, clock: Clock) {
     this.host = host;
     this.clock = clock;
-    for (const definition of registry.all) this.register(definition);
-    registry.onChange((plural) => {
-      // Senders of queued messages retry, and reach an activation of the new definition.
-      for (const activation of this.activations.values())
-        if (activation.id.plural === plural) this.deactivate(activation);
-      const definition = registry.get(plural);
-      if (definition) this.register(definition);
-      else this.kinds.delete(plural);
-    });
   }
 
-  private register(definition: ActorDefinition): void {
-    const limits = { ...DEFAULT_LIMITS, ...definition.limits };
-    this.kinds.set(definition.kind.plural, {
-      definition,
-      stepper: definition.stepper ?? new Stepper(definition.machine, definition.checkStep),
-      limits,
-      counts: this.kinds.get(definition.kind.plural)?.counts ?? new ActorCounts(),
-    });
+  /**
+   * Adds, replaces or removes a kind. Senders of queued messages retry, and reach an activation of the new behavior.
+   */
+  register(plural: string, behavior: Behavior | undefined): void {
+    for (const activation of this.activations.values())
+      if (activation.id.plural === plural) this.deactivate(activation);
+    if (!behavior) return void this.kinds.delete(plural);
+    const counts = this.kinds.get(plural)?.counts ?? new ActorCounts();
+    this.kinds.set(plural, { behavior, limits: { ...DEFAULT_LIMITS, ...behavior.limits }, counts });
+  }
+
+  /** The record versions that these kinds can read, in the format of heartbeats. */
+  get readableVersions(): ReadableVersions {
+    const versions = [...this.kinds].map(
+      ([plural, { behavior }]) => [plural, newestVersion(behavior.codec ?? {})] as const,
+    );
+    return Object.fromEntries(versions.filter(([, version]) => version > 1));
   }
 
   get size(): number {
@@ -66,8 +65,8 @@ export class Catalog {
     return [...this.kinds].map(([plural, { counts }]) => [plural, counts]);
   }
 
-  definition(plural: string): ActorDefinition | undefined {
-    return this.kinds.get(plural)?.definition;
+  behavior(plural: string): Behavior | undefined {
+    return this.kinds.get(plural)?.behavior;
   }
 
   find(key: string): Activation | undefined {
@@ -82,7 +81,7 @@ export class Catalog {
     const kind = this.kinds.get(id.plural);
     if (!kind) {
       const message = `the server doesn't have a resource type "${id.plural}"`;
-      // The view of this host may not show a new CustomResourceDefinition yet, so the sender retries.
+      // The view of this host may not show the definition of a new kind yet, so the sender retries.
       throw new TroupeError(isCustomPlural(id.plural) ? 'UNAVAILABLE' : 'UNSUPPORTED', message);
     }
     if (this.activations.size >= this.trimAtSize) this.trim();

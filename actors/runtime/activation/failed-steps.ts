@@ -1,20 +1,17 @@
-// Handles an exception of a machine. The stored state is always kept.
+// Handles an exception of a behavior. The stored record is always kept, and the behavior chooses what follows.
 //
-// For a user's kind, the exception fails that one message. A message without a sender is repeated with back-off, so
-// that the actor recovers when a release fixes the machine. A built-in kind is supervised: its step is retried, and
-// then the actor is quarantined.
+// With `failMessage`, the exception fails that one message. A message without a sender is repeated with back-off, so
+// that the actor recovers when a release fixes its code. With `supervise`, the step is retried, and then the actor is
+// quarantined.
 
 import type { Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { DEADLINE } from '../../machines/decisions/decide.ts';
-import type { MachineWork } from '../../machines/invocations/machine-work.ts';
-import { REPORT } from '../../machines/xstate/protocol.ts';
-import { redactError } from '../../resources/definition/definition.ts';
-import { withQuarantine } from '../../resources/verbs/quarantine.ts';
-import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.ts';
+import { timestamp } from '../../../schemas/time.ts';
+import type { Behavior } from '../behavior.ts';
+import type { ActorMessage } from '../message.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import type { CachedRecord } from './cached-record.ts';
-import type { ActorMessage } from './mailbox.ts';
 import { Supervision } from './supervision.ts';
 
 const FIRST_RETRY_MS = 1_000;
@@ -22,27 +19,19 @@ const MAX_RETRY_MS = 30_000;
 /** The results of effects that one actor holds for a retry. Further ones become dead letters. */
 const MAX_RETRIED_RESULTS = 16;
 
-interface Actor extends ActiveActor {
-  readonly work: MachineWork | undefined;
-  deliver(message: ActorMessage): void;
-  write<T>(send: () => Promise<T>): Promise<T>;
-}
-
 export class FailedSteps {
-  private readonly actor: Actor;
-  private readonly kind: ActorKind;
+  private readonly actor: ActiveActor;
   private readonly cache: CachedRecord;
   private readonly host: ActivationHost;
   private readonly supervision: Supervision;
   private readonly retries = new Set<Timer>();
   private readonly failures = new WeakMap<ActorMessage, number>();
 
-  constructor(actor: Actor, kind: ActorKind, cache: CachedRecord, host: ActivationHost) {
+  constructor(actor: ActiveActor, cache: CachedRecord, host: ActivationHost) {
     this.actor = actor;
-    this.kind = kind;
     this.cache = cache;
     this.host = host;
-    this.supervision = new Supervision(kind.limits);
+    this.supervision = new Supervision(actor.kind.limits);
   }
 
   /** The number of failures that count towards a quarantine. */
@@ -52,11 +41,11 @@ export class FailedSteps {
 
   /** Returns the error for the sender, or undefined if the message is to be decided again. */
   handle(message: ActorMessage, thrown: unknown): Promise<TroupeError | undefined> {
-    const { definition } = this.actor;
-    const error = redactError(definition, thrown);
-    // A deletion is always supervised, because a quarantined object can be deleted without its machine.
-    const failsAlone = definition.isHosted && message.event.type !== 'object.delete';
-    return failsAlone ? this.fail(message, error) : this.supervise(message, error);
+    const { behavior } = this.actor.kind;
+    const error = redactError(behavior, thrown);
+    return behavior.onFault?.(message) === 'failMessage'
+      ? this.fail(message, error)
+      : this.supervise(message, error);
   }
 
   close(): void {
@@ -65,30 +54,23 @@ export class FailedSteps {
 
   private async fail(message: ActorMessage, cause: Error): Promise<TroupeError | undefined> {
     const { actor, cache, host } = this;
-    // The exception may come from a stale record, or a status function may have changed it in place.
+    // The exception may come from a stale record, or the kind's code may have changed it in place.
     const { revision } = cache;
     cache.invalidate();
     if ((await cache.load()) !== revision) {
-      // The activation must load the newer record itself, to start its invocations.
+      // The activation must load the newer record itself, to start its work.
       cache.invalidate();
       return undefined;
     }
-    const { type, deadline } = message.event;
-    const event = type === DEADLINE ? String(deadline) : type;
+    const { origin } = message;
+    const event = origin.type === 'timer' ? origin.deadline : message.event.type;
     const text = `${event}: ${cause.message}`;
     host.world.trace.log('error', 'step failed', { key: actor.key, event, message: text });
-    if (cache.current) {
-      const { kind, apiVersion, metadata } = cache.current.record.object;
-      const { namespace = '', name, uid = '' } = metadata;
-      const warning = { type: 'Warning', reason: 'StepFailed', message: text } as const;
-      host.recorder.record({ kind, apiVersion, namespace, name, uid }, warning);
-    }
+    if (cache.current) actor.decider.onStepFailed?.(cache.current.record, text);
     const error = new TroupeError('STEP_FAILED', text, { cause });
-    // An invocation repeats its own result.
-    if (REPORT in message.event) return error;
-    // The deadline index and the dispatcher repeat their own messages, and a sending actor reports its own failure.
-    const isLost = message.uid === undefined ? message.from === 'api' : !this.retry(message);
-    if (isLost) this.deadLetter(message, error);
+    // Timers, reports and reconciles are repeated by their sources, and a sending actor reports its own failure.
+    const isLost = origin.type === 'result' ? !this.retry(message) : message.from === 'api';
+    if (isLost) actor.deadLetter(actor.id, message, error);
     return error;
   }
 
@@ -121,24 +103,31 @@ export class FailedSteps {
     this.supervision.reset();
     const fault = new TroupeError('QUARANTINED', `${event}: ${error.message}`, { cause: error });
     if (this.cache.current) await this.quarantine(message, error);
-    this.deadLetter(message, fault);
+    this.actor.deadLetter(this.actor.id, message, fault);
     return fault;
   }
 
-  private async quarantine(message: ActorMessage, error: Error): Promise<void> {
+  /** Keeps the state, drops the deadlines and stores the reason. */
+  private async quarantine(failed: ActorMessage, { message }: Error): Promise<void> {
     const { actor, cache, host } = this;
-    const nowMs = host.world.clock.now();
-    const record = cache.versioned(withQuarantine(cache.current!.record, message, error.message, nowMs));
-    const written = await actor.write(() => cache.store(record));
-    cache.set(record, written);
-    host.committed(actor, record, written);
-    actor.work?.loaded(cache.current, true);
-    this.kind.counts.quarantines += 1;
-    host.failures.quarantined(actor, record, message, error);
+    const { behavior, counts } = actor.kind;
+    const before = cache.current!.record;
+    const quarantine = { since: timestamp(host.world.clock.now()), event: failed.event.type, message };
+    const record = cache.versioned({
+      object: behavior.markQuarantined?.(before.object, quarantine) ?? before.object,
+      actor: { ...before.actor, deadlines: {}, applied: failed.id, user: undefined, quarantine },
+    });
+    actor.stored(record, await actor.write(() => cache.store(record)));
+    actor.decider.work?.loaded(cache.current, true);
+    counts.quarantines += 1;
+    const fact = { fact: 'quarantined', event: quarantine.event, message };
+    host.facts.announce(actor.id, behavior.name, fact, { record, revision: 0 });
+    actor.decider.onQuarantined?.(record, quarantine);
   }
+}
 
-  private deadLetter(message: ActorMessage, error: TroupeError): void {
-    this.kind.counts.deadLetters += 1;
-    this.host.failures.deadLetter(this.actor.id, message, error, this.actor.definition.kind);
-  }
+/** Returns an error that is safe to log. For a confidential kind it drops the message, which may quote the object. */
+export function redactError({ name, isConfidential }: Behavior, error: unknown): Error {
+  const fault = error instanceof Error ? error : new Error(String(error));
+  return isConfidential ? new Error(`${fault.name} (its text is withheld: it may quote a ${name})`) : fault;
 }

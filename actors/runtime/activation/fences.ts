@@ -2,7 +2,6 @@
 // and is rejected. Fences are stored in the record, and kept here for senders whose messages changed nothing.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord } from '../store/record.ts';
-import type { ActorMessage } from './mailbox.ts';
 
 /** The number of senders kept in memory, in addition to those in the record. The least recently seen is evicted. */
 const MAX_SENDERS = 256;
@@ -10,13 +9,8 @@ const MAX_SENDERS = 256;
 export class Fences {
   private readonly seen = new Map<string, number>();
 
-  clear(): void {
-    this.seen.clear();
-  }
-
   /** Errors: `STALE_FENCE`. */
-  check({ from, fence }: ActorMessage, record: ActorRecord | undefined): void {
-    if (from === undefined || fence === undefined) return;
+  check(from: string, fence: number, record: ActorRecord | undefined): void {
     const { fences = {} } = record?.actor ?? {};
     const stored = Object.hasOwn(fences, from) ? fences[from]! : 0;
     const seen = Math.max(this.seen.get(from) ?? 0, stored);

@@ -1,52 +1,7 @@
 // The bounded FIFO queue of one actor's messages. A full mailbox rejects new messages.
 
-import type { AnyEventObject } from 'xstate';
-import type { Headers } from '../../../messaging/ports.ts';
-import type { Identity } from '../../../messaging/session.ts';
-import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
-import { ADMINISTRATOR, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-
-/** The reply to the sender. It is sent once, after the commit. */
-export type ActorReply =
-  | { readonly ok: true; readonly value: unknown; readonly headers?: Headers }
-  | { readonly ok: false; readonly error: TroupeError };
-
-export interface ActorMessage {
-  readonly event: AnyEventObject;
-  /** Identifies the message. A retry has the same ID. */
-  readonly id: string;
-  /** Set for a request that must be applied at most once, however many copies arrive. */
-  readonly identity?: Identity;
-  readonly from?: string;
-  /** The requesting user. Absent for controllers, nodes and unrestricted NATS clients. */
-  readonly user?: UserInfo;
-  /** The sender's revision. A lower one than already seen from this sender is rejected. */
-  readonly fence?: number;
-  readonly traceparent?: string;
-  /** Restricts the message to the object with this uid. Default: any object with the name. */
-  readonly uid?: string;
-  /** For the result of an entry effect: aborted when its state is left, so that the result is ignored. */
-  readonly signal?: AbortSignal;
-  /** The time at which the sender stops waiting for the reply, on this host's monotonic clock. */
-  readonly untilMs?: number;
-  readonly options?: Readonly<Record<string, unknown>>;
-  /** The size on the bus. Absent for messages from this host, which limits the bytes of API requests itself. */
-  readonly sizeBytes?: number;
-  /** The event comes from the kind's own `observe`, not from the wire. */
-  readonly isObserved?: boolean;
-  answer(answer: ActorReply): void;
-}
-
-/** The user who sent this API request. Undefined for controllers and nodes. */
-export function usernameOf({ user, from }: ActorMessage): string | undefined {
-  return user?.username ?? (from === 'api' ? ADMINISTRATOR.username : undefined);
-}
-
-/** True for an event that a client, another actor or a subscription sent to the machine. */
-export function isUserEvent({ event, uid, isObserved }: ActorMessage): boolean {
-  return uid === undefined && !isObserved && !RESERVED_EVENT.test(event.type);
-}
+import type { ActorMessage } from '../message.ts';
 
 const MAX_BYTES = 16 * 1024 * 1024;
 

@@ -6,14 +6,13 @@ import { idOfKey } from '../../../messaging/identity.ts';
 import { appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
 import type { Reply } from '../../../messaging/reply.ts';
 import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
-import { REFUSED } from '../../machines/decisions/decide.ts';
-import { replyTo, wantsObject } from '../../machines/outbox/replies.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import type { CurrentRequest, Outcome } from '../ledger/outcomes.ts';
-import { type ActorRecord, decodeRecord, decodeTombstone, presentRecord, stateOf } from '../store/record.ts';
+import type { Behavior } from '../behavior.ts';
+import type { Duplicate } from '../ledger/ledger.ts';
+import type { CurrentRequest } from '../ledger/outcomes.ts';
+import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
+import { type ActorRecord, decodeRecord, decodeTombstone, type LoadedRecord } from '../store/record.ts';
 import { inNewestVersion } from '../store/versions.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
-import type { ActorMessage, ActorReply } from './mailbox.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */
 const MAX_REFUSAL_LENGTH = 1_536;
@@ -32,53 +31,75 @@ export function storedRefusal(refusal: TroupeError): Status {
   return { ...status, message: status.message!.slice(0, MAX_REFUSAL_LENGTH), details };
 }
 
-export async function repeatedReply(
+export function repeatedReply(
   host: ActivationHost,
-  { key, definition }: ActiveActor,
+  actor: ActiveActor,
   message: ActorMessage,
-  { revision, isRefusal }: Outcome,
+  duplicate: Duplicate,
+): ActorReply | Promise<ActorReply> {
+  const {
+    kind: { behavior },
+    current,
+  } = actor;
+  if (duplicate.in === 'current') return storedReply(behavior, message, current!);
+  if (duplicate.in === 'version') return replyInVersion(host, actor, message, duplicate);
+  const { isRefusal, result } = duplicate;
+  if (isRefusal) return refusalReply(result?.refusal, 'the event was refused');
+  // A sending actor that wants the object gets the current one.
+  const wants = message.options?.wants;
+  if (wants === 'object' && current) return { ok: true, value: behavior.repeatReply(message, current) };
+  return wants === 'nothing' || result ? { ok: true, value: { kind: 'Reply', ...result } } : lostReply();
+}
+
+async function replyInVersion(
+  host: ActivationHost,
+  { id, key, kind: { behavior } }: ActiveActor,
+  message: ActorMessage,
+  { revision, isRefusal }: Extract<Duplicate, { in: 'version' }>,
 ): Promise<ActorReply> {
   const event = message.event.type === REFUSED ? { type: String(message.event.eventType) } : message.event;
   const found = await versionAt(host, key, revision);
-  const grouped = found?.request?.others?.find(({ id }) => id === message.id);
+  const grouped = found?.request?.others?.find((other) => other.id === message.id);
   const { request = grouped, record } = found?.applied === message.id ? found : ({} as Version);
-  if (isRefusal) {
-    const text = `an earlier request to "${key}" with this ID was refused`;
-    const refusal = request?.refusal ? fromStatus(request.refusal) : new TroupeError('CONFLICT', text);
-    return { ok: false, error: asFinal(refusal) };
-  }
-  if (grouped && !wantsObject(definition, message)) {
+  if (isRefusal)
+    return refusalReply(request?.refusal, `an earlier request to "${key}" with this ID was refused`);
+  if (grouped && !behavior.groupCommit?.wantsObject(message)) {
     const value: Reply = { kind: 'Reply', value: grouped.value };
     return { ok: true, value, headers: { [HEADER.result]: grouped.result ?? 'configured' } };
   }
   if (record) {
-    const current = inNewestVersion(record, definition, key);
-    return storedReply(definition, { event, options: message.options }, current, revision, request);
+    const stored = { record: inNewestVersion(record, behavior.codec, key), revision };
+    return storedReply(behavior, { event, options: message.options }, stored, request);
   }
-  if (event.type !== 'object.delete')
-    return { ok: false, error: appliedWithoutResult('its result is no longer retained') };
-  const metadata = { name: idOfKey(key).name, resourceVersion: String(revision) };
-  const value = { apiVersion: 'v1', kind: 'Status', metadata, status: 'Success' };
-  return { ok: true, value, headers: { [HEADER.result]: 'configured' } };
+  if (event.type !== DELETE) return lostReply();
+  return {
+    ok: true,
+    value: behavior.repeatDeletion?.(id, revision),
+    headers: { [HEADER.result]: 'configured' },
+  };
 }
 
-/** The reply to the message whose commit stored `record`. */
-export function storedReply(
-  definition: ActorDefinition,
-  { event, options }: Pick<ActorMessage, 'event' | 'options'>,
-  record: ActorRecord,
-  revision: number,
+/** The reply to the message whose commit is `stored`. */
+function storedReply(
+  behavior: Behavior,
+  request: Pick<ActorMessage, 'event' | 'options'>,
+  stored: LoadedRecord,
   { result, warning }: CurrentRequest = {},
 ): ActorReply {
-  const value =
-    definition.isHosted || event.type.startsWith('object.')
-      ? (replyTo(definition, { event, options }, record) ?? presentRecord(record, revision))
-      : (definition.reply?.(event, record, stateOf(record).context) ?? { accepted: true });
   const headers = {
-    [HEADER.result]: result ?? (event.type === 'object.create' ? 'created' : 'configured'),
+    [HEADER.result]: result ?? (request.event.type === CREATE ? 'created' : 'configured'),
     ...(warning && { [HEADER.warning]: warning }),
   };
-  return { ok: true, value, headers };
+  return { ok: true, value: behavior.repeatReply(request, stored), headers };
+}
+
+/** `text` stands in for a refusal that is no longer stored. */
+function refusalReply(refusal: Status | undefined, text: string): ActorReply {
+  return { ok: false, error: asFinal(refusal ? fromStatus(refusal) : new TroupeError('CONFLICT', text)) };
+}
+
+function lostReply(): ActorReply {
+  return { ok: false, error: appliedWithoutResult('its result is no longer retained') };
 }
 
 /** The store keeps 64 versions of a key. The view's backlog reaches further back for a busy object. */

@@ -3,7 +3,7 @@
 // effect is not a failure of the actor and is not supervised.
 
 import { backOff } from '../../../schemas/back-off.ts';
-import type { ActorLimits } from '../../resources/definition/definition.ts';
+import type { ActorLimits } from '../limits.ts';
 
 export type SupervisionVerdict =
   | { readonly type: 'retry'; readonly delayMs: number }

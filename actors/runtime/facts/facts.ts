@@ -1,13 +1,16 @@
-// Publishes facts after a commit, as CloudEvents JSON on the fact subjects. A fact is a notification and can be lost,
-// so a client that needs certainty reads the record.
+// Publishes facts after a commit, as CloudEvents JSON on the fact subjects, and dead letters. Both are notifications
+// and can be lost, so a client that needs certainty reads the record.
 
 import { encode } from '../../../messaging/envelope.ts';
 import type { Fact } from '../../../messaging/fact.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import type { Bus, Clock } from '../../../messaging/ports.ts';
+import type { World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import type { ActorRecord, CommittedFact } from '../store/record.ts';
+import type { CommittedFact, LoadedRecord } from '../store/record.ts';
+
+/** The effect that publishes a fact. Its parameters are a {@link CommittedFact}. */
+export const ANNOUNCE = 'announce';
 
 /** Identifies a fact within its commit. A machine can emit several events of one type, so each has a number. */
 export function factName({ fact, emitted }: CommittedFact): string {
@@ -37,31 +40,44 @@ export function cloudEvent(fact: {
 }
 
 export class FactPublisher {
-  private readonly bus: Bus;
-  private readonly clock: Clock;
+  private readonly world: World;
   private readonly subjects: Subjects;
   private readonly source: string;
 
-  constructor(options: { bus: Bus; clock: Clock; subjects: Subjects; source: string }) {
-    this.bus = options.bus;
-    this.clock = options.clock;
-    this.subjects = options.subjects;
-    this.source = options.source;
+  constructor(world: World, subjects: Subjects, source: string) {
+    this.world = world;
+    this.subjects = subjects;
+    this.source = source;
   }
 
-  /** Publishes `fact` for the object as committed at `revision`. */
-  announce(id: ActorId, fact: string, record: ActorRecord, revision: number, more: object = {}): void {
+  /** Publishes a fact about a committed record of the kind with this name. */
+  announce(id: ActorId, kind: string, given: CommittedFact, { record, revision }: LoadedRecord): void {
     const key = keyOf(id);
-    const { object, actor } = record;
-    const announced = cloudEvent({
-      id: `${key}/${revision}/${factName({ ...more, fact })}`,
-      source: this.source,
-      kind: object.kind.toLowerCase(),
-      fact,
-      subject: key,
-      at: this.clock.now(),
-      data: { uid: object.metadata.uid ?? '', revision, state: actor.value, ...more },
+    const { fact, ...more } = given;
+    this.tryPublish(key, () => {
+      const announced = cloudEvent({
+        id: `${key}/${revision}/${factName(given)}`,
+        source: this.source,
+        kind: kind.toLowerCase(),
+        fact,
+        subject: key,
+        at: this.world.clock.now(),
+        data: { uid: record.object.metadata.uid ?? '', revision, state: record.actor.value, ...more },
+      });
+      this.world.bus.publish(this.subjects.fact(id, fact), encode(announced));
     });
-    this.bus.publish(this.subjects.fact(id, fact), encode(announced));
+  }
+
+  deadLetter(to: ActorId, letter: object): void {
+    this.tryPublish(keyOf(to), () => this.world.bus.publish(this.subjects.dead(to), encode(letter)));
+  }
+
+  /** A failure is only logged. */
+  private tryPublish(key: string, publish: () => void): void {
+    try {
+      publish();
+    } catch (error) {
+      this.world.trace.log('warn', 'failed to send a notification', { key, message: String(error) });
+    }
   }
 }

@@ -1,15 +1,15 @@
-// The setting that enables the stream of facts, and the outbox in which a commit then stores its facts.
+// The setting that enables the stream of facts, and the facts that a commit then stores in its record. Their field
+// is stored under the name `outbox`, which only this file uses.
 
 import { FactLog, type FactLogLimits } from '../../../messaging/fact-log.ts';
 import type { Bucket, Bus } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { Effect } from '../../machines/xstate/step.ts';
 import { readPlainRecord, updatePlainRecord } from '../store/plain-records.ts';
-import type { CommittedFact, RecordOf } from '../store/record.ts';
+import type { ActorRecord, CommittedFact, RecordOf } from '../store/record.ts';
 import { checkedRetention, clusterId, type FactSetting, type Retention } from '../store/retention.ts';
 import type { View } from '../store/view.ts';
-import { factName } from './facts.ts';
+import { ANNOUNCE, factName } from './facts.ts';
 
 const DEFAULT_LIMITS: FactLogLimits = { maxAgeMs: 24 * 3_600_000, maxBytes: 256 * 2 ** 20 };
 /** The details of one commit's facts must fit in the space that a record reserves besides its object. */
@@ -57,17 +57,17 @@ export async function saveFactSetting(
 
 /** The record to commit: unchanged unless the cluster stores facts. A fact's ID is unique, so each name counts once. */
 export function withFacts(
-  record: RecordOf<'clusters'>,
-  decision: { readonly fact?: string; readonly effects: readonly Effect[] },
+  record: ActorRecord,
+  decision: { readonly fact?: string; readonly effects: readonly { type: string; params: unknown }[] },
   view: View,
-): RecordOf<'clusters'> {
+): ActorRecord {
   if (!factSettingIn(view)) return record;
   const facts = new Map<string, CommittedFact>(
     decision.fact ? [[decision.fact, { fact: decision.fact }]] : [],
   );
   let bytes = 0;
   for (const { type, params } of decision.effects) {
-    if (type !== 'announce') continue;
+    if (type !== ANNOUNCE) continue;
     const given = params as CommittedFact;
     bytes += Buffer.byteLength(JSON.stringify(given));
     const { fact, emitted } = given;
@@ -82,8 +82,8 @@ export function withFacts(
 
 /**
  * The facts of the record's own commit, whose message ID is `applied`. Some commits copy the previous record, including
- * its outbox.
+ * its facts.
  */
-export function factsIn({ actor: { outbox, applied } }: RecordOf<'clusters'>): readonly CommittedFact[] {
-  return outbox && outbox.id === applied ? outbox.facts : [];
+export function factsIn({ actor: { outbox: stored, applied } }: ActorRecord): readonly CommittedFact[] {
+  return stored && stored.id === applied ? stored.facts : [];
 }

@@ -1,11 +1,14 @@
 // The part of the outcome table that deduplicates messages from other actors' outboxes. Pure.
 //
 // A sender has one message in flight for each receiver, so the receiver keeps only its last outcome. No clock removes
-// that entry: the sender releases it after it has committed the outcome. A release raises `released` to the revision of
-// that commit. Every copy of the message has a lower revision in its stamp, so a late one is rejected.
+// that entry: the sender asks the receiver to forget it, after it has committed the outcome. That raises `released` to
+// the revision of this commit. Every copy of the message has a lower revision in its stamp, so a late one is rejected.
 import { staleStamp } from '../../../messaging/outcome.ts';
+import { isReply } from '../../../messaging/reply.ts';
 import type { Stamp } from '../../../messaging/session.ts';
 import { type Status, TroupeError } from '../../../schemas/errors.ts';
+import { FORGET } from '../message.ts';
+import type { Ledger } from './ledger.ts';
 
 /** This many entries fit in a tombstone beside the callers' keys. */
 export const MAX_SENDERS = 512;
@@ -30,6 +33,24 @@ export interface DeliveryChange {
   readonly delivery?: readonly [sender: string, entry: SenderEntry];
   readonly release?: readonly [sender: string, sequence: number, revision: number];
 }
+
+interface DeliveryTable {
+  readonly deliveries?: Deliveries;
+  readonly forgotten?: number;
+}
+
+export const outboxLedger: Ledger<Stamp, DeliveryTable, DeliveryChange> = {
+  find(table, stamp, { message, key }) {
+    const entry = message.event.type === FORGET ? undefined : findDelivery(table ?? {}, stamp, key);
+    return entry && { in: 'table', isRefusal: entry[0] < 0, result: entry[1] };
+  },
+  entry({ session, sequence, since }, { event, options }, { value, refusal }) {
+    if (event.type === FORGET) return { release: [session, sequence, since] };
+    if (refusal) return { delivery: [session, [-sequence, { refusal }]] };
+    const isAsked = options?.wants === 'reply' && isReply(value);
+    return { delivery: [session, isAsked ? [sequence, { value: value.value }] : [sequence]] };
+  },
+};
 
 /** The table after the commit at `revision`. */
 export function deliveriesAfter(
@@ -57,7 +78,7 @@ export function withoutResults(table: Deliveries | undefined): Deliveries | unde
  * `GONE` or `TIMEOUT` if it may be a late copy.
  */
 export function findDelivery(
-  { deliveries: table, forgotten = 0 }: { readonly deliveries?: Deliveries; readonly forgotten?: number },
+  { deliveries: table, forgotten = 0 }: DeliveryTable,
   { session, sequence, since }: Stamp,
   key: string,
 ): SenderEntry | undefined {

@@ -8,15 +8,23 @@
 // request that was first sent before that revision is rejected. So sessions do not depend on clocks. Keys have no such
 // stamp: they are kept for a fixed time, and a full table rejects new ones.
 
+import { HEADER } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
 import type { Identity, Stamp } from '../../../messaging/session.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { type Status, TroupeError } from '../../../schemas/errors.ts';
+import { type ActorMessage, CREATE } from '../message.ts';
 import { type Deliveries, type DeliveryChange, deliveriesAfter, withoutResults } from './deliveries.ts';
+import type { Ledger } from './ledger.ts';
 import { type MarkChange, marksAfter, type StreamMarks } from './stream-marks.ts';
 
 /** How long a caller's key, or an idle session, is remembered. Tombstones are kept for longer. */
 export const OUTCOME_WINDOW_MS = 120_000;
+/**
+ * How long a create request from an effect is deduplicated. An actor repeats the request after any outage of its host,
+ * and must not recreate an object that was deleted meanwhile.
+ */
+const CREATION_WINDOW_MS = 3_600_000;
 /** This many keys fit in a tombstone. With all these limits, a table stays below 200 KiB. */
 export const MAX_KEYS = 2_000;
 const MAX_NUMBERS = 4_096;
@@ -69,13 +77,36 @@ export interface Outcomes {
   readonly current?: CurrentRequest;
 }
 
-export interface Outcome {
-  readonly revision: number;
-  readonly isRefusal: boolean;
+/**
+ * Covers the sessions and the keys. A message without an identity is idempotent, so only its last commit is checked.
+ */
+export const requestLedger: Ledger<Identity | undefined, Outcomes, CurrentRequest> = {
+  find(table, identity, { message, key, nowMs, commits }) {
+    const isCreation = isEffectCreation(identity, message);
+    const storedId = identity ? isCreation && commits?.createdBy : commits?.applied;
+    if (storedId === message.id) return { in: 'current' };
+    if (!identity) return undefined;
+    const stamp = typeof identity === 'string' ? undefined : identity;
+    const byKey = !stamp || stamp.hasKey ? findKey(table, message.id, key, nowMs) : undefined;
+    const value = byKey ?? (stamp && findStamp(table, stamp, key));
+    if (value === undefined) return undefined;
+    if (isCreation)
+      throw new TroupeError('CONFLICT', `"${key}" was created by this request and has since been deleted`);
+    return { in: 'version', revision: Math.abs(value), isRefusal: value < 0 };
+  },
+  entry(identity, message, { headers, refusal }, nowMs) {
+    const windowMs = isEffectCreation(identity, message) ? CREATION_WINDOW_MS : undefined;
+    const reply = { result: headers?.[HEADER.result], warning: headers?.[HEADER.warning], refusal };
+    return Object.assign(requestEntry(identity, message.id, nowMs, windowMs), reply);
+  },
+};
+
+function isEffectCreation(identity: Identity | undefined, { event }: ActorMessage): boolean {
+  return identity === 'effect' && event.type === CREATE;
 }
 
 /** Identifies a request in {@link CurrentRequest}. */
-export function requestEntry(
+function requestEntry(
   identity: Identity | undefined,
   id: string,
   nowMs: number,
@@ -103,8 +134,9 @@ function withRequest(table: Outcomes = {}, request: CurrentRequest, revision: nu
   const { stamp, key, until = 0, refusal } = request;
   const { sessions, keys: former } = table;
   const forgotten = table.forgotten && Math.min(table.forgotten, revision);
-  const deliveries = deliveriesAfter(table.deliveries, request, revision);
-  const marks = marksAfter(table.marks, request.mark, revision);
+  const hasDeliveries = table.deliveries ?? request.delivery ?? request.release;
+  const deliveries = hasDeliveries && deliveriesAfter(table.deliveries, request, revision);
+  const marks = request.mark ? marksAfter(table.marks, request.mark, revision) : table.marks;
   const value = refusal ? -revision : revision;
   const keys = key ? { ...former, [until]: `${former?.[until] ?? ''} ${key}:${value.toString(36)}` } : former;
   if (!stamp)
@@ -156,21 +188,6 @@ export function awaitsPredecessor(table: Outcomes | undefined, identity: Identit
   const { after, sequence } = identity;
   const { floor = 0, done = [] } = sessionIn(table, identity.session) ?? {};
   return after >= floor && !done.some(([number]) => number === after || number === sequence);
-}
-
-/**
- * The stored outcome of a request, or undefined if it is new and there is room for it. Errors: `TOO_MANY_REQUESTS`;
- * `GONE` or `TIMEOUT` if its entry may have been dropped.
- */
-export function outcomeOf(
-  table: Outcomes | undefined,
-  identity: Identity,
-  { id, key, nowMs }: { readonly id: string; readonly key: string; readonly nowMs: number },
-): Outcome | undefined {
-  const stamp = typeof identity === 'string' ? undefined : identity;
-  const byKey = !stamp || stamp.hasKey ? findKey(table, id, key, nowMs) : undefined;
-  const value = byKey ?? (stamp && findStamp(table, stamp, key));
-  return value === undefined ? undefined : { revision: Math.abs(value), isRefusal: value < 0 };
 }
 
 // COMPAT(0.2.0): converts stored request IDs to outcomes.

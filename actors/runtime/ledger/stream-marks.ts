@@ -2,17 +2,11 @@
 // that the actor received. Readers send an actor's messages in order, so every earlier one has its outcome. Pure.
 //
 // Sequence numbers start again when a stream is recreated, so a mark also has the newest timestamp of those messages.
-import type { ConsumerRef } from '../../../messaging/jetstream.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
-import type { Identity, Stamp } from '../../../messaging/session.ts';
+import type { Stamp } from '../../../messaging/session.ts';
 import type { Status } from '../../../schemas/errors.ts';
-
-/** The option `origin` of a stream message. Its stamp has the subscription's key and the stream sequence. */
-export interface StreamOrigin extends ConsumerRef {
-  readonly timeMicros: number;
-}
-
-export type StreamStamp = StreamOrigin & Pick<Stamp, 'session' | 'sequence' | 'since'>;
+import type { StreamOrigin, StreamStamp } from '../message.ts';
+import type { Ledger } from './ledger.ts';
 
 export interface StreamMark extends StreamOrigin {
   readonly sequence: number;
@@ -24,20 +18,25 @@ export interface StreamMark extends StreamOrigin {
 /** By the key of the subscription. */
 export type StreamMarks = Readonly<Record<string, StreamMark>>;
 
+type Position = StreamOrigin & Pick<Stamp, 'session' | 'sequence' | 'since'>;
+
+interface MarkTable {
+  readonly marks?: StreamMarks;
+  readonly forgotten?: number;
+}
+
 /** The mark that one commit sets. */
 export type MarkChange = readonly [key: string, mark: Omit<StreamMark, 'revision'>];
 
-/** Undefined unless the message comes from a stream. */
-export function streamStamp(message: {
-  readonly identity?: Identity;
-  readonly options?: Readonly<Record<string, unknown>>;
-}): StreamStamp | undefined {
-  const { identity, options } = message;
-  if (typeof identity !== 'object' || !options?.origin) return undefined;
-  return { ...(options.origin as StreamOrigin), ...identity };
-}
+export const streamLedger: Ledger<StreamStamp, MarkTable, { readonly mark: MarkChange }> = {
+  find(table, stamp, { key, revision }) {
+    const found = findStreamOutcome({ ...table, revision }, stamp, key);
+    return found && { in: 'table', isRefusal: !!found.refusal, result: found.refusal && found };
+  },
+  entry: (stamp, _message, { refusal }) => ({ mark: markChange(stamp, refusal) }),
+};
 
-export function markChange(stamp: StreamStamp, refusal?: Status): MarkChange {
+export function markChange(stamp: Position, refusal?: Status): MarkChange {
   const { session, stream, consumer, sequence, timeMicros } = stamp;
   return [session, { stream, consumer, sequence, timeMicros, refusal }];
 }
@@ -60,8 +59,8 @@ export function marksAfter(
  * record. Errors: `GONE` if the sender must first confirm that the message is still unacknowledged.
  */
 export function findStreamOutcome(
-  { marks, forgotten = 0, revision }: { marks?: StreamMarks; forgotten?: number; revision: number },
-  { session, sequence, timeMicros, since }: StreamStamp,
+  { marks, forgotten = 0, revision }: MarkTable & { readonly revision: number },
+  { session, sequence, timeMicros, since }: Position,
   key: string,
 ): { readonly refusal?: Status } | undefined {
   const mark = marks && Object.hasOwn(marks, session) ? marks[session] : undefined;

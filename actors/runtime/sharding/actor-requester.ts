@@ -4,14 +4,13 @@
 // - A request from the NATS API, which has already crossed the bus (docs/decisions/0073-local-calls.md).
 // - A request between two actors whose shards are both being handed over. No host is subscribed to their mailboxes
 //   then, and the in-flight work of one actor may need the other in order to finish.
-import type { AnyEventObject } from 'xstate';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Headers, World } from '../../../messaging/ports.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Catalog } from '../activation/catalog.ts';
-import type { ActorReply } from '../activation/mailbox.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
+import { type ActorEvent, type ActorReply, originOf } from '../message.ts';
 import { MIN_ATTEMPT_MS, type Router, type Sender } from './router.ts';
 
 /** The reply of an actor. */
@@ -23,7 +22,7 @@ export interface ActorResponse {
 /** The parts of the host that this class uses. */
 export interface ActorRequesterHost {
   readonly world: World;
-  readonly limits: KernelLimits;
+  readonly limits: RuntimeLimits;
   readonly router: Router;
   /** True while this host may act for the actor. */
   owns(id: ActorId): boolean;
@@ -47,7 +46,7 @@ export class ActorRequester {
    */
   async ask(
     id: ActorId,
-    event: AnyEventObject,
+    event: ActorEvent,
     sender: Sender,
     onDone: (done: ActorResponse) => void,
   ): Promise<void> {
@@ -56,7 +55,7 @@ export class ActorRequester {
   }
 
   /** Sends a request from an actor of this host. */
-  async askFromActor(from: ActorId, to: ActorId, event: AnyEventObject, sender: Sender): Promise<unknown> {
+  async askFromActor(from: ActorId, to: ActorId, event: ActorEvent, sender: Sender): Promise<unknown> {
     if (!this.isHandingOver(from) || !this.isHandingOver(to)) {
       return (await this.host.router.ask(to, event, sender)).value;
     }
@@ -73,7 +72,7 @@ export class ActorRequester {
 
   private async askLocal(
     id: ActorId,
-    event: AnyEventObject,
+    event: ActorEvent,
     sender: Sender,
     onDone: (done: ActorResponse) => void,
   ): Promise<void> {
@@ -85,7 +84,7 @@ export class ActorRequester {
         if (given.ok) onDone({ value: given.value, headers: given.headers ?? {} });
         resolve(given.ok ? undefined : given.error);
       };
-      this.catalog.activate(id).deliver({ event, ...message, untilMs, answer });
+      this.catalog.activate(id).deliver({ origin: originOf(message), event, ...message, untilMs, answer });
     });
     const withinMs = untilMs - world.clock.monotonic();
     if (failed?.code === 'UNAVAILABLE' && withinMs >= MIN_ATTEMPT_MS) {

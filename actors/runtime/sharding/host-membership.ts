@@ -18,11 +18,9 @@ import { poll } from '../../../messaging/retry.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
+import type { ReadableVersions } from '../store/versions.ts';
 import { type HostIncarnation, isNewerIncarnation } from './unique-name.ts';
-
-/** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
-export type ReadableVersions = Readonly<Record<string, number>>;
 
 interface HostHeartbeat extends HostIncarnation {
   readonly host: string;
@@ -53,8 +51,8 @@ export interface HostMembershipOptions {
   readonly subjects: Subjects;
   readonly host: string;
   readonly incarnation: string;
-  readonly limits: KernelLimits;
-  readonly reads: ReadableVersions;
+  readonly limits: RuntimeLimits;
+  readonly reads: () => ReadableVersions;
   readonly holds: () => readonly number[];
   /** See {@link HostIncarnation.since}. */
   readonly since: () => number | undefined;
@@ -167,7 +165,7 @@ export class HostMembership {
     const { clock, limits } = this.options;
     if (clock.monotonic() - this.listeningSince < limits.leaseMs) return 1;
     this.sweep();
-    const all = [this.options.reads, ...[...this.peers.values()].map(({ beat }) => beat.reads)];
+    const all = [this.options.reads(), ...[...this.peers.values()].map(({ beat }) => beat.reads)];
     return Math.min(...all.map((reads) => reads[plural] ?? 1));
   }
 
@@ -177,7 +175,7 @@ export class HostMembership {
 
   /** The record versions that a host can read; undefined if it has no current heartbeat. */
   readableVersionsOf(host: string): ReadableVersions | undefined {
-    return host === this.options.host ? this.options.reads : this.peers.get(host)?.beat.reads;
+    return host === this.options.host ? this.options.reads() : this.peers.get(host)?.beat.reads;
   }
 
   /** Stops acquiring shards, and notifies the other hosts before any shard is released. */
@@ -258,7 +256,7 @@ export class HostMembership {
       number,
       sentAt,
       state,
-      reads,
+      reads: reads(),
       holds,
       sessions: true,
     };

@@ -3,11 +3,9 @@
 import { type ActorId, idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { WAKE } from '../../machines/decisions/decide.ts';
-import { needsUpgradeNow } from '../../machines/lifecycle/release.ts';
 import type { Catalog } from '../activation/catalog.ts';
-import type { ActorReply } from '../activation/mailbox.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
+import { type ActorReply, hostMessage, WAKE } from '../message.ts';
 import type { View } from '../store/view.ts';
 
 /** The number of actors that are upgraded concurrently. */
@@ -17,7 +15,7 @@ const MAX_RETRY_MS = 30_000;
 
 export interface UpgradeHost {
   readonly world: World;
-  readonly limits: KernelLimits;
+  readonly limits: RuntimeLimits;
   readonly view: View;
   readonly catalog: Catalog;
   readonly signal: AbortSignal;
@@ -45,7 +43,7 @@ export class IdleUpgrades {
   private get outdatedKinds(): string[] {
     const { view, catalog } = this.host;
     return view.idle.largeKinds.filter((plural) => {
-      const own = catalog.definition(plural)?.release?.();
+      const own = catalog.behavior(plural)?.release?.digest();
       const { digests } = view.idle.summaryIfLarge(plural)!;
       return own !== undefined && !view.idle.isWhole(plural) && [...digests].some((digest) => digest !== own);
     });
@@ -78,7 +76,7 @@ export class IdleUpgrades {
       signal.throwIfAborted();
       const id = idOfKey(entry.key);
       const isOurs = shards.has(shardOf(id, limits.shards)) && hasLease(id);
-      if (isOurs && needsUpgradeNow(entry.record, catalog.definition(plural)!, world.clock.now()))
+      if (isOurs && catalog.behavior(plural)!.release!.needsUpgradeNow(entry.record, world.clock.now()))
         batch.push(this.wake(id));
       entry.compact();
       if (batch.length >= BATCH) await Promise.all(batch.splice(0));
@@ -88,7 +86,7 @@ export class IdleUpgrades {
   private wake(id: ActorId): Promise<ActorReply> {
     const { catalog, nextId } = this.host;
     return new Promise((answer) =>
-      catalog.activate(id).deliver({ event: { type: WAKE }, id: nextId(), answer }),
+      catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }, answer)),
     );
   }
 }

@@ -20,7 +20,7 @@ export interface ShardLease {
 export interface LeasesOptions {
   readonly bucket: Bucket;
   /** A user's kind has its own set of shards. */
-  readonly hostedKind?: string;
+  readonly shardGroup?: string;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly host: string;
@@ -112,14 +112,14 @@ export class Leases {
   }
 
   private async watchLoop(onCurrent: () => void, onDenied: (error: Error) => void): Promise<void> {
-    const { bucket, clock, trace, hostedKind } = this.options;
+    const { bucket, clock, trace, shardGroup } = this.options;
     const { signal } = this.stopping;
     // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
     for (let failures = 0; !signal.aborted; failures += 1) {
       try {
         this.current = false;
         this.byShard.clear();
-        const filter = hostedKind && `${hostedKind}.*`;
+        const filter = shardGroup && `${shardGroup}.*`;
         for await (const event of bucket.watch({ signal, filter })) {
           failures = 0;
           if (event.type === 'entry') this.tryApplyEntry(event.entry);
@@ -168,7 +168,7 @@ export class Leases {
   }
 
   private get keyPrefix(): string {
-    return this.options.hostedKind ?? 'shards';
+    return this.options.shardGroup ?? 'shards';
   }
 
   private cacheLease(shard: number, lease: ShardLease): void {

@@ -5,18 +5,32 @@ import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import { parseMailboxSubject, type Subjects } from '../../../messaging/subjects.ts';
-import { parseNumberHeader } from '../../resources/api/requests.ts';
-import type { NodeRules } from '../../resources/definition/node-rules.ts';
-import type { ActorMessage, ActorReply } from '../activation/mailbox.ts';
-import { decodeActorMessage, respond } from '../messages/message-codec.ts';
+import {
+  type ActorMessage,
+  type ActorReply,
+  decodeActorMessage,
+  originOf,
+  parseNumberHeader,
+  respond,
+} from '../message.ts';
+
+export interface NodeAuthorizer {
+  /** Returns a promise only if a lookup is needed. Other events are checked synchronously, which keeps their order. */
+  authorizeEvent(
+    node: string,
+    id: ActorId,
+    event: { readonly type: string },
+    epoch: number | undefined,
+  ): Promise<void> | undefined;
+}
 
 export interface MailboxListenerOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly subjects: Subjects;
-  /** The authorization rules for nodes. Without them, the node subjects are not subscribed. */
-  readonly rules: NodeRules | undefined;
+  /** While it returns undefined, the node subjects are not subscribed. */
+  readonly rules: () => NodeAuthorizer | undefined;
   readonly newId: () => string;
   readonly deliver: (id: ActorId, actorMessage: ActorMessage) => void;
 }
@@ -32,7 +46,7 @@ export class MailboxListener {
   listen(shard: number): Subscription {
     const { bus, subjects, rules } = this.options;
     const shardSubjects = [subjects.mailShard(shard)];
-    if (rules) shardSubjects.push(subjects.fromNodes.mailShard(shard));
+    if (rules()) shardSubjects.push(subjects.fromNodes.mailShard(shard));
     const subscriptions = shardSubjects.map((subject) =>
       bus.subscribe(subject, (message) => this.receive(message)),
     );
@@ -54,18 +68,21 @@ export class MailboxListener {
       const { node, plural, namespace, name } = parseMailboxSubject(message.subject);
       const id = { plural, namespace, name };
       const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
-      const forward = () =>
-        deliver(
-          id,
-          node === undefined ? actorMessage : { ...actorMessage, from: `node/${node}`, user: undefined },
-        );
+      const forward = () => deliver(id, node === undefined ? actorMessage : fromNode(actorMessage, node));
       const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
       const authorizing =
-        node === undefined ? undefined : rules!.authorizeEvent(node, id, actorMessage.event, epoch);
+        node === undefined ? undefined : rules()!.authorizeEvent(node, id, actorMessage.event, epoch);
       if (authorizing) authorizing.then(forward).catch(refuse);
       else forward();
     } catch (error) {
       refuse(error);
     }
   }
+}
+
+/** Replaces the sender that the headers claim. */
+function fromNode(message: ActorMessage, node: string): ActorMessage {
+  const from = `node/${node}`;
+  const origin = originOf({ identity: message.origin.identity, from, options: message.options });
+  return { ...message, origin, from, user: undefined };
 }

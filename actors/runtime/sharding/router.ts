@@ -15,23 +15,23 @@ import {
   stampHeader,
 } from '../../../messaging/session.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
+import type { UserInfo } from '../../../messaging/user-header.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
-import type { UserInfo } from '../../../schemas/access/user.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
 
 export interface RouterOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly subjects: Subjects;
-  readonly limits: KernelLimits;
+  readonly limits: RuntimeLimits;
   readonly newId: () => string;
   /** The newest revision that this host has seen. */
   readonly view?: { readonly revision: number };
-  /** True for a kind that users' services host. */
-  readonly isHosted?: (plural: string) => boolean;
+  /** True for a kind that has a shard group. */
+  readonly hasShardGroup?: (plural: string) => boolean;
 }
 
 export interface Sender {
@@ -43,9 +43,9 @@ export interface Sender {
   readonly identity?: Identity;
   readonly traceparent?: string;
   readonly options?: Readonly<Record<string, unknown>>;
-  /** The receiver is of a user's kind, which this process need not know. */
-  readonly isHosted?: boolean;
-  /** The node's epoch, which selects one of the machines that have used its name. */
+  /** The receiver's kind has a shard group. This process need not know the kind. */
+  readonly hasShardGroup?: boolean;
+  /** The node's epoch, which selects one of the agents that have used its name. */
   readonly epoch?: number;
   /** Stops the retries once it returns false, such as when the sender has moved to another host. */
   readonly shouldContinue?: () => boolean;
@@ -82,14 +82,15 @@ export class Router {
   /** Resolves to the actor's reply after its commit. Errors: its rejection; `TIMEOUT` if the outcome is unknown. */
   async ask(to: ActorId, event: object, sender: Sender): Promise<{ value: unknown; headers: Headers }> {
     const { subjects, limits, newId, view } = this.options;
-    const isHosted = sender.isHosted ?? this.options.isHosted?.(to.plural) === true;
-    const subject = (isHosted ? subjects.hosted(to.plural).mailbox : subjects.mail)(
+    const hasShardGroup = sender.hasShardGroup ?? this.options.hasShardGroup?.(to.plural) === true;
+    const subject = (hasShardGroup ? subjects.hosted(to.plural).mailbox : subjects.mail)(
       shardOf(to, limits.shards),
       to,
     );
     const { id = newId(), identity } = sender;
     const key = keyOf(to);
-    const numbered = !identity && isWrite(event, sender, isHosted) ? this.session.begin(key, id) : undefined;
+    const numbered =
+      !identity && isWrite(event, sender, hasShardGroup) ? this.session.begin(key, id) : undefined;
     const since = Math.max(view?.revision ?? 0, this.session.revision);
     const stamp =
       typeof identity === 'object'
@@ -179,9 +180,13 @@ export class Router {
   }
 }
 
-function isWrite({ type = '' }: { type?: string }, { from, options }: Sender, isHosted: boolean): boolean {
+function isWrite(
+  { type = '' }: { type?: string },
+  { from, options }: Sender,
+  hasShardGroup: boolean,
+): boolean {
   if (requestsDryRun(options)) return false;
-  return from === 'api' || type.startsWith('object.') || (isHosted && !LEVEL_TRIGGERED.test(type));
+  return from === 'api' || type.startsWith('object.') || (hasShardGroup && !LEVEL_TRIGGERED.test(type));
 }
 
 function noReplyError(error: TroupeError, recipient: string, withinMs: number): TroupeError {

@@ -1,15 +1,15 @@
-// Kinds whose actors run in a user's service: their subjects, and whether such a service is running.
+// A shard group is the set of hosts that run one kind, such as the replicas of a user's service. It is named by the
+// kind's plural, and has its own shards, heartbeats and mailbox subjects.
 import type { Bus } from '../../../messaging/ports.ts';
 import { type Subjects, subjectsOf } from '../../../messaging/subjects.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import type { Kind } from '../../../schemas/kind.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 
 const PING_MS = 1_000;
 
-/** The hosts of a user's kind have their own heartbeats and mailbox subjects. */
-export function subjectsFor(cluster: string, hostedKind: string | undefined): Subjects {
+/** Without a group, the subjects of the cluster's own hosts. */
+export function subjectsFor(cluster: string, shardGroup: string | undefined): Subjects {
   const subjects = subjectsOf(cluster);
-  return hostedKind === undefined ? subjects : { ...subjects, ...subjects.hosted(hostedKind) };
+  return shardGroup === undefined ? subjects : { ...subjects, ...subjects.hosted(shardGroup) };
 }
 
 /** False only when NATS reports no responders. A slow host counts as running. */
@@ -23,15 +23,6 @@ export async function hasHost(bus: Bus, subjects: Subjects, plural: string): Pro
     await bus.flush();
     return false;
   }
-}
-
-export async function checkHosted(bus: Bus, subjects: Subjects, { plural, kind }: Kind): Promise<void> {
-  if (await hasHost(bus, subjects, plural)) return;
-  const fix = 'start the service that passes it to hostKinds()';
-  throw new TroupeError(
-    'NO_HOST',
-    `no running service hosts the kind ${kind}, so its objects are read-only: ${fix}`,
-  );
 }
 
 export function answerPings(bus: Bus, subjects: Subjects, plural: string, until: AbortSignal): void {

@@ -3,10 +3,7 @@
 import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';
 import type { Subscription } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { WAKE } from '../../machines/decisions/decide.ts';
-import { wantedInvocations } from '../../machines/invocations/invocations.ts';
-import { needsUpgradeNow } from '../../machines/lifecycle/release.ts';
-import type { ActorMessage } from '../activation/mailbox.ts';
+import { type ActorMessage, hostMessage, WAKE } from '../message.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { Deadlines } from '../timers/deadlines.ts';
 import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
@@ -14,14 +11,14 @@ import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
 export interface ShardOwnershipOptions extends UpgradeHost {
   readonly deadlines: Deadlines;
   readonly listen: (shard: number) => Subscription;
-  /** Queues a reconcile, because the shard's previous owner may have had changes queued for the actor. */
-  readonly reconcile: (key: string) => void;
+  /** Called for each stored actor of a newly acquired shard. */
+  readonly onAcquired: (key: string) => void;
 }
 
 /** Unsettled actors of newly acquired shards are activated in batches of this size, with a pause in between. */
 const WAKE_BATCH_SIZE = 200;
 const WAKE_PAUSE_MS = 20;
-/** The back-off for an actor with invocations whose record cannot be read. */
+/** The back-off for an actor with running work whose record cannot be read. */
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 30_000;
 
@@ -32,7 +29,7 @@ export class ShardOwnership {
   private readonly acquired = new Set<number>();
   /** Shards that were handed over with no work in flight. */
   private readonly drainedShards = new Set<number>();
-  /** The keys of actors that are being loaded for their invocations. */
+  /** The keys of actors that are being loaded for their work. */
   private readonly loading = new Set<string>();
   private readonly acquiredRevisions = new Map<number, number>();
   private readonly idleUpgrades: IdleUpgrades;
@@ -93,19 +90,21 @@ export class ShardOwnership {
   }
 
   /**
-   * Loads an actor whose running invocations differ from its record in the view. That happens after a takeover, and
+   * Loads an actor whose running work differs from its record in the view. That happens after a takeover, and
    * after a commit whose outcome this host did not learn.
    */
-  checkInvocations(id: ActorId, record: ActorRecord | undefined, failures = 0): void {
+  checkWork(id: ActorId, record: ActorRecord | undefined, failures = 0): void {
     const { world, catalog, view, signal, hasLease, nextId } = this.options;
     const key = keyOf(id);
-    const matches = catalog.find(key)?.work?.matches(record) ?? wantedInvocations(record).length === 0;
+    const matches =
+      catalog.find(key)?.decider.work?.matches(record) ??
+      !catalog.behavior(id.plural)?.needsActivation?.(record);
     if (matches || signal.aborted || !hasLease(id) || this.loading.has(key)) return;
     this.loading.add(key);
     const revision = view.get(key)?.revision;
     const check = (count: number) => {
       this.loading.delete(key);
-      this.checkInvocations(id, view.get(key)?.record, count);
+      this.checkWork(id, view.get(key)?.record, count);
     };
     const answer: ActorMessage['answer'] = (reply) => {
       if (!reply.ok)
@@ -113,7 +112,7 @@ export class ShardOwnership {
       else if (view.get(key)?.revision !== revision) check(0);
       else this.loading.delete(key);
     };
-    catalog.activate(id).deliver({ ...wakeMessage(nextId()), answer });
+    catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }, answer));
   }
 
   /** Scans the view once for the actors of newly acquired shards: indexes deadlines and activates unsettled actors. */
@@ -127,13 +126,14 @@ export class ShardOwnership {
     for (const entry of view.everything()) {
       const id = idOfKey(entry.key);
       const shard = shardOf(id, limits.shards);
-      if (!acquired.has(shard) || !hasLease(id) || !catalog.definition(id.plural)) continue;
+      const behavior = catalog.behavior(id.plural);
+      if (!acquired.has(shard) || !hasLease(id) || !behavior) continue;
       const { actor } = entry.record;
-      deadlines.reset(entry.key, entry.record, entry.revision);
+      deadlines.reset(entry.key, entry.record, entry.revision, behavior);
       const isUnfinished = !actor.settled && !actor.quarantine && !this.drainedShards.has(shard);
-      const isOutdated = needsUpgradeNow(entry.record, catalog.definition(id.plural)!, nowMs);
-      if (isUnfinished || isOutdated || wantedInvocations(entry.record).length > 0) unsettled.push(id);
-      this.options.reconcile(entry.key);
+      const isOutdated = behavior.release?.needsUpgradeNow(entry.record, nowMs);
+      if (isUnfinished || isOutdated || behavior.needsActivation?.(entry.record)) unsettled.push(id);
+      this.options.onAcquired(entry.key);
       entry.compact();
     }
     this.wake(unsettled);
@@ -146,15 +146,10 @@ export class ShardOwnership {
     if (signal.aborted) return;
     for (const id of unsettled.splice(0, WAKE_BATCH_SIZE)) {
       if (!hasLease(id)) continue;
-      const entry = catalog.definition(id.plural)?.isHosted ? view.get(keyOf(id)) : undefined;
-      if (wantedInvocations(entry?.record).length > 0) this.checkInvocations(id, entry!.record);
-      else catalog.activate(id).deliver(wakeMessage(nextId()));
+      const record = () => view.get(keyOf(id))?.record;
+      if (catalog.behavior(id.plural)?.needsActivation?.(record())) this.checkWork(id, record());
+      else catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }));
     }
     if (unsettled.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(unsettled));
   }
-}
-
-/** The no-op message that loads an inactive actor, so that it resumes its effects. */
-function wakeMessage(id: string): ActorMessage {
-  return { event: { type: WAKE }, id, answer: () => {} };
 }

@@ -4,7 +4,7 @@
 // finds nothing half done. A host that cannot confirm its ownership drops all shards at once.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
 import type { HostMembership } from './host-membership.ts';
 import type { Leases, ShardLease } from './leases.ts';
 
@@ -14,7 +14,7 @@ export interface ShardsOptions {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly host: string;
-  readonly limits: KernelLimits;
+  readonly limits: RuntimeLimits;
   /** Filters the serving hosts to those that can read all stored records. */
   readonly capableHosts: (serving: readonly string[]) => readonly string[];
   /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */

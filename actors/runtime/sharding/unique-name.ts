@@ -4,7 +4,7 @@
 import type { Bus, Clock } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
 
 const EMPTY = new Uint8Array(0);
 const PING_RETRY_MS = 100;
@@ -21,7 +21,7 @@ export interface NameOptions {
   readonly clock: Clock;
   readonly subjects: Subjects;
   readonly host: string;
-  readonly limits: KernelLimits;
+  readonly limits: RuntimeLimits;
 }
 
 /** Resolves when no host responds under the name. A stopping host gets time to hand over. Errors: `SETUP`. */

@@ -1,7 +1,7 @@
 // The recent changes of a view, for watches that resume and for the later pages of a list. Each kind has its own queue,
 // and the largest queue is trimmed first, so churn on one kind does not expire the watches of another.
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
 import { type Change, pluralOf, type ViewEntry } from './view-entry.ts';
 
 /** Estimated heap use of a change, apart from its values. */
@@ -26,7 +26,7 @@ interface Queue {
 }
 
 /** The backlog options of a view, from the limits of its host. */
-export function backlogLimits(limits: KernelLimits): { backlog: number; backlogBytes: number } {
+export function backlogLimits(limits: RuntimeLimits): { backlog: number; backlogBytes: number } {
   return { backlog: limits.watchBacklog, backlogBytes: limits.watchBacklogBytes };
 }
 

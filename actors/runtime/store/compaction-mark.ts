@@ -2,7 +2,7 @@
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { plainRecord, readPlainRecord, updatePlainRecord } from './plain-records.ts';
-import type { ActorRecord } from './record.ts';
+import type { RecordOf } from './record.ts';
 
 export interface CompactionMark {
   /** Values that were replaced or deleted at or before this revision may have been removed. */
@@ -13,7 +13,13 @@ export interface CompactionMark {
 
 type MarkStatus = Partial<CompactionMark> & { readonly compactedAt?: number };
 
-const ID: ActorId = { plural: 'compactions', namespace: '', name: 'history' };
+declare module './record.ts' {
+  interface ObjectTypes {
+    compactions: OwnObject<Record<string, unknown>, MarkStatus>;
+  }
+}
+
+const ID: ActorId<'compactions'> = { plural: 'compactions', namespace: '', name: 'history' };
 export const MARK_KEY = keyOf(ID);
 
 /** Both revisions are 0 in a store that was never compacted. */
@@ -46,11 +52,11 @@ export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void>
   });
 }
 
-export function markIn(record: ActorRecord | undefined): CompactionMark {
+export function markIn(record: RecordOf<'compactions'> | undefined): CompactionMark {
   const { compactedRevision = 0, tombstoneRevision = 0 } = statusIn(record);
   return { compactedRevision, tombstoneRevision };
 }
 
-function statusIn(record: ActorRecord | undefined): MarkStatus {
+function statusIn(record: RecordOf<'compactions'> | undefined): MarkStatus {
   return record?.object.status ?? {};
 }

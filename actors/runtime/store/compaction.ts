@@ -5,14 +5,14 @@
 // step is idempotent and `Bucket.trim` never removes a current value, so two concurrent compactors are safe.
 
 import { isStoreFull } from '../../../messaging/buckets.ts';
+import { isCustomPlural } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import type { Bucket, Clock, Store, World } from '../../../messaging/ports.ts';
-import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
 import { outcomesAtRevision } from '../ledger/outcomes.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
 import { advanceMark } from './compaction-mark.ts';
-import { releaseMarks } from './expired-marks.ts';
-import { HistoryIndex, isSecret, type LogWrite, type ObsoleteEntry } from './history-index.ts';
+import { expireMarks } from './expired-marks.ts';
+import { HistoryIndex, type LogWrite, type ObsoleteEntry } from './history-index.ts';
 import { decodeTombstone } from './record.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 
@@ -28,12 +28,19 @@ const QUOTA_CHECK_MS = 10_000;
  */
 const MAX_SLACK_MS = 60_000;
 
+export interface CompactionOptions {
+  readonly world: Pick<World, 'clock' | 'store'>;
+  readonly limits: RuntimeLimits;
+  /** The kind whose old values are secret. They are erased at once, whatever the retention policy. */
+  readonly secretPlural: string;
+}
+
 export class Compaction {
   readonly index: HistoryIndex;
   private readonly bucket: Bucket;
   private readonly clock: Clock;
   private readonly store: Store;
-  private readonly limits: KernelLimits;
+  private readonly limits: RuntimeLimits;
   private readonly stopping = new AbortController();
   private readonly recent: LogWrite[] = [];
   private recentBytes = 0;
@@ -41,15 +48,14 @@ export class Compaction {
 
   constructor(
     bucket: Bucket,
-    { clock, store }: Pick<World, 'clock' | 'store'>,
-    limits: KernelLimits,
+    { world: { clock, store }, limits, secretPlural }: CompactionOptions,
     secretsOnly: boolean,
   ) {
     this.bucket = bucket;
     this.clock = clock;
     this.store = store;
     this.limits = limits;
-    this.index = new HistoryIndex(secretsOnly);
+    this.index = new HistoryIndex(`${secretPlural}.`, secretsOnly);
   }
 
   get hasQuota(): boolean {
@@ -86,7 +92,7 @@ export class Compaction {
   private async scan(): Promise<void> {
     const { bucket, clock, index } = this;
     const fromRevision = Math.max(index.revision + 1, (await bucket.usage()).firstRevision);
-    const filter = index.secretsOnly ? 'secrets.>' : undefined;
+    const filter = index.secretsOnly ? `${index.secretPrefix}>` : undefined;
     for await (const event of bucket.watch({ fromRevision, filter, signal: this.stopping.signal })) {
       if (event.type === 'current') {
         index.revision = Math.max(index.revision, event.revision);
@@ -132,12 +138,12 @@ export class Compaction {
     return tombstones.splice(0, batch.length).length;
   }
 
-  /** A tombstone with outcomes stays until a newer one releases them. Senders write that, except for streams. */
+  /** A tombstone with outcomes stays until a newer one drops them. Senders write that, except for streams. */
   private async isTombstoneNeeded(key: string, revision: number): Promise<boolean> {
     if (!isCustomPlural(key.slice(0, key.indexOf('.')))) return false;
     const entry = await this.bucket.getRevision(key, revision);
     const table = entry && outcomesAtRevision(decodeTombstone(entry.value).outcomes, revision);
-    if (table?.marks) await releaseMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
+    if (table?.marks) await expireMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
     return (table?.marks ?? table?.deliveries?.senders) !== undefined;
   }
 
@@ -170,7 +176,7 @@ export class Compaction {
       for (const [key, revision] of pending) {
         this.stopping.signal.throwIfAborted();
         if (isKept && (await isKept(key, revision))) continue;
-        await this.bucket.trim(key, revision, { erase: isSecret(key) });
+        await this.bucket.trim(key, revision, { erase: this.index.isSecret(key) });
       }
     };
     const results = await Promise.allSettled(Array.from({ length: PARALLEL_KEYS }, work));

@@ -2,17 +2,28 @@
 // was started with.
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
-import { keyOf } from '../../../messaging/identity.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import type { Host } from '../../resources/host.ts';
-import { Compaction } from './compaction.ts';
+import { Compaction, type CompactionOptions } from './compaction.ts';
 import { clusterId, type Retention, retentionIn, saveRetention } from './retention.ts';
+import type { ManagedBucket } from './store-space.ts';
+import type { View } from './view.ts';
 
 const INTERVAL_MS = 1_000;
 const MAX_RETRY_MS = 8_000;
 
+export interface CompactorHost extends CompactionOptions {
+  readonly world: World;
+  readonly cluster: string;
+  readonly view: View;
+  readonly bucket: ManagedBucket;
+  hasLease(id: ActorId): boolean;
+  owns(id: ActorId): boolean;
+}
+
 export class Compactor {
-  private readonly host: Host;
+  private readonly host: CompactorHost;
   private readonly subscriptions: readonly (() => void)[];
   /** A policy that is not stored yet. It already applies, so that it can free a full store. */
   private unsaved: Retention | undefined;
@@ -20,7 +31,7 @@ export class Compactor {
   private pause = new AbortController();
   private isStopped = false;
 
-  constructor(host: Host, retention: Retention | undefined) {
+  constructor(host: CompactorHost, retention: Retention | undefined) {
     const { view, world } = host;
     this.host = host;
     this.unsaved = retention;
@@ -79,7 +90,7 @@ export class Compactor {
   }
 
   private async pass(): Promise<boolean> {
-    const { bucket, cluster, view, world, limits } = this.host;
+    const { bucket, cluster, view } = this.host;
     const id = clusterId(cluster);
     if (!this.host.hasLease(id)) this.reset();
     if (this.isStopped || !this.host.owns(id) || !view.isSynced) return false;
@@ -87,7 +98,7 @@ export class Compactor {
     const retention = this.unsaved ? { ...stored, ...this.unsaved } : stored;
     const secretsOnly = retention === undefined;
     if (this.compaction?.index.secretsOnly !== secretsOnly) this.reset();
-    this.compaction ??= new Compaction(bucket, world, limits, secretsOnly);
+    this.compaction ??= new Compaction(bucket, this.host, secretsOnly);
     const { compaction } = this;
     const hasMore = await compaction.pass(view.revision, retention);
     if (retention && !hasMore) await bucket.keepReserve(compaction.hasQuota);

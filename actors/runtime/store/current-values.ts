@@ -3,8 +3,7 @@
 // Users' kinds can have millions of keys, so only their recent and their large values are kept exactly. The other keys
 // go into Bloom filters, at two bytes each. A write to such a key obsoletes everything before it, at an estimated size.
 // A false positive costs one removal that finds nothing.
-import { hashOf } from '../../../messaging/identity.ts';
-import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
+import { hashOf, isCustomPlural } from '../../../messaging/identity.ts';
 import { pluralOf } from './view-entry.ts';
 
 export interface CurrentValue {

@@ -6,7 +6,7 @@ import type { Outcomes } from '../ledger/outcomes.ts';
 import { encodeTombstone } from './record.ts';
 
 /** Always writes a newer tombstone, which compaction checks again after its grace period. */
-export async function releaseMarks(
+export async function expireMarks(
   bucket: Bucket,
   consumers: Consumers,
   { key, revision }: { readonly key: string; readonly revision: number },

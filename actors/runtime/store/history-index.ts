@@ -24,32 +24,35 @@ export interface ObsoleteEntry {
 /** Approximate size of the subject prefix, headers and framing that NATS stores with an entry. */
 const OVERHEAD_BYTES = 120;
 
-export function isSecret(key: string): boolean {
-  return key.startsWith('secrets.');
-}
-
 export class HistoryIndex {
   /** Every write up to this revision is indexed. */
   revision = 0;
   /** Entries that wait for the retention policy. */
   readonly history: ObsoleteEntry[] = [];
   historyBytes = 0;
-  /** Old Secret values and old compaction marks, which are removed regardless of the retention policy. */
+  /** Old secret values and old compaction marks, which are removed regardless of the retention policy. */
   readonly urgent: ObsoleteEntry[] = [];
   /** Tombstones whose values are removed, with the time of that removal. */
   readonly tombstones: ObsoleteEntry[] = [];
+  readonly secretPrefix: string;
   readonly secretsOnly: boolean;
   private readonly current = new CurrentValues();
 
-  constructor(secretsOnly: boolean) {
+  /** The keys of secret values start with `secretPrefix`. */
+  constructor(secretPrefix: string, secretsOnly: boolean) {
+    this.secretPrefix = secretPrefix;
     this.secretsOnly = secretsOnly;
+  }
+
+  isSecret(key: string): boolean {
+    return key.startsWith(this.secretPrefix);
   }
 
   add(write: LogWrite): void {
     const { key, revision, atMs } = write;
     if (revision <= this.revision) return;
     this.revision = revision;
-    if (key === RESERVE_KEY || (this.secretsOnly && !isSecret(key))) return;
+    if (key === RESERVE_KEY || (this.secretsOnly && !this.isSecret(key))) return;
     const sizeBytes = (write.sizeBytes ?? 0) + key.length + OVERHEAD_BYTES;
     const isDeletion = write.sizeBytes === undefined;
     const before = this.current.replace(key, { revision, sizeBytes }, isDeletion);
@@ -62,7 +65,7 @@ export class HistoryIndex {
         obsoletedBy: revision,
         sinceMs: atMs,
       };
-      if (isSecret(key) || key === MARK_KEY) this.urgent.push(obsolete);
+      if (this.isSecret(key) || key === MARK_KEY) this.urgent.push(obsolete);
       else this.retain(obsolete);
     }
     if (isDeletion && !this.secretsOnly)

@@ -1,14 +1,19 @@
 // Creates the view of one of the cluster's hosts, which reads the object bucket itself.
-import type { Bucket, Entry } from '../../../messaging/ports.ts';
+import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { HostOptions } from '../../resources/host-options.ts';
-import type { KernelLimits } from '../limits.ts';
+import type { RuntimeLimits } from '../limits.ts';
 import { backlogLimits } from './backlog.ts';
 import { CompactedLog } from './compacted-log.ts';
+import type { IdleOptions } from './idle-records.ts';
 import { View } from './view.ts';
 
-export function hostView(bucket: Bucket, options: HostOptions & { limits: KernelLimits }): View {
-  const { world, limits, keptKinds = [] } = options;
+export interface HostViewOptions extends Partial<Pick<IdleOptions, 'keptKinds' | 'digestIfIdle'>> {
+  readonly world: World;
+  readonly limits: RuntimeLimits;
+}
+
+export function hostView(bucket: Bucket, options: HostViewOptions): View {
+  const { world, limits, keptKinds = [], digestIfIdle = () => undefined } = options;
   async function* scan(filter: string, signal: AbortSignal): AsyncGenerator<Entry> {
     for await (const event of bucket.watch({ filter, signal })) {
       if (event.type === 'current') return;
@@ -21,6 +26,6 @@ export function hostView(bucket: Bucket, options: HostOptions & { limits: Kernel
     clock: world.clock,
     trace: world.trace,
     ...backlogLimits(limits),
-    idle: { maxBytes: limits.idleRecordBytes, keptKinds, scan },
+    idle: { maxBytes: limits.idleRecordBytes, keptKinds, digestIfIdle, scan },
   });
 }

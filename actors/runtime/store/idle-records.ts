@@ -1,14 +1,17 @@
-// Bounds the memory that the idle records (idle.ts) of each kind take in a view.
+// Bounds the memory that the idle records of each kind take in a view. The actor of an idle record has nothing to do
+// until its next message, so no host has to find it: not to fire a timer, and not to resume work after a takeover.
 //
 // A kind is whole until its idle records exceed the limit. It then becomes partial: the view keeps every record that is
 // not idle, and only the most recently written idle ones. The view still receives every change, but a missing key no
 // longer proves that the object does not exist, and a change may lack its old value. A reader that needs more keeps the
 // kind, or one key, and the omitted records are then loaded from the store.
+
+import { idOfKey } from '../../../messaging/identity.ts';
 import type { Clock, Entry, Timer, Trace } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type Freshness, succeedsWithin } from './freshness.ts';
-import { IdleSummary, type IdleSummaryJson, isIdle } from './idle.ts';
+import type { ActorRecord } from './record.ts';
 import { pluralOf, type ViewEntry } from './view-entry.ts';
 
 /** Estimated heap use of an entry, apart from its value. */
@@ -27,6 +30,10 @@ const MAX_RETRY_MS = 10_000;
 export interface IdleOptions {
   /** The size of one kind's idle records above which the view omits them. */
   readonly maxBytes: number;
+  /**
+   * For an idle record, the digest of the release that stored it. Any client can write a record, so it must not throw.
+   */
+  digestIfIdle(record: ActorRecord): string | undefined;
   /** The kinds that are always whole. */
   readonly keptKinds: readonly string[];
   /** Reads the current entries that match a filter. It may skip keys that are written meanwhile. */
@@ -49,6 +56,40 @@ interface IdleHost {
   read(entry: Entry): ViewEntry | undefined;
   add(entry: ViewEntry): void;
   drop(key: string): void;
+}
+
+/** Stands for all further digests in a summary. No release has it. */
+const OTHER_DIGESTS = '*';
+const MAX_DIGESTS = 8;
+
+/** The JSON form of an {@link IdleSummary}. */
+export interface IdleSummaryJson {
+  readonly version: number;
+  readonly digests: readonly string[];
+}
+
+/** What the idle records of one kind can contain. It only grows, so it can also describe records that are gone. */
+export class IdleSummary {
+  /** The newest record version. */
+  version = 1;
+  /** The releases that stored the records. */
+  readonly digests = new Set<string>();
+  /** Known only to the cluster's hosts. */
+  readonly namespaces = new Set<string>();
+
+  add(key: string, { actor }: ActorRecord, digest: string): void {
+    this.merge({ version: actor.version ?? 1, digests: [digest] });
+    this.namespaces.add(idOfKey(key).namespace);
+  }
+
+  merge({ version, digests }: IdleSummaryJson): void {
+    this.version = Math.max(this.version, version);
+    for (const digest of digests) this.digests.add(this.digests.size < MAX_DIGESTS ? digest : OTHER_DIGESTS);
+  }
+
+  toJSON(): IdleSummaryJson {
+    return { version: this.version, digests: [...this.digests] };
+  }
 }
 
 class IdleKind {
@@ -187,12 +228,13 @@ export class IdleRecords {
     if (!this.options) return;
     const plural = pluralOf(key);
     if (!now) for (const load of this.loads) if (load.plural === plural) load.deleted.add(key);
-    if (!now || !isIdle(now.outline)) {
+    const digest = now && this.options.digestIfIdle(now.outline);
+    if (!now || digest === undefined) {
       this.kinds.get(plural)?.track(key, undefined);
       return;
     }
     const kind = this.kindOf(plural);
-    kind.summary.add(key, now.record);
+    kind.summary.add(key, now.record, digest);
     if (!this.keptKeys.has(key)) kind.track(key, now);
     this.trim(kind);
   }

@@ -5,11 +5,16 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, ReadOptions } from '../../../messaging/ports.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
-import { type ActorRecord, decodeRecord, encodeRecord, type RecordOf } from './record.ts';
+import {
+  type ActorRecord,
+  type AnyObject,
+  decodeRecord,
+  encodeRecord,
+  type ObjectIn,
+  type RecordOf,
+} from './record.ts';
 
-export interface PlainRecord<T = KubeObject> {
+export interface PlainRecord<T = AnyObject> {
   readonly record: ActorRecord<T>;
   readonly revision: number;
 }
@@ -18,7 +23,7 @@ export interface PlainRecord<T = KubeObject> {
 const MAX_RETRIES = 20;
 
 /** Wraps an object in a record that is always settled. */
-export function plainRecord<T extends KubeObject>(object: T): ActorRecord<T> {
+export function plainRecord<T extends AnyObject>(object: T): ActorRecord<T> {
   const actor = { value: 'kept', context: {}, deadlines: {}, settled: true, createdBy: '', applied: '' };
   return { object, actor };
 }
@@ -27,7 +32,7 @@ export async function readPlainRecord<Plural extends string>(
   bucket: Pick<Bucket, 'get'>,
   id: ActorId<Plural>,
   options?: ReadOptions,
-): Promise<PlainRecord<ObjectOfPlural<Plural>> | undefined> {
+): Promise<PlainRecord<ObjectIn<Plural>> | undefined> {
   const key = keyOf(id);
   const entry = await bucket.get(key, options);
   if (entry?.operation !== 'put') return undefined;

@@ -3,14 +3,33 @@
 
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { ObjectKey } from '../../../messaging/identity.ts';
-import { idOf } from '../../../schemas/custom/actor-name.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
-import type { StoredMachine } from '../../machines/record/stored-machine.ts';
-import type { Outgoing } from '../../machines/record/stored-outbox.ts';
-import type { State } from '../../machines/xstate/step.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
+
+/** The fields of an object that the runtime reads. Everything else in it is opaque. */
+export interface StoredObject {
+  readonly metadata: { readonly uid?: string; readonly deletionTimestamp?: string };
+}
+
+/** The object of a record that the runtime writes for itself. */
+export type OwnObject<Spec = Record<string, unknown>, Status = Record<string, unknown>> = {
+  apiVersion: string;
+  kind: string;
+  metadata: { name: string; uid?: string };
+  spec?: Spec;
+  status?: Status;
+};
+
+/** The types of objects by plural name, with the default under `*`. The module that owns a type adds it. */
+// biome-ignore lint/suspicious/noEmptyInterface: only an interface can be augmented.
+export interface ObjectTypes {}
+
+export type AnyObject = ObjectTypes extends { '*': infer Default } ? Default : StoredObject;
+
+export type ObjectIn<Plural extends string> = Plural extends keyof ObjectTypes
+  ? ObjectTypes[Plural]
+  : AnyObject;
 
 export interface Quarantine {
   readonly since: string;
@@ -24,12 +43,15 @@ export interface CommittedFact {
   readonly [detail: string]: unknown;
 }
 
-export interface ActorState<Context = Record<string, unknown>> {
+/** The fields of later layers, which they add by augmentation. The runtime only carries them along. */
+// biome-ignore lint/suspicious/noEmptyInterface: only an interface can be augmented.
+export interface BehaviorFields {}
+
+export interface ActorState<Context = Record<string, unknown>> extends BehaviorFields {
+  /** The state of the behavior, which facts show. */
   readonly value: unknown;
-  /** The machine's context without `object`. */
+  /** The behavior's other data. */
   readonly context: Context;
-  /** The children, history and timer payloads of a user's machine. */
-  readonly machine?: StoredMachine;
   /** Epoch milliseconds by deadline id; a fired deadline is removed by the commit that its event causes. */
   readonly deadlines: Readonly<Record<string, number>>;
   /** The time of this commit, by the clock that set the deadlines. Omitted if there are no deadlines. */
@@ -42,36 +64,17 @@ export interface ActorState<Context = Record<string, unknown>> {
   readonly applied: string;
   /** The user whose API request led to this commit. */
   readonly user?: string;
-  /** The event that a user's actor handled in the commit whose `applied` is `id`. */
-  readonly event?: { readonly id: string; readonly type: string };
-  /** For a user's actor: a digest of the kind that stored it, and the timers and invokes of its active states. */
-  readonly release?: {
-    readonly digest: string;
-    readonly declared?: readonly string[];
-    /** The state value for selectors, since a rolling update stores `value` with the former release's names. */
-    readonly state?: unknown;
-  };
   /** The span of this commit, if it is part of a sampled trace. */
   readonly traceparent?: string;
   /** The outcomes of recent requests. */
   readonly outcomes?: Outcomes;
-  /** The outbox: messages to actors and subjects that are committed and not yet delivered. */
-  readonly outgoing?: Outgoing;
   // COMPAT(0.2.0): stored field that `outcomes` replaces.
   /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
   readonly requests?: readonly string[];
   /** The highest fence received from each sender. */
   readonly fences?: Readonly<Record<string, number>>;
-  /** Digest of the related objects that the machine last handled in this state. */
-  readonly observed?: string;
-  /** True if a user's actor changed state on deletion. It is then kept until it reaches a final state. */
-  readonly isCleaningUp?: true;
-  /** The fields and conditions of the status that clients wrote and that the actor does not own. */
-  readonly clientStatus?: Readonly<Record<string, unknown>>;
-  /** The status for the next commit, after a client has changed a field that the actor owns. */
-  readonly correctedStatus?: Readonly<Record<string, unknown>>;
   readonly quarantine?: Quarantine;
-  /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts. */
+  /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts; see `factsIn`. */
   readonly outbox?: { readonly id: string; readonly facts: readonly CommittedFact[] };
   /** The revision at which the object last changed, if this commit left it unchanged. */
   readonly objectRevision?: number;
@@ -93,19 +96,18 @@ export function fencesAfter(
   return Object.fromEntries(fences.slice(0, MAX_FENCES));
 }
 
-export interface ActorRecord<T = KubeObject, Context = Record<string, unknown>> {
+export interface ActorRecord<T = AnyObject, Context = Record<string, unknown>> {
   readonly object: T;
   readonly actor: ActorState<Context>;
 }
 
 /** The record of the kind with this plural name. */
-export type RecordOf<Plural extends string> = ActorRecord<ObjectOfPlural<Plural>>;
+export type RecordOf<Plural extends string> = ActorRecord<ObjectIn<Plural>>;
 
-/** The record of a machine with this context. */
-export type MachineRecord<Context extends { readonly object: unknown }> = ActorRecord<
-  Context['object'],
-  Omit<Context, 'object'>
->;
+export interface LoadedRecord {
+  readonly record: ActorRecord;
+  readonly revision: number;
+}
 
 export function encodeRecord(record: ActorRecord<unknown>): Uint8Array {
   return encode(record);
@@ -142,47 +144,9 @@ export function decodeTombstone(value: Uint8Array): Tombstone {
   }
 }
 
-/** The context of a record's machine. It is unchecked if the type of the record does not name its fields. */
-// biome-ignore lint/suspicious/noExplicitAny: the reader of such a record declares the type of the context that it expects.
-type FullContext<T, Context> = string extends keyof Context ? any : Context & { readonly object: T };
-
-/** Rebuilds the machine's state from a record. The context of a plain machine does not include the object. */
-export function stateOf<T, Context extends object>(
-  record: ActorRecord<T, Context>,
-  definition?: { readonly isPlain?: boolean; readonly isHosted?: boolean },
-): State<FullContext<T, Context>> {
-  const { value, context, machine } = record.actor;
-  const id = definition?.isHosted ? idOf(record.object as KubeObject) : undefined;
-  if (definition?.isPlain) return { id, value, context: context as never, machine };
-  // On Node.js 20, a literal that starts with a spread and then adds a field is several times slower.
-  return { id, value, context: Object.assign({}, context, { object: record.object }), machine };
-}
-
-/** Separates the object from the rest of a machine's context. */
-export function splitContext(state: State): { object: KubeObject; context: Record<string, unknown> } {
-  const { object, ...context } = state.context;
-  return { object, context };
-}
-
-/** The object's resourceVersion: the revision of its last change. Commits of actor state alone do not count. */
-export function objectRevisionOf({
-  record,
-  revision,
-}: {
-  readonly record: ActorRecord;
-  readonly revision: number;
-}): number {
+/** The revision of the object's last change. Commits of actor state alone do not count. */
+export function objectRevisionOf({ record, revision }: LoadedRecord): number {
   return record.actor.objectRevision ?? revision;
-}
-
-/** The stored object as the API returns it. */
-export function presentRecord(record: ActorRecord, revision: number): KubeObject {
-  return withResourceVersion(record.object, record.actor.objectRevision ?? revision);
-}
-
-/** The object with a resourceVersion. */
-export function withResourceVersion(object: KubeObject, revision: number): KubeObject {
-  return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }
 
 /**
@@ -198,4 +162,25 @@ export interface RecordUpgrade {
 export interface RecordPacking {
   readonly pack: (record: ActorRecord) => ActorRecord;
   readonly unpack: (record: ActorRecord) => ActorRecord;
+}
+
+/** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
+export function recordIn({ key, value, operation }: Entry): ActorRecord | undefined {
+  try {
+    return operation === 'put' ? decodeRecord(value, key) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** How the records of one kind are stored. */
+export interface RecordCodec {
+  /** Migrations of stored records, in order: the first converts version 1 to 2. */
+  readonly upgrades?: readonly RecordUpgrade[];
+  /** Applies to the records that are stored in the newest version. */
+  readonly packing?: RecordPacking;
+  /** The fields for readers of `ViewEntry.outline`. Stored in the newest version, while there are other hosts. */
+  readonly outline?: (record: ActorRecord) => ActorRecord | undefined;
+  /** The kind's code may modify a record after its commit, so the runtime neither shares nor compares its objects. */
+  readonly isModifiedInPlace?: boolean;
 }

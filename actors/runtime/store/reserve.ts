@@ -5,7 +5,6 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { plainRecord, readPlainRecord, writePlainRecord } from './plain-records.ts';
 import { decodeRecord, type RecordOf } from './record.ts';
 
@@ -29,9 +28,9 @@ type ReserveStatus = {
   readonly padding?: string;
 };
 
-declare module '../../../schemas/kind-types.ts' {
-  interface PlainKinds {
-    reserves: KubeObject<Record<string, unknown>, ReserveStatus>;
+declare module './record.ts' {
+  interface ObjectTypes {
+    reserves: OwnObject<Record<string, unknown>, ReserveStatus>;
   }
 }
 

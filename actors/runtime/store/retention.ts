@@ -3,7 +3,6 @@ import type { FactLogLimits } from '../../../messaging/fact-log.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { readPlainRecord, writePlainRecord } from './plain-records.ts';
 import type { RecordOf } from './record.ts';
 
@@ -27,9 +26,9 @@ type ClusterSettings = {
   readonly [field: string]: unknown;
 };
 
-declare module '../../../schemas/kind-types.ts' {
-  interface PlainKinds {
-    clusters: KubeObject<ClusterSettings>;
+declare module './record.ts' {
+  interface ObjectTypes {
+    clusters: OwnObject<ClusterSettings>;
   }
 }
 

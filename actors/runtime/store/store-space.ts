@@ -2,11 +2,9 @@
 // space, such as a deletion, may then use the reserve, and other writes are rejected until the reserve is restored.
 import { isStoreFull, storeFull } from '../../../messaging/buckets.ts';
 import { keyOf } from '../../../messaging/identity.ts';
-import type { Bucket } from '../../../messaging/ports.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { HostOptions } from '../../resources/host-options.ts';
-import type { KernelLimits } from '../limits.ts';
-import { Compaction } from './compaction.ts';
+import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import { decodeRecord } from './record.ts';
 import { holdReserve, isReleased, RESERVE_KEY, releaseReserve } from './reserve.ts';
@@ -24,9 +22,13 @@ const INDEX_MS = 60_000;
 const MIN_DISK_BYTES = 2 * 2 ** 20;
 const MIN_DISK_BYTES_TO_DELETE = 2 ** 19;
 
-export interface StoreSpaceOptions
-  extends Pick<HostOptions, 'world' | 'cluster' | 'freeDiskBytes' | 'isStoreExternal'> {
-  readonly limits: KernelLimits;
+export interface StoreSpaceOptions extends CompactionOptions {
+  readonly world: World;
+  readonly cluster: string;
+  /** The free space on the disk of the store, if this process can see that disk. */
+  readonly freeDiskBytes?: () => number;
+  /** True if Troupe does not manage the NATS servers, so their operator may set a quota at any time. */
+  readonly isStoreExternal?: boolean;
   readonly view: View;
   readonly stopped: AbortSignal;
 }
@@ -161,8 +163,8 @@ class StoreSpace {
   }
 
   private startCompaction(): { readonly compaction: Compaction } {
-    const { world, limits } = this.options;
-    const compaction = new Compaction(this.raw, world, limits, false);
+    const { world } = this.options;
+    const compaction = new Compaction(this.raw, this.options, false);
     const drop = () => {
       timer.cancel();
       unsubscribe();

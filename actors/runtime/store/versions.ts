@@ -3,13 +3,14 @@
 // can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
 // and it holds no shards while another host can read that version.
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorDefinition } from '../../resources/definition/definition.ts';
-import type { ReadableVersions } from '../sharding/host-membership.ts';
-import type { ActorRecord } from './record.ts';
+import type { ActorRecord, RecordCodec } from './record.ts';
 import type { View } from './view.ts';
 
-/** The record version that the kind's machine uses. */
-export function newestVersion({ upgrades = [] }: ActorDefinition): number {
+/** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
+export type ReadableVersions = Readonly<Record<string, number>>;
+
+/** The record version that the kind's code uses. */
+export function newestVersion({ upgrades = [] }: RecordCodec): number {
   return 1 + upgrades.length;
 }
 
@@ -18,9 +19,9 @@ export function versionOf({ actor }: ActorRecord): number {
 }
 
 /** Upgrades a stored record to the newest version. Errors: `UNAVAILABLE` if a newer Troupe wrote it. */
-export function upgradeRecord(record: ActorRecord, definition: ActorDefinition, key: string): ActorRecord {
+export function upgradeRecord(record: ActorRecord, codec: RecordCodec, key: string): ActorRecord {
   const version = versionOf(record);
-  const newest = newestVersion(definition);
+  const newest = newestVersion(codec);
   if (version > newest) {
     throw new TroupeError(
       'UNAVAILABLE',
@@ -28,8 +29,8 @@ export function upgradeRecord(record: ActorRecord, definition: ActorDefinition, 
         `reads up to ${newest}: a newer host is required`,
     );
   }
-  const steps = (definition.upgrades ?? []).slice(version - 1);
-  return steps.reduce((older, { up }) => up(older), definition.packing?.unpack(record) ?? record);
+  const steps = (codec.upgrades ?? []).slice(version - 1);
+  return steps.reduce((older, { up }) => up(older), codec.packing?.unpack(record) ?? record);
 }
 
 /**
@@ -37,33 +38,19 @@ export function upgradeRecord(record: ActorRecord, definition: ActorDefinition, 
  */
 export function inNewestVersion(
   record: ActorRecord,
-  definition: ActorDefinition | undefined,
+  codec: RecordCodec | undefined,
   key: string,
 ): ActorRecord {
-  return definition && versionOf(record) <= newestVersion(definition)
-    ? upgradeRecord(record, definition, key)
-    : record;
+  return codec && versionOf(record) <= newestVersion(codec) ? upgradeRecord(record, codec, key) : record;
 }
 
 /** Returns the stored form of a record in `version`, which is not the newest while some host cannot read that. */
-export function downgradeRecord(
-  record: ActorRecord,
-  definition: ActorDefinition,
-  version: number,
-): ActorRecord {
-  const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
-  const packed = steps.length === 0 ? definition.packing?.pack(record) : undefined;
+export function downgradeRecord(record: ActorRecord, codec: RecordCodec, version: number): ActorRecord {
+  const steps = (codec.upgrades ?? []).slice(version - 1).reverse();
+  const packed = steps.length === 0 ? codec.packing?.pack(record) : undefined;
   const { object, actor } = packed ?? steps.reduce((newer, { down }) => down(newer), record);
   const stored = version > 1 ? version : undefined;
   return { object, actor: actor.version === stored ? actor : Object.assign({}, actor, { version: stored }) };
-}
-
-/** The record versions that these definitions can read, in the format of heartbeats. */
-export function readableVersions(definitions: readonly ActorDefinition[]): ReadableVersions {
-  const versions = definitions.map(
-    (definition) => [definition.kind.plural, newestVersion(definition)] as const,
-  );
-  return Object.fromEntries(versions.filter(([, version]) => version > 1));
 }
 
 /** The newest stored version of each kind. It never decreases while a host runs. */

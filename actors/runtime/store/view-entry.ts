@@ -2,10 +2,8 @@
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { outlineIn } from './outline.ts';
-import { type ActorRecord, decodeRecord } from './record.ts';
+import { type ActorRecord, type AnyObject, decodeRecord, type ObjectIn } from './record.ts';
 
 /**
  * Limits the cached summaries of one entry, because each update of a custom kind adds new summary functions and leaves
@@ -14,7 +12,7 @@ import { type ActorRecord, decodeRecord } from './record.ts';
 const MAX_SUMMARIES = 64;
 
 /** One key of the view. Its value is decoded on first access. */
-export class ViewEntry<T = KubeObject> {
+export class ViewEntry<T = AnyObject> {
   readonly key: string;
   readonly revision: number;
   readonly createdAt: number;
@@ -56,7 +54,7 @@ export class ViewEntry<T = KubeObject> {
     return (this.outlined as ActorRecord<T> | undefined) ?? this.record;
   }
 
-  /** The object's resourceVersion. */
+  /** The revision of the object's last change. */
   get objectRevision(): number {
     this.knownObjectRevision ||= this.outline.actor.objectRevision ?? this.revision;
     return this.knownObjectRevision;
@@ -100,9 +98,9 @@ export function pluralOf(key: string): string {
 }
 
 /** An entry of the kind with this plural name. Only objects that passed their kind's codec are stored. */
-export type EntryOf<Plural extends string> = ViewEntry<ObjectOfPlural<Plural>>;
+export type EntryOf<Plural extends string> = ViewEntry<ObjectIn<Plural>>;
 
-export interface Change<T = KubeObject> {
+export interface Change<T = AnyObject> {
   readonly key: string;
   readonly revision: number;
   /** Undefined when the key was deleted. */
@@ -115,6 +113,6 @@ export interface Change<T = KubeObject> {
 export function isChangeOf<Plural extends string>(
   change: Change<unknown>,
   plural: Plural,
-): change is Change<ObjectOfPlural<Plural>> & { readonly key: `${Plural}.${string}` } {
+): change is Change<ObjectIn<Plural>> & { readonly key: `${Plural}.${string}` } {
   return change.key.startsWith(`${plural}.`);
 }

@@ -7,15 +7,14 @@ import type { ObjectKey } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
-import { KERNEL_LIMITS } from '../limits.ts';
+import { RUNTIME_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent } from './compacted-log.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { RecentCache } from './recent.ts';
-import type { ActorRecord } from './record.ts';
+import type { ActorRecord, ObjectIn } from './record.ts';
 import { RevisionWaiters } from './revision-waiters.ts';
 import { type Change, type EntryOf, pluralOf, readEntry, type ViewEntry } from './view-entry.ts';
 
@@ -64,7 +63,7 @@ export class View {
       lastRevision: () => options.bucket.lastRevision(),
       reach: (revision) => this.reach(revision),
     });
-    this.backlog = new Backlog(options.backlog, options.backlogBytes ?? KERNEL_LIMITS.watchBacklogBytes);
+    this.backlog = new Backlog(options.backlog, options.backlogBytes ?? RUNTIME_LIMITS.watchBacklogBytes);
     this.waiters = new RevisionWaiters(options.clock);
     const entries = {
       read: (entry: Entry) => this.read(entry),
@@ -145,7 +144,7 @@ export class View {
    * Calls `listener` after each change is applied, only for `plurals` if given. Returns a function that unsubscribes.
    */
   onChange<Plural extends string>(
-    listener: (change: Change<ObjectOfPlural<Plural>>) => void,
+    listener: (change: Change<ObjectIn<Plural>>) => void,
     plurals?: readonly Plural[],
   ): () => void {
     return this.listeners.add(listener as ChangeListener, plurals);
@@ -159,7 +158,7 @@ export class View {
   /** Like `onChange`, but also replays each existing record of these kinds as an addition, and keeps them whole. */
   onEach<Plural extends string>(
     plurals: readonly Plural[],
-    listener: (change: Change<ObjectOfPlural<Plural>>) => void,
+    listener: (change: Change<ObjectIn<Plural>>) => void,
   ): () => void {
     for (const plural of plurals) {
       for (const now of this.all(plural)) {

@@ -1,8 +1,13 @@
 // The spans of an actor's messages and effects. They only continue traces: a message without a traceparent has no span.
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
-import { isTraceparent, type Span, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
-import type { ActorMessage } from '../activation/mailbox.ts';
+import {
+  isTraceparent,
+  type Span,
+  type SpanAttributes,
+  type Tracer,
+} from '../../../messaging/telemetry/tracer.ts';
+import type { ActorMessage } from '../message.ts';
 import type { ActorRecord } from '../store/record.ts';
 
 export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttributes {
@@ -14,11 +19,11 @@ export function objectAttributes({ plural, namespace, name }: ActorId): SpanAttr
 }
 
 export function messageSpan(
-  { tracer }: World,
+  tracer: Tracer,
   id: ActorId,
   { traceparent, event }: ActorMessage,
 ): Span | undefined {
-  if (!tracer || !isTraceparent(traceparent)) return undefined;
+  if (!isTraceparent(traceparent)) return undefined;
   return tracer.start(`${id.plural} ${event.type}`, {
     parent: traceparent,
     attributes: objectAttributes(id),
@@ -28,13 +33,6 @@ export function messageSpan(
 export function effectSpan({ tracer }: World, id: ActorId, effect: string, parent: Span): Span | undefined {
   const attributes = objectAttributes(id);
   return tracer?.start(`${id.plural} effect ${effect}`, { parent: parent.traceparent, attributes });
-}
-
-/** Stores the commit's traceparent in the record, so that the dispatcher of any host can continue the trace. */
-export function withTrace(record: ActorRecord, span: Span | undefined): ActorRecord {
-  const traceparent = span?.traceparent;
-  if (record.actor.traceparent === traceparent) return record;
-  return { object: record.object, actor: Object.assign({}, record.actor, { traceparent }) };
 }
 
 export function commitAttributes(record: ActorRecord | undefined, revision: number): SpanAttributes {

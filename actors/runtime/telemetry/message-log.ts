@@ -1,8 +1,9 @@
 // The latest messages of one host's actors, without their bodies.
 import type { LoggedMessage } from '../../../messaging/inspection.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { DEADLINE, type LoadedRecord } from '../../machines/decisions/decide.ts';
-import { type ActorMessage, type ActorReply, usernameOf } from '../activation/mailbox.ts';
+import { usernameOf } from '../../../messaging/user-header.ts';
+import type { ActorMessage, ActorReply } from '../message.ts';
+import type { LoadedRecord } from '../store/record.ts';
 
 /** At this size the older half is discarded. */
 const MAX_ENTRIES = 20_000;
@@ -13,17 +14,16 @@ const TICK_MS = 0.001;
 
 type Entry = { -readonly [Field in keyof LoggedMessage]: LoggedMessage[Field] };
 
-export function timerName(deadline: string): string {
-  return deadline.replace(/^xstate\.after\./, '');
-}
-
 export class MessageLog {
   private readonly clock: Clock;
+  private readonly timerName: (deadline: string) => string;
   private readonly entries: Entry[] = [];
   private sinceMs: number;
   private lastMs = 0;
 
-  constructor(clock: Clock) {
+  /** `timerName` shortens the ID of a deadline for display. */
+  constructor(clock: Clock, timerName: (deadline: string) => string) {
+    this.timerName = timerName;
     this.clock = clock;
     this.sinceMs = clock.now();
   }
@@ -34,9 +34,9 @@ export class MessageLog {
     message: ActorMessage,
     cache: { readonly current: LoadedRecord | undefined },
   ): ActorMessage {
-    const { event, from = key } = message;
-    const isTimer = event.type === DEADLINE;
-    const name = isTimer ? timerName(String(event.deadline)) : event.type;
+    const { origin, event, from = key } = message;
+    const isTimer = origin.type === 'timer';
+    const name = isTimer ? this.timerName(origin.deadline) : event.type;
     const entry = this.add(isTimer ? 'timer' : 'message', from, key, name);
     const user = usernameOf(message);
     if (user) entry.user = truncate(user);

@@ -1,14 +1,17 @@
 // Tracks the deadlines of all actors in this host's shards, whether active or not. It reads them from the view and from
 // local commits, and sends each to its actor as a message when it is due. The records are the source of truth.
-import type { AnyEventObject } from 'xstate';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import { DEADLINE } from '../../machines/decisions/decide.ts';
-import { isPending, OUTBOX_DUE } from '../../machines/record/stored-outbox.ts';
-import type { ActorReply } from '../activation/mailbox.ts';
-import type { ActorRecord } from '../store/record.ts';
+import type { Behavior } from '../behavior.ts';
+import { type ActorEvent, type ActorReply, DEADLINE } from '../message.ts';
+import type { ActorRecord, ActorState } from '../store/record.ts';
 import { BacklogDelay } from './backlog-delay.ts';
 import { Timers } from './timers.ts';
+
+/** The pseudo-deadline by which the owner of a shard finds the actors that have something to deliver. */
+export const OUTBOX_DUE = 'kernel.outbox.due';
+
+type Outboxes = Pick<Behavior, 'outboxPosition'>;
 
 /** The parts of the host that this class uses. */
 export interface DeadlinesHost {
@@ -16,7 +19,7 @@ export interface DeadlinesHost {
   hasLease(id: ActorId): boolean;
   /** True if new work may start for the actor on this host. */
   accepts(id: ActorId): boolean;
-  deliver(id: ActorId, event: AnyEventObject, answer: (answer: ActorReply) => void): void;
+  deliver(id: ActorId, event: ActorEvent, answer: (answer: ActorReply) => void): void;
 }
 
 export class Deadlines {
@@ -35,15 +38,15 @@ export class Deadlines {
   }
 
   /** Indexes the deadlines of the record at `revision`; `record` is undefined if it was deleted. */
-  set(key: string, record: ActorRecord | undefined, revision: number): void {
-    if (record) this.timers.set(key, deadlinesOf(record), revision, record.actor.storedAt);
+  set(key: string, record: ActorRecord | undefined, revision: number, kind: Outboxes | undefined): void {
+    if (record) this.timers.set(key, deadlinesOf(record, kind), revision, record.actor.storedAt);
     else this.timers.forget(key);
   }
 
   /** Like {@link set}, for a shard that was just acquired: deadlines that fired under an earlier lease fire again. */
-  reset(key: string, record: ActorRecord, revision: number): void {
-    if (isPending(record.actor.outgoing)) this.timers.forget(key);
-    this.set(key, record, revision);
+  reset(key: string, record: ActorRecord, revision: number, kind: Outboxes): void {
+    if (kind.outboxPosition?.(record) !== undefined) this.timers.forget(key);
+    this.set(key, record, revision, kind);
   }
 
   stop(): void {
@@ -69,8 +72,11 @@ export class Deadlines {
 }
 
 /** An outbox with messages is due at once. Its time changes with each new message, so that it fires again. */
-function deadlinesOf({ actor: { deadlines, outgoing } }: ActorRecord): ActorRecord['actor']['deadlines'] {
-  return isPending(outgoing) ? { ...deadlines, [OUTBOX_DUE]: outgoing!.sequence } : deadlines;
+function deadlinesOf(record: ActorRecord, kind: Outboxes | undefined): ActorState['deadlines'] {
+  const position = kind?.outboxPosition?.(record);
+  return position === undefined
+    ? record.actor.deadlines
+    : { ...record.actor.deadlines, [OUTBOX_DUE]: position };
 }
 
 function isAccepted(value: unknown): boolean {

@@ -13,6 +13,7 @@ import {
 } from '../../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
+import { stateOf } from '../../machines/index.ts';
 import {
   deleteObject,
   type MappedWatch,
@@ -24,7 +25,7 @@ import {
   ViewIndex,
   type Watch,
 } from '../../resources/index.ts';
-import { stateOf, type View, type ViewEntry } from '../../runtime/index.ts';
+import type { View, ViewEntry } from '../../runtime/index.ts';
 import { backendOf } from '../backend.ts';
 import { ENDPOINTS_MANAGED_BY, MIRRORING_CONTROLLER, SLICE_CONTROLLER } from '../desired.ts';
 import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';

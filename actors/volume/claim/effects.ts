@@ -6,7 +6,7 @@
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { EffectScope, EventDetails, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
 import { catchUp } from '../catch-up.ts';
 import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
 import { storageTableOf } from '../table.ts';

@@ -9,7 +9,7 @@ import { type Expand, ExpandAnswer, type VolumeSource } from '../../../schemas/p
 import { bytesOf, formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
-import type { EffectScope, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { catchUp } from '../catch-up.ts';
 import { readDriverSecrets } from '../driver-secrets.ts';
 import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent-volume/object.ts';

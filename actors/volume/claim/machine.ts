@@ -11,7 +11,7 @@
 // resize.
 
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { EventDetails } from '../../resources/index.ts';
+import type { EventDetails } from '../../machines/index.ts';
 import { type ClaimContext, claimSetup } from './setup-machine.ts';
 
 export type { ClaimContext };

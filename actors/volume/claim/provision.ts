@@ -12,7 +12,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { type Provision, ProvisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { EffectScope, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { csiSecretRefs, provisionerSecret, readDriverSecrets } from '../driver-secrets.ts';
 import { callProvisioner, FINAL_ERRORS, isServiceProvisioner } from '../provisioners.ts';
 import { type StorageNode, storageTableOf } from '../table.ts';

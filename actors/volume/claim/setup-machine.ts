@@ -7,7 +7,8 @@
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import { type EventDetails, effect, eventOf } from '../../resources/index.ts';
+import { type EventDetails, effect } from '../../machines/index.ts';
+import { eventOf } from '../../resources/index.ts';
 import {
   CLAIM_PROTECTION,
   isBeingDeleted,

@@ -12,7 +12,7 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { UnprovisionAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { EventDetails, PerformEffect } from '../../resources/index.ts';
+import type { EventDetails, PerformEffect } from '../../machines/index.ts';
 import { decodeRecord, readPlainRecord } from '../../runtime/index.ts';
 import { deletionSecret, readDriverSecrets } from '../driver-secrets.ts';
 import { callProvisioner } from '../provisioners.ts';

@@ -10,7 +10,8 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { type EventDetails, effect, eventOf, kernelEffect, type Unstamped } from '../../resources/index.ts';
+import { type EventDetails, effect } from '../../machines/index.ts';
+import { eventOf, kernelEffect, type Unstamped } from '../../resources/index.ts';
 import {
   isBeingDeleted,
   isProtectedBy,

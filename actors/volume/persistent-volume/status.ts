@@ -5,9 +5,8 @@
 
 import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
-import type { State } from '../../machines/index.ts';
+import type { MachineRecord, State } from '../../machines/index.ts';
 import type { MachineEvent, Unstamped } from '../../resources/index.ts';
-import type { MachineRecord } from '../../runtime/index.ts';
 import { attacherAnswer } from './attacher.ts';
 import { attachRefusal } from './attachments.ts';
 import type { VolumeClaimAnswer, VolumeEvent } from './events.ts';

@@ -10,7 +10,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { SnapshotAnswer } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
-import type { EffectScope, EventDetails, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
 import { readPlainRecord } from '../../runtime/index.ts';
 import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';

@@ -9,7 +9,8 @@ import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
-import { type EventDetails, effect, eventOf, type Unstamped } from '../../resources/index.ts';
+import { type EventDetails, effect } from '../../machines/index.ts';
+import { eventOf, type Unstamped } from '../../resources/index.ts';
 import {
   CONTENT_PROTECTION,
   isBeingDeleted,

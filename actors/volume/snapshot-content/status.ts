@@ -2,9 +2,8 @@
 //
 // `taken` is the stored snapshot status that the driver reported.
 
-import type { State } from '../../machines/index.ts';
+import type { MachineRecord, State } from '../../machines/index.ts';
 import type { MachineEvent, Unstamped } from '../../resources/index.ts';
-import type { MachineRecord } from '../../runtime/index.ts';
 import type { ContentClaimAnswer, ContentEvent } from './events.ts';
 import { type ContentContext, contentBindRefusal, contentSpecOf } from './machine.ts';
 

@@ -8,7 +8,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
-import type { PerformEffect } from '../../resources/index.ts';
+import type { PerformEffect } from '../../machines/index.ts';
 import { readPlainRecord } from '../../runtime/index.ts';
 import { catchUp } from '../catch-up.ts';
 import type { PendingReason } from '../claim/events.ts';

@@ -10,7 +10,8 @@ import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
-import { effect, eventOf } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { eventOf } from '../../resources/index.ts';
 import type { PendingReason } from '../claim/events.ts';
 import {
   isBeingDeleted,

@@ -6,7 +6,8 @@ import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.t
 import { groupOf } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { entriesIn } from '../../admission/namespaced.ts';
-import { type EffectScope, readModel, replicasPatch, scaleOf } from '../../resources/index.ts';
+import type { EffectScope } from '../../machines/index.ts';
+import { readModel, replicasPatch, scaleOf } from '../../resources/index.ts';
 import type { AutoscalerEvent, Rescale } from './events.ts';
 import { readMetrics } from './metrics.ts';
 

@@ -7,7 +7,7 @@
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { CronJob } from '../../../schemas/workload/cron-job.ts';
 import { SCHEDULED } from '../../../schemas/workload/well-known-keys.ts';
-import type { EffectScope, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { controlledBy, hasCode, timestamp, tryCreate, UNKNOWN_OUTCOME } from '../toolkit.ts';
 import type { CronContext } from './plan.ts';
 

@@ -7,7 +7,8 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { neverFires } from '../../../schemas/workload/schedule.ts';
-import { effect, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { kernelEffects, machineTypes } from '../../resources/index.ts';
 import { derivedStates, pendingWrites, recordRefusal, setDeadline } from '../toolkit.ts';
 import type { CronEvent } from './events.ts';
 import { type CronContext, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';

@@ -3,8 +3,8 @@
 // The event `pods.unmade` lists the pods that could not be created.
 
 import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
-import type { State } from '../../machines/index.ts';
-import { defineKind, type PerformEffect } from '../../resources/index.ts';
+import type { PerformEffect, State } from '../../machines/index.ts';
+import { defineKind } from '../../resources/index.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
 import { controllerMachine, controllerUpgrade } from '../revisioned-set/machine.ts';

@@ -12,7 +12,7 @@ import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import { REVISION, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
-import type { EffectScope, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { decodeRecord } from '../../runtime/index.ts';
 import { tryCreate } from '../create.ts';
 import { CREATE_ERROR } from './conditions.ts';

@@ -9,7 +9,8 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { derivedStates, effect, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { recordRefusal } from '../back-off.ts';
 import { setDeadline } from '../deadline.ts';
 import { pendingWrites } from '../pending-writes.ts';

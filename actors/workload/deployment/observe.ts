@@ -11,8 +11,9 @@ import {
   REVISION,
   userAnnotationsOf,
 } from '../../../schemas/workload/well-known-keys.ts';
+import { stateOf } from '../../machines/index.ts';
 import { type DependentsOutdated, type ObserveScope, summarize } from '../../resources/index.ts';
-import { stateOf, type ViewEntry } from '../../runtime/index.ts';
+import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
 import type { SetContext } from '../replicaset/plan.ts';

@@ -7,7 +7,7 @@ import {
   parseIndexes,
 } from '../../../schemas/workload/index-ranges.ts';
 import type { JobSpec, SuccessRule } from '../../../schemas/workload/job-spec.ts';
-import type { EventDetails } from '../../resources/index.ts';
+import type { EventDetails } from '../../machines/index.ts';
 import type { JobCounts, JobOutcome } from './count.ts';
 
 export interface Condition {

@@ -9,7 +9,7 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/well-known-keys.ts';
-import type { EffectScope, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { decodeRecord } from '../../runtime/index.ts';
 import { inBatches } from '../batches.ts';
 import { UNKNOWN_OUTCOME } from '../create.ts';

@@ -10,7 +10,8 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { withGeneratedSelector } from '../../../schemas/workload/job.ts';
-import { derivedStates, effect, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
 import { setDeadline } from '../deadline.ts';

@@ -6,7 +6,8 @@
 // created.
 
 import { assign, enqueueActions, setup } from 'xstate';
-import { derivedStates, effect, kernelEffects, machineTypes } from '../../resources/index.ts';
+import { effect } from '../../machines/index.ts';
+import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';

@@ -5,14 +5,8 @@
 // `pods.unmade` lists those that could not be created.
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
-import { renameStates } from '../../machines/index.ts';
-import {
-  derivedStates,
-  effect,
-  kernelEffects,
-  machineTypes,
-  type WithContext,
-} from '../../resources/index.ts';
+import { effect, renameStates } from '../../machines/index.ts';
+import { derivedStates, kernelEffects, machineTypes, type WithContext } from '../../resources/index.ts';
 import type { RecordUpgrade } from '../../runtime/index.ts';
 import { recordRefusal } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';

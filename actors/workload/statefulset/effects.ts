@@ -7,7 +7,7 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
-import type { EffectScope, PerformEffect } from '../../resources/index.ts';
+import type { EffectScope, PerformEffect } from '../../machines/index.ts';
 import { decodeRecord } from '../../runtime/index.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import { buildStatefulPod, type RequestedPod, statefulPodClaims } from './pod.ts';

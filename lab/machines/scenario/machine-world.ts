@@ -2,7 +2,8 @@
 // faults, `cut` is a network partition, `slow` is delay and packet loss, and `freeze` pauses one process.
 
 import { LABEL } from '../../../actors/node/agent/scope.ts';
-import { KERNEL_LIMITS, preferredHost, View } from '../../../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
+import { preferredHost, View } from '../../../actors/runtime/index.ts';
 import { type Client, clientOf } from '../../../client/index.ts';
 import { type ConnectedWorld, connectWithContext } from '../../../daemon/connect.ts';
 import { idOfKey, shardOf } from '../../../messaging/identity.ts';

@@ -4,7 +4,8 @@
 // are in the Machine.
 
 import { podRequestsOf } from '../../../actors/pod/requests.ts';
-import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
+import { Router } from '../../../actors/runtime/index.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Message, Subscription, Timer } from '../../../messaging/ports.ts';

@@ -1,5 +1,7 @@
 // The definitions of the two test kinds, Counter and Alarm. Their effects report to an observer.
-import { type ActorDefinition, defineActor, type EffectScope } from '../../../actors/resources/index.ts';
+
+import type { EffectScope } from '../../../actors/machines/index.ts';
+import { type ActorDefinition, defineActor } from '../../../actors/resources/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { objectOf } from '../../../schemas/object.ts';

@@ -1,8 +1,8 @@
 // Planted bugs in the guarantees of claims and volumes: one volume per claim, one claim per volume, one pod per
 // ReadWriteOncePod volume, and retained data.
 
+import type { PerformEffect } from '../../../actors/machines/index.ts';
 import { NodeTable } from '../../../actors/pod/node-table.ts';
-import type { PerformEffect } from '../../../actors/resources/index.ts';
 import { PersistentVolumeClaim } from '../../../actors/volume/claim/actor.ts';
 import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.ts';
 import { type PlantedBug, replaceMethod } from './planting.ts';

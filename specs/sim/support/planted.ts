@@ -2,7 +2,6 @@
 // agent, and must be detected within a stated number of seeds. None needs a hook in production code: it wraps a port,
 // or temporarily replaces one method of a class.
 
-import type { Decision } from '../../../actors/machines/decisions/decide.ts';
 import { PodWorkers } from '../../../actors/node/agent/pod/pod-workers.ts';
 import { PodWorker } from '../../../actors/node/agent/pod/worker.ts';
 import { ClusterReferences } from '../../../actors/node/agent/references/cluster.ts';
@@ -10,7 +9,7 @@ import { Host } from '../../../actors/resources/index.ts';
 import { Activation } from '../../../actors/runtime/activation/activation.ts';
 import { CachedRecord } from '../../../actors/runtime/activation/cached-record.ts';
 import { Fences } from '../../../actors/runtime/activation/fences.ts';
-import { HostMembership } from '../../../actors/runtime/sharding/host-membership.ts';
+import { type Decision, HostMembership } from '../../../actors/runtime/index.ts';
 import { Shards } from '../../../actors/runtime/sharding/shards.ts';
 import { Deadlines } from '../../../actors/runtime/timers/deadlines.ts';
 import { Timers } from '../../../actors/runtime/timers/timers.ts';
@@ -92,9 +91,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         (commit) =>
           async function early(this: any, first: { decision: Decision }, mayGroup: boolean) {
             const { decision } = first;
-            const revision = this.cache.current?.revision ?? 0;
-            for (const effect of decision.effects)
-              this.host.effectRunner.perform(this, effect, decision.record, revision);
+            const revision = this.current?.revision ?? 0;
+            this.perform(decision.effects, { record: decision.record, revision }, true);
             return commit.call(this, { ...first, decision: { ...decision, effects: [] } }, mayGroup);
           },
       ),

@@ -1,7 +1,8 @@
 // The clients of a simulated cluster. Each creates, patches, applies and deletes pods and adds to counters, one request
 // at a time, and records the acknowledgements. It retries with the same request id until it gets a reply or times out.
 // A request that timed out may or may not have been applied.
-import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
+import { Router } from '../../../actors/runtime/index.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { decode, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';

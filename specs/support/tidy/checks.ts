@@ -1,6 +1,6 @@
 // The checks of specs/unit/tidy.spec.ts. Each returns one line for each violation, starting with the file's path.
 import { posix } from 'node:path';
-import type { Source } from './source.ts';
+import type { Import, Source } from './source.ts';
 
 export interface Page {
   readonly path: string;
@@ -60,7 +60,7 @@ export function deadFiles(sources: readonly Source[], entryPoints: readonly stri
 }
 
 /** Import cycles among `sources`, type imports included. Reports at least one cycle if there is any. */
-export function importCycles(sources: readonly Source[]): string[] {
+export function importCycles(sources: readonly Pick<Source, 'path' | 'imports'>[]): string[] {
   const unvisited = new Map(sources.map((source) => [source.path, source]));
   const visit = (path: string, chain: readonly string[]): string[] => {
     if (chain.includes(path)) return [[...chain.slice(chain.indexOf(path)), path].join(' -> ')];
@@ -69,6 +69,40 @@ export function importCycles(sources: readonly Source[]): string[] {
     return imports.flatMap(({ target }) => visit(target, [...chain, path]));
   };
   return sources.flatMap(({ path }) => visit(path, []));
+}
+
+/** Import cycles among the subfolders and files that are directly in `folder`, type imports included. */
+export function folderCycles(sources: readonly Source[], folder: string): string[] {
+  const partOf = (path: string) => path.split('/', folder.split('/').length + 1).join('/');
+  const parts = new Map<string, Import[]>();
+  for (const { path, imports } of sources.filter((one) => one.path.startsWith(`${folder}/`))) {
+    const others = imports.map((one) => ({ ...one, target: partOf(one.target) }));
+    const own = partOf(path);
+    parts.set(own, [...(parts.get(own) ?? []), ...others.filter(({ target }) => target !== own)]);
+  }
+  return [...new Set(importCycles([...parts].map(([path, imports]) => ({ path, imports }))))];
+}
+
+/** Imports from outside `folder` of another of its files than `index.ts`. */
+export function deepImports(sources: readonly Source[], folder: string): string[] {
+  const inside = (path: string) => path.startsWith(`${folder}/`);
+  return sources
+    .filter(({ path }) => !inside(path))
+    .flatMap(({ path, imports }) =>
+      imports
+        .filter(({ target }) => inside(target) && target !== `${folder}/index.ts`)
+        .map(({ target, line }) => `${path}:${line}: imports ${target} instead of ${folder}/index.ts`),
+    );
+}
+
+/** Lines of code that match `pattern`. Lines that are only a comment do not count. */
+export function forbiddenCode(sources: readonly Source[], pattern: RegExp): string[] {
+  return sources.flatMap(({ path, text }) =>
+    text.split('\n').flatMap((line, index) => {
+      const found = !/^\s*(\/\/|\/?\*)/.test(line) && pattern.exec(line);
+      return found ? [`${path}:${index + 1}: has ${found[0]}`] : [];
+    }),
+  );
 }
 
 export function restrictedImports(sources: readonly Source[], rules: readonly Restriction[]): string[] {

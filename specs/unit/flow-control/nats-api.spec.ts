@@ -1,5 +1,5 @@
 // Flow control on the NATS API: priority levels, watches, large transfers and the host's leases.
-import type { KernelLimits } from '../../../actors/runtime/limits.ts';
+import type { KernelLimits } from '../../../actors/resources/limits.ts';
 import { UserCredentials } from '../../../daemon/user-credentials.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';

@@ -1,6 +1,7 @@
 // Activations under faults: lost replies, stale owners, full mailboxes and machines that throw. The specs use a counter
 // actor and a manual clock.
-import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
+import { Router } from '../../../actors/runtime/index.ts';
 import { asTroupeError, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

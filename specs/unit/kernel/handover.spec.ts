@@ -1,7 +1,7 @@
 // Shard handover, when a host stops gracefully or a new host joins. Queued messages and effects in flight finish first,
 // nothing is lost, and the next owner repeats nothing.
 
-import type { EffectScope } from '../../../actors/resources/index.ts';
+import type { EffectScope } from '../../../actors/machines/index.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

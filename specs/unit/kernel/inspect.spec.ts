@@ -19,7 +19,7 @@ async function inspect(client: Client, key: string): Promise<ActorInspection> {
 
 test('every host records messages after one inspect request, and stops when no more arrive', async () => {
   await using cluster = await startCluster({ time: 'virtual', hosts: 3 });
-  const recording = () => cluster.hosts.map(({ kernel }) => kernel.inspector.log !== undefined);
+  const recording = () => cluster.hosts.map(({ kernel }) => kernel.messageLog !== undefined);
   expect(recording()).toEqual([false, false, false]);
   expect((await inspect(cluster, 'pods._._')).actor).toBeUndefined();
   expect(recording()).toEqual([true, true, true]);

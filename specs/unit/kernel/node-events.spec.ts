@@ -1,4 +1,4 @@
-import { handleNodeEvent } from '../../../actors/resources/events/node-events.ts';
+import { handleNodeEvent } from '../../../actors/resources/api/node-events.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 
 test('creates an Event once when a node sends it to two hosts, and both report success', async () => {

@@ -1,8 +1,7 @@
 // The deprecated names of public options keep working.
 
-import { RENAMED_LIMITS, Registry } from '../../../actors/resources/index.ts';
+import { KERNEL_LIMITS, RENAMED_LIMITS, Registry, resolveLimits } from '../../../actors/resources/index.ts';
 import { userScope } from '../../../actors/resources/kinds/user-scope.ts';
-import { KERNEL_LIMITS, resolveLimits } from '../../../actors/runtime/index.ts';
 import { checkClusterOptions } from '../../../library/cluster-options.ts';
 import { counterKind } from '../../support/counter.ts';
 import { ScriptedApi } from '../client/scripted-api.ts';

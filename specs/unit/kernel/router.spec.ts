@@ -1,5 +1,6 @@
 // The router's retries and timeouts. They use elapsed time, so changes to the wall clock do not affect them.
-import { KERNEL_LIMITS, Router } from '../../../actors/runtime/index.ts';
+import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
+import { Router } from '../../../actors/runtime/index.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

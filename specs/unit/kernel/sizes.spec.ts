@@ -61,7 +61,14 @@ test('a host rejects requests over its byte limit, and frees the bytes after eac
 
 test('a mailbox is bounded by bytes', () => {
   const mailbox = new Mailbox(256);
-  const push = () => mailbox.push({ event: { type: 'x' }, id: '', sizeBytes: 8 * MIB, answer: () => {} });
+  const push = () =>
+    mailbox.push({
+      origin: { type: 'host' } as const,
+      event: { type: 'x' },
+      id: '',
+      sizeBytes: 8 * MIB,
+      answer: () => {},
+    });
   expect([push(), push(), push()]).toEqual([true, true, false]);
   mailbox.shift();
   expect(push()).toBe(true);

@@ -1,8 +1,8 @@
 // Lists and watches serve objects from the stored bytes.
 import fc from 'fast-check';
 import { storedJson } from '../../../actors/resources/api/stored-object.ts';
+import { presentRecord } from '../../../actors/resources/definition/stored-objects.ts';
 import { ViewEntry } from '../../../actors/runtime/index.ts';
-import { presentRecord } from '../../../actors/runtime/store/record.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';
 

@@ -2,8 +2,8 @@
 // hosts can read the new one. The older host never touches a record of the new version.
 import { assign, setup } from 'xstate';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
-import type { ActorRecord } from '../../../actors/runtime/index.ts';
-import { downgradeRecord, upgradeRecord, versionOf } from '../../../actors/runtime/store/versions.ts';
+import { type ActorRecord, upgradeRecord, versionOf } from '../../../actors/runtime/index.ts';
+import { downgradeRecord } from '../../../actors/runtime/store/versions.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -12,7 +12,8 @@ import {
   sendTo,
   spawnChild,
 } from 'xstate';
-import { factsIn, withFacts } from '../../../../actors/runtime/facts/stored-facts.ts';
+import { withFacts } from '../../../../actors/runtime/facts/stored-facts.ts';
+import { factsIn } from '../../../../actors/runtime/index.ts';
 import { defineKind, startCluster } from '../../../../index.ts';
 import { MachineHost } from '../../../support/machine-host.ts';
 

@@ -1,6 +1,6 @@
 // Messages that a machine sends with `sendTo` and `publish`.
 import { assign, enqueueActions, sendTo, setup } from 'xstate';
-import { RELEASE } from '../../../../actors/machines/index.ts';
+import { FORGET } from '../../../../actors/runtime/index.ts';
 import { actorOf, defineKind, type OutboxFailed, type Publication, publish } from '../../../../index.ts';
 import { decode, encode, HEADER } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
@@ -135,7 +135,7 @@ test('a former owner cannot renew a message that its successor has delivered and
   await run(
     world.network
       .bus('successor')
-      .request(copy!.subject, encode({ type: RELEASE }), { headers, timeoutMs: 1_000 }),
+      .request(copy!.subject, encode({ type: FORGET }), { headers, timeoutMs: 1_000 }),
   );
   world.network.faults = { onWatch };
   await world.clock.advance(30_000);

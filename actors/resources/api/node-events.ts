@@ -7,8 +7,9 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Event } from '../../../schemas/event.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { decodeRecord, withResourceVersion } from '../../runtime/store/record.ts';
+import { decodeRecord } from '../../runtime/index.ts';
 import type { NodeApiRequest } from '../definition/node-rules.ts';
+import { withResourceVersion } from '../definition/stored-objects.ts';
 
 /** The most Events in one request. */
 export const MAX_EVENT_BATCH = 64;

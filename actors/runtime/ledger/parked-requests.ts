@@ -2,8 +2,8 @@
 // outside the mailbox, so that they block no other sender.
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { awaitsPredecessor, type Outcomes } from '../ledger/outcomes.ts';
-import type { ActorMessage } from './mailbox.ts';
+import type { ActorMessage } from '../message.ts';
+import { awaitsPredecessor, type Outcomes } from './outcomes.ts';
 
 /** Long enough for the client to send a lost predecessor again, and shorter than one of its attempts. */
 const PARK_MS = 4_000;
@@ -25,7 +25,7 @@ export class ParkedRequests {
 
   /** Returns true if it has taken the message. One that waits too long is answered with 429, and its client retries. */
   park(message: ActorMessage, table: Outcomes | undefined): boolean {
-    if (!awaitsPredecessor(table, message.identity)) return false;
+    if (!awaitsPredecessor(table, message.origin.identity)) return false;
     const refuse = () => {
       this.remove(message);
       const text = 'an earlier event of this client has not arrived yet';
@@ -43,7 +43,7 @@ export class ParkedRequests {
   /** Removes and returns the messages that no longer have to wait. */
   takeReady(table: Outcomes | undefined): ActorMessage[] {
     if (!this.parked?.size) return [];
-    const ready = [...this.parked.keys()].filter(({ identity }) => !awaitsPredecessor(table, identity));
+    const ready = [...this.parked.keys()].filter(({ origin }) => !awaitsPredecessor(table, origin.identity));
     for (const message of ready) this.remove(message);
     return ready;
   }

@@ -1,9 +1,9 @@
 // Opens the buckets of a cluster. Only the objects are stored on disk. Leases and Events are in memory, and are
 // recreated if the servers lose them.
-import type { Bucket, World } from '../../../messaging/ports.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
-import { type LimitOverrides, resolveLimits } from '../limits.ts';
-import { type ClusterSettings, ensureCluster } from './cluster-record.ts';
+import type { Bucket, World } from '../../messaging/ports.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
+import { type ClusterSettings, ensureCluster } from '../runtime/index.ts';
+import { type LimitOverrides, resolveLimits } from './limits.ts';
 
 export interface HostBuckets {
   readonly objects: Bucket;

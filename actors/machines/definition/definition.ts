@@ -1,0 +1,109 @@
+// What this layer needs to know of a kind: its machine, events, effects and status. It has no state and does no I/O.
+import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { World } from '../../../messaging/ports.ts';
+import type { AnyType } from '../../../schemas/any.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { ActorLimits, ActorRecord, RecordCodec, Runtime, Sender, View } from '../../runtime/index.ts';
+import type { State } from '../record/stored-machine.ts';
+import type { MachineSteps } from '../xstate/protocol.ts';
+import type { CheckStep } from '../xstate/step.ts';
+import type { LifecycleOptions } from './lifecycle-options.ts';
+import type { CallActor } from './outbox-protocol.ts';
+import type { StreamSubscription } from './subscription.ts';
+
+/** A Kubernetes Event to be shown by `describe`. */
+export interface EventDetails {
+  readonly type: 'Normal' | 'Warning';
+  readonly reason: string;
+  readonly message: string;
+}
+
+// COMPAT(0.2.0): the former name of `callerRetries`.
+interface DeprecatedRequestOptions {
+  /** @deprecated Use `callerRetries`. */
+  readonly isPatient?: boolean;
+}
+
+/** The services available to an effect. Effects must be idempotent and leave decisions to the machine. */
+export interface EffectScope<Own = KubeObject> {
+  /** Aborted when this host stops. For an entry effect of a user's kind, also when its state is left. */
+  readonly signal: AbortSignal;
+  readonly self: ActorId;
+  readonly uid: string;
+  /** The revision of the commit that requested this effect. */
+  readonly fence: number;
+  readonly object: Own;
+  readonly world: World;
+  readonly cluster: string;
+  /** This process's read model of all objects. */
+  readonly view: View;
+  /**
+   * Sends an event to another actor and waits until it is stored. Requests with the same `id` are applied only
+   * once.
+   */
+  ask(id: ActorId, event: AnyEventObject, options?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
+  /**
+   * Sends a request to a node's agent, retrying for `withinMs` (default: the host's request timeout). With
+   * `callerRetries`, a timeout or an UNAVAILABLE reply is not retried.
+   */
+  askNode(
+    node: string,
+    verb: string,
+    body: unknown,
+    options?: Pick<Sender, 'withinMs' | 'callerRetries'> & DeprecatedRequestOptions,
+  ): Promise<unknown>;
+  /** @internal Sends an event through the outbox. Only for a user's kind. */
+  readonly callActor?: CallActor;
+  /** Records a Kubernetes Event about this object. */
+  recordEvent(details: EventDetails): void;
+  // COMPAT(0.2.0): the former name of `recordEvent`.
+  /** @deprecated Use `recordEvent`. */
+  note(details: EventDetails): void;
+}
+
+/** Performs one effect. Its result is sent back to the actor as an event. */
+export type PerformEffect<Own = KubeObject> = (
+  params: AnyType,
+  scope: EffectScope<Own>,
+) => Promise<AnyEventObject | undefined>;
+
+/** `Own` is the type of the objects that the hooks receive. */
+export interface MachineDefinition<Own = KubeObject> extends Omit<RecordCodec, 'isModifiedInPlace'> {
+  readonly kind: Kind;
+  readonly machine: AnyStateMachine;
+  /** Decodes an incoming event; throws BAD_REQUEST or INVALID. */
+  readonly decodeEvent: (value: unknown) => AnyEventObject;
+  readonly effects: Readonly<Record<string, PerformEffect>>;
+  /** Computes the object's status from the state at every commit. */
+  readonly status?: (state: State & { readonly object: Own }) => Record<string, unknown> | undefined;
+  /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
+  readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
+  /** A user's kind: by event type, computes the reply to `ask` from the event and the committed state. */
+  readonly replies?: Readonly<Record<string, (state: AnyType) => unknown>>;
+  /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
+  readonly replyIfMissing?: (event: AnyEventObject) => unknown;
+  /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
+  readonly isPlain?: boolean;
+  /** The spec of an actor that its first message creates. If absent, such a message fails with NOT_FOUND. */
+  readonly initialSpec?: (id: ActorId) => unknown;
+  readonly subscribes?: readonly StreamSubscription[];
+  /** The expiry and schedules of a user's kind. */
+  readonly lifecycle?: LifecycleOptions;
+  /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
+  readonly release?: () => string;
+  /** Runs the machine of a user's kind, which may use all of xstate. */
+  readonly stepper?: MachineSteps;
+  /** Throws when a step cannot be stored or performed. */
+  readonly checkStep?: CheckStep;
+  readonly limits?: Partial<ActorLimits>;
+}
+
+/** The runtime of a host, with the services that effects need besides. */
+export interface MachineHost extends Runtime {
+  /** Records a Kubernetes Event about the object. */
+  recordEvent(object: KubeObject, details: EventDetails): void;
+  /** The epoch that requests to the node carry. */
+  nodeEpoch(node: string): number | undefined;
+}

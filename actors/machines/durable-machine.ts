@@ -1,0 +1,220 @@
+// The behavior of a user's kind. Its machine may use all of xstate, has an outbox, and shares commits among waiting
+// events. An exception fails only the message that caused it.
+
+import {
+  type ActorHandle,
+  type ActorMessage,
+  type ActorRecord,
+  DELETE,
+  type Decision,
+  type LoadedRecord,
+  type RunningWork,
+  recordIn,
+  UPGRADE,
+} from '../runtime/index.ts';
+import type { DecideContext, MachineBehavior, MachineDecider, ObjectWrite } from './decisions/decide.ts';
+import {
+  DURABLE_RULES,
+  decideDurable,
+  eventsDueBefore,
+  isUserEvent,
+  replyTo,
+  wantsObject,
+} from './decisions/decide-durable.ts';
+import { withSentMessages } from './decisions/decide-outbox.ts';
+import type { MachineDefinition, MachineHost } from './definition/definition.ts';
+import type { CallActor } from './definition/outbox-protocol.ts';
+import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
+import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
+import { isOutdated, needsUpgradeNow } from './lifecycle/release.ts';
+import { callsOf } from './outbox/calls.ts';
+import { Outbox } from './outbox/outbox.ts';
+import { outboxOf, outboxPosition, stateOf, wantedInvocations } from './record/stored-machine.ts';
+import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
+import type { Effect } from './xstate/step.ts';
+
+export function durableMachine(definition: MachineDefinition, host: MachineHost): MachineBehavior {
+  const { kind, limits, upgrades, packing, stepper, release } = definition;
+  return {
+    name: kind.kind,
+    limits,
+    codec: { upgrades, packing, isModifiedInPlace: true },
+    attach: (actor) => new DurableActor(definition, host, actor),
+    repeatReply: (request, record) => replyTo(definition, request, record),
+    storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
+    effectsToResume: (record) => stepper!.resume(stateOf(record, definition)).effects,
+    dueBefore: (message, actor, clock) => eventsDueBefore(message, actor, definition, clock),
+    needsActivation: (record) => wantedInvocations(record).length > 0,
+    outboxPosition,
+    groupCommit: {
+      accepts: mayJoinGroup,
+      endsWith,
+      wantsObject: (message) => wantsObject(definition, message),
+    },
+    release: release && {
+      digest: release,
+      isOutdated: (record) => isOutdated(record, definition),
+      needsUpgradeNow: (record, nowMs) => needsUpgradeNow(record, definition, nowMs),
+    },
+    // A deletion is always supervised, because a quarantined object can be deleted without its machine.
+    onFault: ({ event }) => (event.type === DELETE ? 'supervise' : 'failMessage'),
+  };
+}
+
+/** An event to an actor that exists needs no admission, so its decision is synchronous. */
+function mayJoinGroup(message: ActorMessage): boolean {
+  const { type, identity } = message.origin;
+  return (type === 'request' || type === 'outbox') && identity !== 'effect' && isUserEvent(message);
+}
+
+/** True for an event that changes the state value, emits a fact, starts an entry effect, or gets the object. */
+function endsWith({ record, object, fact, effects }: Decision): boolean {
+  return (
+    object !== undefined ||
+    fact !== undefined ||
+    record?.object.metadata.deletionTimestamp !== undefined ||
+    effects.some(({ type }) => type !== LOCAL)
+  );
+}
+
+/** One activation. It outlives an object that is deleted and created again, but the invocations do not. */
+class DurableActor implements MachineDecider, RunningWork, EffectHooks, InvocationOwner {
+  readonly definition: MachineDefinition;
+  readonly host: MachineHost;
+  readonly actor: ActorHandle;
+  readonly effects: EffectRunner;
+  readonly work: RunningWork = this;
+  private invocations: Invocations | undefined;
+  /** Created when the record has an outbox, or an effect may use one. */
+  private outbox: Outbox | undefined;
+  private observed: readonly [record: ActorRecord | undefined, revision: number] = [undefined, 0];
+
+  constructor(definition: MachineDefinition, host: MachineHost, actor: ActorHandle) {
+    this.definition = definition;
+    this.host = host;
+    this.actor = actor;
+    this.effects = new EffectRunner(host, actor, definition, this);
+  }
+
+  // COMPAT(0.2.0): only its earlier versions show which timers of such a record have fired.
+  enrich(message: ActorMessage): Promise<ActorMessage> | undefined {
+    if (message.event.type !== UPGRADE || this.actor.current?.record.actor.release) return undefined;
+    return this.host.bucket.history(this.actor.key).then((entries) => {
+      const past = entries.flatMap((entry) => recordIn(entry) ?? []);
+      return { ...message, event: { type: UPGRADE, past } };
+    });
+  }
+
+  step(
+    message: ActorMessage,
+    loaded: LoadedRecord | undefined,
+    nowMs: number,
+    write?: ObjectWrite,
+  ): Decision {
+    return decideDurable(message, loaded, this.contextAt(nowMs), write);
+  }
+
+  /** Adds the outbox and the declared reply. */
+  complete(decided: Decision, message: ActorMessage): Decision {
+    const { current, span } = this.actor;
+    const maySend = decided.effects.length > 0 || outboxOf(current?.record) !== undefined;
+    const sent = maySend
+      ? withSentMessages(
+          decided,
+          message,
+          current,
+          this.contextAt(this.host.world.clock.now()),
+          span?.traceparent,
+        )
+      : decided;
+    const decision = sent === decided ? sent : { ...sent, record: this.actor.versioned(sent.record!) };
+    const after = decision.record ?? current?.record;
+    const value = after && replyTo(this.definition, message, after);
+    return value ? { ...decision, object: undefined, value } : decision;
+  }
+
+  private contextAt(nowMs: number): DecideContext {
+    const { definition, actor } = this;
+    return { id: actor.id, definition, stepper: definition.stepper!, rules: DURABLE_RULES, nowMs };
+  }
+
+  perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
+    if (effect.type !== LOCAL) return this.effects.perform(effect, stored);
+    if (this.invocations) (effect.params as (runtime: StepRuntime) => void)(this.invocations);
+    return undefined;
+  }
+
+  signalOf({ state }: Effect): AbortSignal | undefined {
+    return state === undefined ? undefined : this.invocations?.signalOf(state);
+  }
+
+  callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor {
+    const newId = () => this.host.world.random.uuid();
+    return callsOf(this.actor.id, this.outbox ?? this.openOutbox(), record, effect, newId, traceparent);
+  }
+
+  failureOf({ params }: Effect): object {
+    return { params };
+  }
+
+  get isRunning(): boolean {
+    return this.invocations?.isRunning === true;
+  }
+
+  matches(record: ActorRecord | undefined): boolean {
+    const wanted = wantedInvocations(record);
+    return this.invocations ? this.invocations.matches(wanted) : wanted.length === 0;
+  }
+
+  observe(record: ActorRecord | undefined, revision: number): void {
+    this.observed = [record, revision];
+    if (this.outbox) this.outbox.observe(record, revision);
+    else if (outboxOf(record)) this.openOutbox();
+  }
+
+  private openOutbox(): Outbox {
+    this.outbox = new Outbox(this.actor, this.host);
+    this.outbox.observe(...this.observed);
+    return this.outbox;
+  }
+
+  /** A missed commit may have left any state, so the entry effects are aborted. */
+  loaded(current: LoadedRecord | undefined, isChanged: boolean): boolean {
+    const wereAborted = isChanged && this.invocations?.exitAll() === true;
+    if (current) this.follow(current);
+    this.reconcile(!current);
+    return wereAborted;
+  }
+
+  committed({ record, revision }: LoadedRecord, isRemoved: boolean, perform: () => void): void {
+    const { object, actor } = record;
+    // A removed object starts no invocation, but its last actions still run.
+    this.follow({
+      record: isRemoved ? { object, actor: { ...actor, machine: undefined } } : record,
+      revision,
+    });
+    perform();
+    this.reconcile(isRemoved);
+  }
+
+  private follow(current: LoadedRecord): void {
+    if (this.invocations?.uid !== current.record.object.metadata.uid) this.dropInvocations();
+    this.invocations ??= new Invocations(this, current);
+    this.invocations.update(current);
+    if (this.actor.closed) this.invocations.close();
+  }
+
+  private reconcile(isRemoved: boolean): void {
+    if (isRemoved) this.dropInvocations();
+    else this.invocations?.reconcile();
+  }
+
+  private dropInvocations(): void {
+    this.invocations?.close();
+    this.invocations = undefined;
+  }
+
+  close(): void {
+    this.invocations?.close();
+  }
+}

@@ -1,0 +1,25 @@
+// The objects in records: their types by plural name, and the form in which the API returns them.
+import type { Kinds, PlainKinds } from '../../../schemas/kind-types.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { ActorRecord } from '../../runtime/index.ts';
+
+declare module '../../runtime/store/record.ts' {
+  interface ObjectTypes extends Kinds, PlainKinds {}
+
+  interface BehaviorFields {
+    /** The fields and conditions of the status that clients wrote and that the actor does not own. */
+    readonly clientStatus?: Readonly<Record<string, unknown>>;
+    /** The status for the next commit, after a client has changed a field that the actor owns. */
+    readonly correctedStatus?: Readonly<Record<string, unknown>>;
+  }
+}
+
+/** The stored object as the API returns it. */
+export function presentRecord(record: ActorRecord, revision: number): KubeObject {
+  return withResourceVersion(record.object, record.actor.objectRevision ?? revision);
+}
+
+/** The object with a resourceVersion. */
+export function withResourceVersion(object: KubeObject, revision: number): KubeObject {
+  return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
+}

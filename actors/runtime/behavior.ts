@@ -1,0 +1,144 @@
+// The interface between the runtime and a kind of actor. The runtime loads, commits, replies and supervises, and the
+// behavior decides. Only `name`, `attach` and `repeatReply` are required.
+
+import type { ActorId } from '../../messaging/identity.ts';
+import type { Clock, Headers } from '../../messaging/ports.ts';
+import type { Span } from '../../messaging/telemetry/tracer.ts';
+import type { TroupeError } from '../../schemas/errors.ts';
+import type { ActorLimits } from './limits.ts';
+import type { ActorEvent, ActorMessage } from './message.ts';
+import type { ActorRecord, AnyObject, LoadedRecord, Quarantine, RecordCodec } from './store/record.ts';
+
+/** Work that follows a commit, as data. */
+export interface ActorEffect {
+  readonly type: string;
+  readonly params: unknown;
+}
+
+/** The new revision; undefined if nothing was stored; `unsure` if the store's reply was lost. */
+export type CommitListener = (result: number | undefined | 'unsure') => void;
+
+export interface Decision {
+  /** The record to store; undefined when the message changed nothing. */
+  readonly record: ActorRecord | undefined;
+  /** True if the record must be deleted instead of stored. */
+  readonly remove: boolean;
+  /** The runtime publishes those of type `announce` as facts, and the behavior performs the others. */
+  readonly effects: readonly ActorEffect[];
+  /** The object to reply with. Without one, the reply is `value`. */
+  readonly object: AnyObject | undefined;
+  readonly value: unknown;
+  readonly headers?: Headers;
+  readonly afterCommit?: readonly CommitListener[];
+  /** The lifecycle fact to publish for this change. */
+  readonly fact?: 'created' | 'changed' | 'deleting' | 'deleted';
+}
+
+export interface Behavior {
+  /** The name of the kind, such as `Counter`. */
+  readonly name: string;
+  /** Its actors run only on the hosts of this group, which has its own shards and subjects. Default: the cluster's. */
+  readonly shardGroup?: string;
+  readonly limits?: Partial<ActorLimits>;
+  readonly codec?: RecordCodec;
+  /** Logs and dead letters omit the text of its errors and the fields of its events. */
+  readonly isConfidential?: boolean;
+
+  /** Called once for each activation. */
+  attach(actor: ActorHandle): Decider;
+  /** Rebuilds the value of the reply to a duplicate, from the record that its first copy stored. */
+  repeatReply(request: Pick<ActorMessage, 'event' | 'options'>, stored: LoadedRecord): unknown;
+  /** The same for a request that deleted the record. */
+  repeatDeletion?(id: ActorId, revision: number): unknown;
+  /** Shows the object of a decision at its revision. Default: as it is stored. */
+  present?(object: AnyObject, revision: number): unknown;
+  /** True if the commit stores the message's result although it has no identity. Default: only for a write verb. */
+  storesResult?(message: ActorMessage): boolean;
+  /** True if the message may be decided without a read, on a key that this host has not seen. */
+  mayPresumeAbsent?(message: ActorMessage): boolean;
+
+  /** The effects to repeat for an unsettled record, whose former host may have crashed before it finished them. */
+  effectsToResume?(record: ActorRecord): readonly ActorEffect[];
+  /** The events that must be committed before this message. Each sees the record that the one before left. */
+  dueBefore?(message: ActorMessage, actor: ActorHandle, clock: Clock): Iterable<ActorEvent>;
+  /** True if the record has running work, so its actor must be in memory. */
+  needsActivation?(record: ActorRecord | undefined): boolean;
+  /** The number of the last message, while the outbox is not empty. The actor is woken for each new number. */
+  outboxPosition?(record: ActorRecord): number | undefined;
+  readonly groupCommit?: GroupCommit;
+  readonly release?: Release;
+
+  /** What follows an exception of `decide` (activation/failed-steps.ts). Default: `supervise`. */
+  onFault?(message: ActorMessage): 'failMessage' | 'supervise';
+  /** Shows a quarantine in the object. */
+  markQuarantined?(object: AnyObject, quarantine: Quarantine): AnyObject;
+}
+
+/** Lets waiting messages share one commit. Only the last state of a group gets a revision. */
+export interface GroupCommit {
+  /** The decision on such a message must be synchronous. */
+  accepts(message: ActorMessage): boolean;
+  /** True if the state after this decision must be visible. */
+  endsWith(decision: Decision): boolean;
+  /** True if the reply to the message is the object, which is not stored for a member in the middle of a group. */
+  wantsObject(message: ActorMessage): boolean;
+}
+
+/** The release of a kind whose records name the release that stored them. */
+export interface Release {
+  digest(): string;
+  /** True if the record must be upgraded before its effects run. */
+  isOutdated(record: ActorRecord): boolean;
+  /** True if the upgrade cannot wait for the actor's next message. */
+  needsUpgradeNow(record: ActorRecord, nowMs: number): boolean;
+}
+
+/** The part of a behavior that belongs to one activation. */
+export interface Decider {
+  /** Replaces a message before it is decided. An exception counts as one of `decide`. */
+  prepare?(message: ActorMessage): ActorMessage;
+  /**
+   * Decides on `actor.current`, and has no side effects, since it runs again when a commit is lost. A `TroupeError`
+   * refuses the message, and any other exception is a fault.
+   */
+  decide(message: ActorMessage): Decision | Promise<Decision>;
+  /** Starts an effect, and never throws. `isCommitted` is false for that of a decision that changed nothing. */
+  perform?(effect: ActorEffect, stored: LoadedRecord, isCommitted: boolean): void;
+  onStepFailed?(record: ActorRecord, text: string): void;
+  onQuarantined?(record: ActorRecord, quarantine: Quarantine): void;
+  readonly work?: RunningWork;
+}
+
+/** Work that follows the record instead of single effects, such as invocations and the delivery of an outbox. */
+export interface RunningWork {
+  /** True keeps the actor in memory. */
+  readonly isRunning: boolean;
+  /** True if the work is what this record needs. */
+  matches(record: ActorRecord | undefined): boolean;
+  /** Called at once with each record that is loaded or committed. */
+  observe(record: ActorRecord | undefined, revision: number): void;
+  /** With `isChanged`, this activation has missed a commit. Returns true if effects must be resumed. */
+  loaded(current: LoadedRecord | undefined, isChanged: boolean): boolean;
+  /** Follows the reply to each decision of a commit. It must call `perform`, which starts the effects. */
+  committed(stored: LoadedRecord, isRemoved: boolean, perform: () => void): void;
+  close(): void;
+}
+
+/** The part of an activation that its behavior uses. */
+export interface ActorHandle {
+  readonly id: ActorId;
+  readonly key: string;
+  /** Undefined if the record does not exist or is not loaded. */
+  readonly current: LoadedRecord | undefined;
+  /** The span of the latest message. */
+  readonly span?: Span;
+  /** True once it is deactivated. */
+  readonly closed: boolean;
+  deliver(message: ActorMessage): void;
+  /** Counts an effect as running until the returned function is called. */
+  begin(): () => void;
+  /** Returns the record to store next: one whose object is unchanged keeps the revision of that object. */
+  versioned(record: ActorRecord): ActorRecord;
+  /** Publishes a message that was given up on. */
+  deadLetter(to: ActorId, message: Pick<ActorMessage, 'event' | 'id' | 'from'>, error: TroupeError): void;
+}

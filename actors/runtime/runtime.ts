@@ -1,0 +1,320 @@
+// The runtime of one host. It leases shards, subscribes to their mailboxes, keeps the activations and fires deadlines.
+// It starts and stops in stages, to which a subclass adds its own. A crash in any stage is safe, because all durable
+// state is in the records.
+
+import { type ActorId, idOfKey, isCustomPlural, keyOf, shardOf } from '../../messaging/identity.ts';
+import type { Bucket, World } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
+import type { Subjects } from '../../messaging/subjects.ts';
+import type { ActivationHost } from './activation/activation-host.ts';
+import { Catalog } from './activation/catalog.ts';
+import type { Behavior } from './behavior.ts';
+import { FactPublisher } from './facts/facts.ts';
+import type { RuntimeLimits } from './limits.ts';
+import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from './message.ts';
+import { ActorRequester, type ActorResponse } from './sharding/actor-requester.ts';
+import { HostMembership } from './sharding/host-membership.ts';
+import { Leases } from './sharding/leases.ts';
+import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
+import { Router, type Sender } from './sharding/router.ts';
+import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
+import { ShardOwnership } from './sharding/shard-ownership.ts';
+import { Shards } from './sharding/shards.ts';
+import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
+import { type HostViewOptions, hostView } from './store/host-view.ts';
+import { type ManagedBucket, manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
+import { type ReadableVersions, StoredVersions } from './store/versions.ts';
+import type { View } from './store/view.ts';
+import type { Change } from './store/view-entry.ts';
+import type { MessageLog } from './telemetry/message-log.ts';
+import { Deadlines, type DeadlinesHost } from './timers/deadlines.ts';
+
+export interface RuntimeOptions extends HostViewOptions, Omit<StoreSpaceOptions, 'view' | 'stopped'> {
+  /** Unique among running hosts. A restarted host keeps its name and immediately reacquires its shards. */
+  readonly name: string;
+  readonly objects: Bucket;
+  readonly leases: Bucket;
+  /** Runs only the kind of this shard group. Default: all kinds that have none. */
+  readonly shardGroup?: string;
+  /** A running view in the same process, to share instead of starting another. */
+  readonly view?: View;
+}
+
+export class Runtime implements ActivationHost, DeadlinesHost {
+  readonly world: World;
+  readonly cluster: string;
+  readonly name: string;
+  readonly limits: RuntimeLimits;
+  readonly shardGroup: string | undefined;
+  readonly secretPlural: string;
+  readonly subjects: Subjects;
+  readonly view: View;
+  readonly bucket: ManagedBucket;
+  readonly router: Router;
+  readonly requester: ActorRequester;
+  readonly catalog: Catalog;
+  readonly deadlines: Deadlines;
+  readonly facts: FactPublisher;
+  readonly ownership: ShardOwnership;
+  messageLog: MessageLog | undefined;
+  protected readonly hosts: HostMembership;
+  /** Without it, messages from nodes are not served. */
+  protected nodeAuthorizer: NodeAuthorizer | undefined;
+  private readonly ownsView: boolean;
+  private readonly incarnation: string;
+  private readonly leases: Leases;
+  private readonly shards: Shards;
+  private readonly versions = new StoredVersions();
+  private readonly stopping = sharedAbortController();
+  /** Aborted when the host stops. */
+  readonly stopped: AbortSignal = this.stopping.signal;
+  private readonly replacing = new AbortController();
+  private reads: ReadableVersions = {};
+  private messages = 0;
+
+  constructor(options: RuntimeOptions) {
+    const { world, cluster, name, limits, shardGroup } = options;
+    const { clock, bus, random, trace } = world;
+    this.world = world;
+    this.cluster = cluster;
+    this.name = name;
+    this.limits = limits;
+    this.shardGroup = shardGroup;
+    this.secretPlural = options.secretPlural;
+    this.subjects = subjectsFor(cluster, shardGroup);
+    this.incarnation = random.uuid();
+    this.ownsView = !options.view;
+    this.view = options.view ?? hostView(options.objects, options);
+    const { subjects, view, stopped } = this;
+    this.bucket = manageSpace(options.objects, { ...options, view, stopped });
+    const newId = () => this.nextId();
+    const hasShardGroup = (plural: string) => this.catalog.behavior(plural)?.shardGroup !== undefined;
+    this.router = new Router({ ...world, subjects, limits, newId, hasShardGroup, view });
+    this.catalog = new Catalog(this, clock);
+    this.requester = new ActorRequester(this, this.catalog);
+    this.deadlines = new Deadlines(clock, this);
+    this.facts = new FactPublisher(world, subjects, `troupe/${cluster}/${name}`);
+    const onChange = () => this.shards?.scheduleBalance();
+    const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
+    const hosts = new HostMembership({
+      ...{ ...shared, bus, subjects },
+      reads: () => this.reads,
+      holds: () => this.shards.all,
+      since: () => this.leases.since,
+      onLeasesLapsed: () => this.shards?.dropAll(),
+      onReplaced: () => this.stopAsReplaced(),
+    });
+    this.hosts = hosts;
+    this.leases = new Leases({ ...shared, bucket: options.leases, hosts, shardGroup });
+    this.shards = new Shards({
+      ...{ ...shared, hosts, leases: this.leases },
+      capableHosts: (serving) => this.versions.capableHosts(serving, (one) => hosts.readableVersionsOf(one)),
+      onAcquire: (shard, finished) => this.ownership.begin(shard, finished),
+      onRelease: (shard) => this.ownership.drain(shard),
+      isIdle: (shard) => this.catalog.isIdle(shard),
+      onDrop: (shard) => this.ownership.end(shard),
+    });
+    const listener = new MailboxListener({
+      ...{ bus, clock, trace, subjects, newId },
+      rules: () => this.nodeAuthorizer,
+      deliver: (id, message) => this.catalog.activate(id).deliver(message),
+    });
+    this.ownership = new ShardOwnership({
+      ...{ world, limits, view, catalog: this.catalog, deadlines: this.deadlines, signal: stopped },
+      hasLease: (id) => this.hasLease(id),
+      listen: (shard) => listener.listen(shard),
+      onAcquired: (key) => this.onAcquired(key),
+      nextId: newId,
+    });
+  }
+
+  /** Adds, replaces or removes a kind. One with record versions must be added before {@link open}. */
+  register(plural: string, behavior: Behavior | undefined): void {
+    this.catalog.register(plural, behavior);
+  }
+
+  /** Resolves when the host holds its shards and serves. After a failure, call {@link crash}. */
+  async open(): Promise<void> {
+    const { world, limits, subjects, view, shardGroup, stopped, name: host } = this;
+    this.reads = this.catalog.readableVersions;
+    if (this.ownsView) stopped.addEventListener('abort', () => view.stop());
+    else this.versions.observeKind(view, shardGroup!);
+    view.onChange((change) => this.onViewChange(change));
+    const loaded = this.ownsView ? view.start() : undefined;
+    await Promise.all([loaded, untilNameIsFree({ ...world, subjects, host, limits })]);
+    this.onViewLoaded();
+    if (shardGroup) answerPings(world.bus, subjects, shardGroup, stopped);
+    this.hosts.start();
+    await this.leases.start();
+    await this.shards.balance();
+    this.replaced.throwIfAborted();
+    await this.openRequests();
+    await world.bus.flush();
+  }
+
+  /**
+   * Stops gracefully. The host accepts no new work, drains its mailboxes and effects, and then hands over each shard,
+   * so that the next owner continues where this one stopped.
+   */
+  async stop(): Promise<void> {
+    if (this.replaced.aborted) return;
+    this.hosts.leave();
+    await this.ownership.withReleaseTimeout(this.drainRequests());
+    this.closeRequests();
+    try {
+      await this.shards.stop();
+    } finally {
+      this.stopping.abort();
+      this.leases.stop();
+      this.hosts.stop();
+      this.close();
+    }
+  }
+
+  /** Stops immediately without a handover, like a crash. */
+  crash(): void {
+    this.closeRequests();
+    this.stopping.abort();
+    this.leases.stop();
+    this.hosts.abandon();
+    this.shards.abandon();
+    this.close();
+  }
+
+  /** Called before the host acquires shards. */
+  protected onViewLoaded(): void {}
+
+  /** Called for each stored actor of a newly acquired shard. */
+  protected onAcquired(_key: string): void {}
+
+  /** These three start and end the requests that a subclass serves besides the mailboxes. */
+  protected openRequests(): Promise<void> | undefined {
+    return undefined;
+  }
+
+  protected drainRequests(): Promise<void> | undefined {
+    return undefined;
+  }
+
+  protected closeRequests(): void {}
+
+  protected close(): void {
+    this.ownership.close();
+    this.deadlines.stop();
+    this.catalog.stop();
+  }
+
+  /** Stops without announcing it, because any message under this name would be attributed to the newer process. */
+  private stopAsReplaced(): void {
+    const taken = hostNameTakenError(this.name);
+    this.world.trace.log('error', taken.message, { host: this.name });
+    this.crash();
+    this.replacing.abort(taken);
+  }
+
+  private runsKind({ plural }: ActorId): boolean {
+    return this.catalog.behavior(plural)?.shardGroup === this.shardGroup;
+  }
+
+  owns(id: ActorId): boolean {
+    return this.runsKind(id) && this.shards.holds(shardOf(id, this.limits.shards));
+  }
+
+  /** True if new work may start for the actor on this host. False during a handover of its shard. */
+  accepts(id: ActorId): boolean {
+    return this.runsKind(id) && this.shards.accepts(shardOf(id, this.limits.shards));
+  }
+
+  /** True while this host has the lease of the actor's shard, even if it could not renew it and may not act for now. */
+  hasLease(id: ActorId): boolean {
+    return this.runsKind(id) && this.shards.has(shardOf(id, this.limits.shards));
+  }
+
+  mustResumeEffects(id: ActorId): boolean {
+    return !this.ownership.wasDrained(shardOf(id, this.limits.shards));
+  }
+
+  onIdle(activation: { readonly id: ActorId }): void {
+    this.catalog.onIdle(activation);
+  }
+
+  newestCommonVersion(plural: string): number {
+    return this.hosts.newestCommonVersion(plural);
+  }
+
+  get hasPeers(): boolean {
+    return this.hosts.hasPeers;
+  }
+
+  hasSeen(key: string): boolean {
+    return this.view.get(key) !== undefined || !this.view.idle.isWhole(idOfKey(key).plural);
+  }
+
+  /** False if the host has missed its own heartbeats: it was paused or disconnected, and its state may be stale. */
+  get hasRecentHeartbeat(): boolean {
+    return this.hosts.hasRecentHeartbeat;
+  }
+
+  get mayLoseSessions(): boolean {
+    return this.hosts.mayLoseSessions;
+  }
+
+  /** Aborted with a `SETUP` error when a newer process with the same name is running. This host has then stopped. */
+  get replaced(): AbortSignal {
+    return this.replacing.signal;
+  }
+
+  /** The number of shards that this host holds. */
+  get shardCount(): number {
+    return this.shards.count;
+  }
+
+  /** The number of actors in memory. */
+  get activationCount(): number {
+    return this.catalog.size;
+  }
+
+  /** See {@link ActorRequester.ask}. */
+  ask(id: ActorId, event: ActorEvent, sender: Sender, onDone: (done: ActorResponse) => void): Promise<void> {
+    return this.requester.ask(id, event, sender, onDone);
+  }
+
+  /** Delivers a message to an actor of this host directly, without the bus. */
+  deliver(
+    id: ActorId,
+    event: ActorEvent,
+    answer?: ActorMessage['answer'],
+    options?: ActorMessage['options'],
+  ): void {
+    const message = hostMessage(this.nextId(), event, answer);
+    this.catalog.activate(id).deliver(options ? { ...message, options } : message);
+  }
+
+  /** Delivers a result or a report. It fails with `UNAVAILABLE` if this host no longer owns the actor. */
+  deliverResult(
+    id: ActorId,
+    event: ActorEvent,
+    fields: Pick<ActorMessage, 'origin'> & Partial<ActorMessage>,
+  ): void {
+    const message = { event, id: this.nextId(), answer: () => {}, ...fields };
+    if (this.owns(id)) this.catalog.activate(id).deliver(message);
+    else message.answer({ ok: false, error: actorMovedError(keyOf(id)) });
+  }
+
+  /** Passes a change on to the activation and the deadline index, since another host may have written it. */
+  private onViewChange({ key, revision, now }: Change): void {
+    const id = idOfKey(key);
+    const isOurs = this.shardGroup ? id.plural === this.shardGroup : !isCustomPlural(id.plural);
+    if (now && isOurs && this.versions.observe(id.plural, now.outline)) this.shards.scheduleBalance();
+    if (!this.hasLease(id)) return;
+    const behavior = this.catalog.behavior(id.plural);
+    this.catalog.find(key)?.observeRevision(revision);
+    if (behavior?.needsActivation) this.ownership.checkWork(id, now?.record);
+    if (!now || behavior) this.deadlines.set(key, now?.record, revision, behavior);
+  }
+
+  nextId(): string {
+    this.messages += 1;
+    return `${this.incarnation}-${this.messages}`;
+  }
+}
