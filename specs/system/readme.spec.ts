@@ -1,0 +1,72 @@
+// Compiles and runs the programs in the documentation, unmodified, against the build.
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { transformSync } from '@swc/core';
+
+const ROOT = resolve(import.meta.dirname, '../..');
+
+/** The TypeScript blocks of a document, in order. */
+function programsOf(document: string): string[] {
+  const text = readFileSync(join(ROOT, document), 'utf8');
+  return [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, program]) => program!);
+}
+
+function run(program: string, args: readonly string[], cwd: string): Promise<string> {
+  return new Promise((done, fail) => {
+    execFile(program, args, { cwd }, (error, stdout, stderr) => {
+      if (error) fail(new Error(`${program} ${args.join(' ')}\n${stdout}${stderr}`, { cause: error }));
+      else done(stdout);
+    });
+  });
+}
+
+const DOCUMENTS: [document: string, expectedOutput: string[]][] = [
+  [
+    'README.md',
+    ['web 10.244.', 'dev.troupe.pod.deleting pods.default.web', 'dev.troupe.pod.deleted pods.default.web'],
+  ],
+  ['docs/guides/embedding.md', ['Succeeded']],
+  [
+    'docs/guides/services.md',
+    ['EndpointSlice of web: its pod takes connections', '"ip":"192.0.2.7","ipMode":"VIP"'],
+  ],
+  ['docs/guides/volumes.md', ['web has data-8gi: {"storage":"8Gi"}']],
+  ['docs/guides/pods.md', ['listening', 'uname ran', 'exit code 3']],
+];
+
+let folder: string;
+const fileOf = (document: string, suffix: string) => join(folder, document.replace(/\W/g, '-') + suffix);
+
+beforeAll(() => {
+  folder = mkdtempSync(join(ROOT, 'node_modules', '.readme-'));
+});
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+test('all programs compile', async () => {
+  for (const [document] of DOCUMENTS) {
+    const programs = programsOf(document);
+    expect(programs).toHaveLength({ 'README.md': 2, 'docs/guides/embedding.md': 7 }[document] ?? 1);
+    for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
+  }
+  const tsconfig = {
+    extends: join(ROOT, 'tsconfig.json'),
+    compilerOptions: { paths: { troupe: [join(ROOT, 'dist/types/index.d.ts')] }, types: ['node'] },
+    include: ['*.ts'],
+  };
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
+  await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
+}, 180_000);
+
+// The later programs of the embedding guide run in embedded-api.spec.ts.
+test.each(DOCUMENTS)('the first program in %s prints the expected output', async (document, expected) => {
+  const library = JSON.stringify(pathToFileURL(join(ROOT, 'dist/index.js')));
+  const { code } = transformSync(programsOf(document)[0]!.replace("'troupe'", library), {
+    jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
+  });
+  writeFileSync(fileOf(document, '.mjs'), code);
+  const printed = await run(process.execPath, [fileOf(document, '.mjs')], folder);
+  for (const line of expected) expect(printed).toContain(line);
+});
