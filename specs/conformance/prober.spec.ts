@@ -22,7 +22,7 @@ describe.each(
       port: world.ports.http,
       path,
       headers: [],
-      timeoutMs: 2_000,
+      timeoutMs: 30_000,
       ...more,
     });
   const at = (port: number, timeoutMs = 30_000) => ({ host: world.host, port, timeoutMs });

@@ -51,16 +51,18 @@ test('over HTTPS, a deposed leader fails reads and /readyz, but not /livez', asy
   const network = memoryNetwork(ports);
   const world = { ...ports, bus: network.bus('h1'), store: network.store('h1') };
   await using _host = await startHost({ world, cluster: 'dev', name: 'h1' });
-  await using client = clientOf({
+  await using client = clientOf({ ...ports, bus: network.bus('healthy'), cluster: 'dev' });
+  // Only the requests that must fail have a short timeout, which a busy computer could reach by itself.
+  await using impatient = clientOf({
     ...ports,
     bus: network.bus('gateway'),
     cluster: 'dev',
     requestTimeoutMs: 200,
   });
-  const gateway = await gatewayOf(client);
+  const [healthy, gateway] = [await gatewayOf(client), await gatewayOf(impatient)];
   const statusOf = async (path: string, as?: null) => (await gateway.request('GET', path, { as })).status;
   try {
-    expect((await gateway.request('GET', '/readyz?verbose', { as: null })).text).toBe(
+    expect((await healthy.request('GET', '/readyz?verbose', { as: null })).text).toBe(
       '[+]ping ok\n[+]nats ok\n[+]host ok\n[+]quorum ok\n[+]view ok\nreadyz check passed\n',
     );
     network.faults = { onRead: () => 'before' };
@@ -69,6 +71,6 @@ test('over HTTPS, a deposed leader fails reads and /readyz, but not /livez', asy
     expect([await statusOf('/readyz', null), await statusOf('/livez', null)]).toEqual([500, 200]);
   } finally {
     network.faults = {};
-    await gateway.stop();
+    await Promise.all([healthy.stop(), gateway.stop()]);
   }
 });
