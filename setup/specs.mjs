@@ -34,6 +34,8 @@ const TIMEOUT_FACTOR = 5;
  * them.
  */
 const INCLUDE_KERNEL_SPECS = '--testPathIgnorePatterns=/node_modules/';
+/** In-memory clusters allocate much that they drop at once, and a larger young generation is collected less often. */
+const IN_MEMORY_FLAGS = ['--max-semi-space-size=64'];
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
@@ -138,7 +140,16 @@ async function jest(
     const reporters = ['--reporters=default', `--reporters=${join(root, 'setup/reporter.mjs')}`];
     const roots = ['--roots', ...folders.map((folder) => join(root, 'specs', folder))];
     // Jest must exit by itself: a handle that a spec leaves open is a leak, and the timeout makes it a failure.
-    const all = [TOOLS.jest, ...roots, '--ci', ...reporters, ...options, '--passWithNoTests', ...args];
+    const all = [
+      ...(length ? IN_MEMORY_FLAGS : []),
+      TOOLS.jest,
+      ...roots,
+      '--ci',
+      ...reporters,
+      ...options,
+      '--passWithNoTests',
+      ...args,
+    ];
     const { code, late } = await start(process.execPath, all, {
       cwd: root,
       boundMs: Math.max(MIN_TIMEOUT_MS, endsAt - performance.now()),

@@ -19,7 +19,7 @@ async function quotaOf(limit: number) {
 }
 
 test.each([1, 2, 3, 4])(
-  'stored objects never exceed the quota, and it can be filled afterwards (seed %i)',
+  'stored objects never exceed the quota, and it can be filled afterwards (seed %i) [long]',
   async (seed) => {
     const { clock, network, hosts, secrets, used, create } = await quotaOf(5);
     const random = seededRandom(seed);

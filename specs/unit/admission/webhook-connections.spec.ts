@@ -40,7 +40,7 @@ test('calls share a connection, which is closed when the host stops', async () =
   await Promise.all([once(sockets[0]!, 'close'), cluster.close()]);
 });
 
-test('each of 200 concurrent calls gets its own response', async () => {
+test('each of 200 concurrent calls gets its own response [long]', async () => {
   const stop = sharedAbortController();
   const pool = new ConnectionPool(stop.signal);
   const target = {

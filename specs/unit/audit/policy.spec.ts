@@ -45,7 +45,7 @@ test("reads the documentation's policy, also as Windows saves it", () => {
   );
 });
 
-test('any valid policy reads the same from YAML and JSON, and any other value is a BAD_REQUEST', () => {
+test('any valid policy reads the same from YAML and JSON, and any other value is a BAD_REQUEST [long]', () => {
   const names = fc.array(fc.stringMatching(/^[a-z:*/]{0,8}$/), { maxLength: 2 });
   const fields = {
     level: fc.constantFrom(...LEVELS),

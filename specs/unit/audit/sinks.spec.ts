@@ -26,7 +26,7 @@ async function writeAll(sink: AuditSink, lines: readonly string[]): Promise<void
   expect(queue).toMatchObject({ written: lines.length, dropped: 0, queuedBytes: 0 });
 }
 
-test('a stalled sink delays no request, and its queue drops and counts what does not fit', async () => {
+test('a stalled sink delays no request, and its queue drops and counts what does not fit [long]', async () => {
   let resume = () => {};
   const stalled = new Promise<void>((resolve) => {
     resume = resolve;

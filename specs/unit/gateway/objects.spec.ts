@@ -19,7 +19,10 @@ const map = (name: string, more: object = {}) => ({
 });
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
-test('200 concurrent patches of all types succeed, each with its own result', async () => {
+test.each([
+  { count: 12, tag: '' },
+  { count: 200, tag: ' [long]' },
+])('$count concurrent patches of all types succeed, each with its own result$tag', async ({ count }) => {
   await send('POST', MAPS, { body: { ...map('busy'), data: { by: '' } } });
   const types = ['json-patch', 'strategic-merge-patch', 'merge-patch'];
   const patch = (by: string, n: number) =>
@@ -27,7 +30,7 @@ test('200 concurrent patches of all types succeed, each with its own result', as
       headers: { 'content-type': `application/${types[n % 3]}+json` },
       body: n % 3 === 0 ? [{ op: 'replace', path: '/data/by', value: by }] : { data: { by } },
     });
-  const callers = Array.from({ length: 200 }, (_, n) => `caller-${n}`);
+  const callers = Array.from({ length: count }, (_, n) => `caller-${n}`);
   expect((await Promise.all(callers.map(patch))).map(({ value }) => value.data?.by)).toEqual(callers);
   await send('DELETE', `${MAPS}/busy`);
 });

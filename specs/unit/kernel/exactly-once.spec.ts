@@ -300,7 +300,7 @@ describe('a caller-supplied request ID', () => {
     expect(await run(codeOf(client.create(map('n'), { requestId: 'a\r\nb' })))).toBe('BAD_REQUEST');
   });
 
-  test('gets 429 from a full outcome table, which evicts nothing and does not block a delete', async () => {
+  test('gets 429 from a full outcome table, which evicts nothing and does not block a delete [long]', async () => {
     const { world, client, run } = await started();
     await run(client.create(map('m')));
     const bus = world.network.bus('raw');
@@ -352,7 +352,7 @@ test("a create with an effect's request ID can be retried after a rejection, but
   expect(await create({})).toBe('CONFLICT');
 });
 
-test('400 events for one actor are each applied once while messages are lost and a host crashes', async () => {
+test('400 events for one actor are each applied once while messages are lost and a host crashes [long]', async () => {
   const add = assign({ count: ({ context }: any) => context.count + 1 });
   const Counter = defineKind({
     group: 'example.dev',

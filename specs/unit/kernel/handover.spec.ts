@@ -160,7 +160,7 @@ test('processes and answers queued messages during a graceful stop', async () =>
   }
 });
 
-test('offers and runs each pod once during a rolling restart of hosts', async () => {
+test('offers and runs each pod once during a rolling restart of hosts [long]', async () => {
   const world = new KernelWorld();
   let host = await world.host('h0');
   const agent = await world.agent('n1');

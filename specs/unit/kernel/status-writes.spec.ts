@@ -158,7 +158,7 @@ test('a status write changes neither the spec nor the labels of a Deployment', a
   ).toEqual(before);
 });
 
-test('200 concurrent clients each keep their condition during a rollout', async () => {
+test('200 concurrent clients each keep their condition during a rollout [long]', async () => {
   await start();
   await cluster.create(deployment(3));
   const add = (index: number) =>

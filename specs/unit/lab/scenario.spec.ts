@@ -123,7 +123,7 @@ test('refuses a file that is not one Scenario', () => {
   expect(() => parseScenario('apiVersion: v1\nkind: Pod', 's.yaml')).toThrow(/^s.yaml:2: kind: [^\n]*$/);
 });
 
-test('any input gives plain JSON or a validation error', () => {
+test('any input gives plain JSON or a validation error [long]', () => {
   const value = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constantFrom('5s', 1, 'n1', 'all', 'deploy/a'));
   const key = fc.constantFrom(
     'at',

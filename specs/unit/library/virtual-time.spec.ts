@@ -68,7 +68,7 @@ test('streams work in virtual time, and an open stream does not move the clock',
   await watching;
 });
 
-test('the same seed reproduces a run with a host crash, regardless of real delays between steps', async () => {
+test('the same seed reproduces a run with a host crash, regardless of real delays between steps [long]', async () => {
   const run = async (seed: number, pauseMs: number) => {
     await using cluster = await startCluster({ time: 'virtual', seed, images, nodes: 3, hosts: 2 });
     await cluster.apply(CRASHING);

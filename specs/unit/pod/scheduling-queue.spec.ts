@@ -179,7 +179,7 @@ test('an irrelevant change causes no writes', async () => {
   await stop();
 });
 
-test('limits the number of concurrent scheduling attempts', async () => {
+test('limits the number of concurrent scheduling attempts [long]', async () => {
   const { kernel, clock, create, running, stop } = await world();
   for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
   await clock.advance(LONG_WAIT_MS);

@@ -92,7 +92,7 @@ test.each([
   expect(parseFailure(text)).toBe(`BAD_REQUEST error parsing web.yaml: ${reason}`);
 });
 
-test('many keys and aliases are read in linear time', () => {
+test('many keys and aliases are read in linear time [long]', () => {
   const lines = (line: (index: number) => string) =>
     Array.from({ length: 15_000 }, (_, i) => line(i)).join('');
   const cpuBefore = process.cpuUsage();

@@ -22,7 +22,7 @@ function errorOf(read: () => unknown): string {
   }
 }
 
-test('a password with any punctuation appears in no syntax error or warning', () => {
+test('a password with any punctuation appears in no syntax error or warning [long]', () => {
   const marks = fc.constantFrom(
     ...'*|>!&%@`"\'[]{},:#-?<\\ \t\n',
     '\\U',

@@ -231,7 +231,7 @@ test('rejects input that is too deep, too long or has too many errors with a sho
   );
 });
 
-test('validation never throws and never accepts a malformed Pod, for any value', () => {
+test('validation never throws and never accepts a malformed Pod, for any value [long]', () => {
   const leaf = fc.oneof(
     fc.jsonValue({ maxDepth: 2 }),
     fc.constantFrom(undefined, [{}], [null], ['a'], { a: 'b' }),

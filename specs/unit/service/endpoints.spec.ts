@@ -342,7 +342,7 @@ test('splits 250 mirrored addresses into slices of at most 100', async () => {
   expect(sizes.sort((a, b) => a - b)).toEqual([50, 100, 100]);
 });
 
-test("publishing one of a pod's many Services does not reconcile the others again", async () => {
+test("publishing one of a pod's many Services does not reconcile the others again [long]", async () => {
   await world.host('h2');
   await world.clock.advance(20_000);
   const names = Array.from({ length: 50 }, (_, index) => `web${index}`);

@@ -2,7 +2,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inNode, SETUP } from './in-node.ts';
 
-const decide = (name: string, ...args: unknown[]) => inNode('decide.mjs', name, ...args);
+const decisions = require('../../../setup/decide.mjs');
+const decide = (name: string, ...args: unknown[]) => decisions[name](...args) ?? null;
+
+test('runs in plain Node.js', () => {
+  expect(inNode('decide.mjs', 'nodeProblem', 'v18.19.1')).toContain('is needed');
+});
 
 test('rejects an old Node.js version and names the required one', () => {
   expect(decide('nodeProblem', 'v18.19.1')).toBe(

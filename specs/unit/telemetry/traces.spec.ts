@@ -44,32 +44,33 @@ afterEach(() => {
   context.disable();
 });
 
-test.each([1, 2, 3])(
-  'one trace follows an apply over three hosts to the CRI calls, seed %i',
-  async (seed) => {
-    const { spans, named } = register();
-    await using cluster = await startCluster({ time: 'virtual', hosts: 3, nodes: 2, seed });
-    await cluster.advance('10s');
-    expect(spans()).toEqual([]);
-    await cluster.apply(webDeployment('web', 12));
-    await cluster.advance('10s');
+test.each([
+  { seed: 1, tag: '' },
+  { seed: 2, tag: ' [long]' },
+  { seed: 3, tag: ' [long]' },
+])('one trace follows an apply over three hosts to the CRI calls, seed $seed$tag', async ({ seed }) => {
+  const { spans, named } = register();
+  await using cluster = await startCluster({ time: 'virtual', hosts: 3, nodes: 2, seed });
+  await cluster.advance('10s');
+  expect(spans()).toEqual([]);
+  await cluster.apply(webDeployment('web', 12));
+  await cluster.advance('10s');
 
-    expect(new Set(spans().map(({ traceId }) => traceId)).size).toBe(1);
-    for (const call of ['RunPodSandbox', 'CreateContainer', 'StartContainer']) {
-      expect(named(`cri ${call}`)).toHaveLength(12);
-      for (const span of named(`cri ${call}`))
-        expect(stages(ancestry(spans(), span))).toMatch(/^api deployments replicasets .*node cri$/);
-    }
-    expect(stages(ancestry(spans(), named('cri PullImage')[0]!))).toMatch(CHAIN);
-    const instances = new Set(spans().map(({ attributes }) => attributes['troupe.instance']));
-    expect([...instances].sort()).toEqual(['h1', 'h2', 'h3', 'n1', 'n2']);
-    expect(named('pods node.reported').at(-1)!.attributes).toMatchObject({ 'troupe.state': 'running' });
+  expect(new Set(spans().map(({ traceId }) => traceId)).size).toBe(1);
+  for (const call of ['RunPodSandbox', 'CreateContainer', 'StartContainer']) {
+    expect(named(`cri ${call}`)).toHaveLength(12);
+    for (const span of named(`cri ${call}`))
+      expect(stages(ancestry(spans(), span))).toMatch(/^api deployments replicasets .*node cri$/);
+  }
+  expect(stages(ancestry(spans(), named('cri PullImage')[0]!))).toMatch(CHAIN);
+  const instances = new Set(spans().map(({ attributes }) => attributes['troupe.instance']));
+  expect([...instances].sort()).toEqual(['h1', 'h2', 'h3', 'n1', 'n2']);
+  expect(named('pods node.reported').at(-1)!.attributes).toMatchObject({ 'troupe.state': 'running' });
 
-    const count = spans().length;
-    await cluster.advance('10m');
-    expect(spans()).toHaveLength(count);
-  },
-);
+  const count = spans().length;
+  await cluster.advance('10m');
+  expect(spans()).toHaveLength(count);
+});
 
 test('a rolling update and a scale each have a trace of their own', async () => {
   const { spans, named, exporter } = register();
@@ -122,7 +123,8 @@ test("a client's request is a child of the application's active span", async () 
     active: () => storage.getStore() ?? ROOT_CONTEXT,
     with: (given: Context, run: (span: unknown) => unknown, _self: unknown, span: unknown) =>
       storage.run(given, run, span),
-    disable() {},
+    // An enabled storage slows down every promise of the worker's later specs.
+    disable: () => storage.disable(),
   } as never);
   await using cluster = await startCluster({ time: 'virtual' });
   const own = await trace.getTracer('shop').startActiveSpan('deploy', async (span) => {
@@ -206,7 +208,7 @@ test('spans contain object names and error codes, but no field values', async ()
   expect(text).not.toContain(Buffer.from(value).toString('base64'));
 });
 
-test('tracing changes no revision and no record, except for the traceparent of sampled commits', async () => {
+test('tracing changes no revision and no record, except for the traceparent of sampled commits [long]', async () => {
   const run = async () => {
     await using cluster = await startCluster({ time: 'virtual', hosts: 2, nodes: 2, seed: 7 });
     await cluster.apply(webDeployment('web', 5));

@@ -106,24 +106,27 @@ test.each([
     refuse: (cluster: Cluster) => brokenWebhook(cluster, rulesFor('pods')),
     allow: removeWebhook,
   },
-])('pods that are refused with "$cause" are retried with a back-off', async ({ cause, refuse, allow }) => {
-  await using cluster = await start(cause.includes('webhook'));
-  await refuse(cluster);
-  for (const workload of podWorkloads()) await cluster.create(workload);
-  await cluster.advance('500ms');
-  const first = (await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')) as {
-    lastTransitionTime: string;
-  };
-  await expectBackOff(cluster, 5);
-  expect(await reporters(cluster, 'FailedCreate', cause)).toEqual(POD_CREATORS);
-  expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toMatchObject({
-    lastTransitionTime: first.lastTransitionTime,
-  });
-  await allow(cluster);
-  await cluster.advance('30s');
-  expect(await count(cluster, 'pods')).toBe(11);
-  expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toBeUndefined();
-});
+])(
+  'pods that are refused with "$cause" are retried with a back-off [long]',
+  async ({ cause, refuse, allow }) => {
+    await using cluster = await start(cause.includes('webhook'));
+    await refuse(cluster);
+    for (const workload of podWorkloads()) await cluster.create(workload);
+    await cluster.advance('500ms');
+    const first = (await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')) as {
+      lastTransitionTime: string;
+    };
+    await expectBackOff(cluster, 5);
+    expect(await reporters(cluster, 'FailedCreate', cause)).toEqual(POD_CREATORS);
+    expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toMatchObject({
+      lastTransitionTime: first.lastTransitionTime,
+    });
+    await allow(cluster);
+    await cluster.advance('30s');
+    expect(await count(cluster, 'pods')).toBe(11);
+    expect(await conditionOf(cluster, 'replicasets', 'one', 'ReplicaFailure')).toBeUndefined();
+  },
+);
 
 test('a quota that admits some of the pods does not reset the back-off', async () => {
   await using cluster = await start();
@@ -148,7 +151,7 @@ test('invalid pods are retried with a back-off, and at once when the template is
   expect(await count(cluster, 'pods')).toBe(8);
 });
 
-test('workloads in a terminating namespace back off without recording Events', async () => {
+test('workloads in a terminating namespace back off without recording Events [long]', async () => {
   await using cluster = await start(true);
   await brokenWebhook(cluster, [{ ...rulesFor(...WORKLOADS)[0], operations: ['DELETE'] }]);
   await cluster.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'old' } });

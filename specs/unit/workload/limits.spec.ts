@@ -58,7 +58,7 @@ test.each([
   ['sts', statefulSet(MILLION, { podManagementPolicy: 'Parallel' }), { replicas: 1 }],
   ['job', job({ parallelism: MILLION }, 'web'), { parallelism: 1 }],
 ])(
-  'with the limit raised, scaling a %s back down interrupts the creation of a million pods',
+  'with the limit raised, scaling a %s back down interrupts the creation of a million pods [long]',
   async (kind, object, spec) => {
     cluster = await startCluster({ nodes: 0, limits: { maxReplicas: MILLION } });
     await cluster.create(object);

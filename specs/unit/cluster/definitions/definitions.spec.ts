@@ -181,7 +181,7 @@ test.each<[object, unknown, RegExp]>([
     /cost budget at the rule/,
   ],
   [{ type: 'string', pattern: '^(a+)+$' }, `${'a'.repeat(5_000)}!`, /must match pattern/],
-])('a costly schema does not stall the host: %j', async (schema, value, text) => {
+])('a costly schema does not stall the host: %j [long]', async (schema, value, text) => {
   await cluster.create(things(schema));
   await expect(cluster.create(thing(value))).rejects.toThrow(text);
   expect((await cluster.create(widget({ colour: 'red' }))).spec).toMatchObject({ count: 1 });

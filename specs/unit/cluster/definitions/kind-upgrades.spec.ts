@@ -258,7 +258,7 @@ test('a state that running replicas can still enter cannot be removed, but a rol
   expect((await serve('s3', [first])).hosts).toHaveLength(1);
 });
 
-test('200 callers lose nothing while a release replaces a replica that crashes', async () => {
+test('200 callers lose nothing while a release replaces a replica that crashes [long]', async () => {
   const first = release({ context: { n: 0 }, states: { a: { on: { count } } } });
   const upgrades = [renameStates({ up: { a: 'b' }, down: { b: 'a' } })];
   const step = { actions: assign(({ context }: any) => ({ n: context.n + context.step })) };

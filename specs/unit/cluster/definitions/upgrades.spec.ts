@@ -87,7 +87,7 @@ test('reads, lists and running watches apply the current schema, and the next wr
   expect((await get()).spec).toEqual({ mode: 'fast' });
 });
 
-test('a list has every object when defaults make it larger than a message', async () => {
+test('a list has every object when defaults make it larger than a message [long]', async () => {
   await define({});
   for (let count = 0; count < 30; count += 1) await create({}, { name: `g${count}` });
   await define({ text: { ...TEXT, default: 'x'.repeat(100_000) } });

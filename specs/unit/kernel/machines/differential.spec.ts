@@ -67,7 +67,9 @@ function takeActivity(outside: Outside, wereRunning: readonly string[]) {
   };
 }
 
-test.each(seeds)('seed %i behaves as under createActor', async (seed) => {
+const rows = seeds.map((seed) => ({ seed, tag: seed > 2 ? ' [long]' : '' }));
+
+test.each(rows)('seed $seed behaves as under createActor$tag', async ({ seed }) => {
   const { host, oracle, expected, actual, stored, actor } = await startBoth(seed);
   const { clock } = host;
   const random = seededRandom(seed).fork('moves');

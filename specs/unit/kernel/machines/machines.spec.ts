@@ -238,7 +238,7 @@ test('a result whose transition throws is repeated, without running the promise 
   expect([calls, (await status()).context]).toEqual([1, { result: 1 }]);
 });
 
-test('200 actors count each result once while a replica is cut off, and another crashes', async () => {
+test('200 actors count each result once while a replica is cut off, and another crashes [long]', async () => {
   const keys = new Map<number, Set<string>>();
   let clock: any;
   const src = fromPromise(async ({ input, self }: any) => {

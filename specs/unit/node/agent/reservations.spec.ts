@@ -138,7 +138,7 @@ test.each([
   expect(node.offer('c', udp)).toBeUndefined();
 });
 
-test('never reserves more than the capacity, for any sequence of requests', async () => {
+test('never reserves more than the capacity, for any sequence of requests [long]', async () => {
   for (let seed = 0; seed < 50; seed += 1) {
     const random = seededRandom(seed);
     const capacity = { cpuMillis: 1_000, memoryBytes: 500, pods: 6 };
