@@ -8,7 +8,7 @@ import type { Bus, Clock, Message } from '../messaging/ports.ts';
 import type { Subjects } from '../messaging/subjects.ts';
 import { RESERVED_EVENT, shardsInRoute } from '../messaging/user-event.ts';
 import { hasCode, type Status, TroupeError } from '../schemas/errors.ts';
-import { isTooDeep } from '../schemas/validate.ts';
+import { isTooDeep } from '../schemas/json.ts';
 
 /** After this time the client asks a host again, so that it notices when the route is no longer offered. */
 const ROUTE_MS = 10_000;

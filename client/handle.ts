@@ -1,8 +1,7 @@
 // A typed handle on one object of a kind from `defineKind`.
 
-import { HEADER } from '../messaging/envelope.ts';
+import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
-import { isReply } from '../messaging/reply.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';

@@ -2,12 +2,11 @@
 // the caller's own ID, so the cluster applies it once however often it arrives. A rejected request is not retried.
 
 import { ACCESS_VERB } from '../messaging/access.ts';
-import { decodeReply, encode, HEADER } from '../messaging/envelope.ts';
+import { decodeReply, encode, HEADER, MINIMAL_REPLY } from '../messaging/envelope.ts';
 import { checkPoint } from '../messaging/history.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { staleStampRevision, wasApplied } from '../messaging/outcome.ts';
 import type { Bus, Clock, Headers, Message, Random } from '../messaging/ports.ts';
-import { MINIMAL_REPLY } from '../messaging/reply.ts';
 import type { Session } from '../messaging/session.ts';
 import type { Subjects } from '../messaging/subjects.ts';
 import { userHeader } from '../messaging/user-header.ts';

@@ -1,6 +1,6 @@
 // Keeps the events that one client sends to one actor in order, without waiting for each reply. An event that is sent
 // while others are in flight is pipelined: its stamp names its predecessor, and the actor applies it only when the
-// predecessor's outcome is stored (kernel/activation/parked-requests.ts).
+// predecessor's outcome is stored (actors/runtime/ledger/parked-requests.ts).
 import type { Session } from '../messaging/session.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 

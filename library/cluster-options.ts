@@ -18,6 +18,7 @@ import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import { isPlainObject } from '../schemas/json.ts';
 import {
   atLeast,
   checkArgument,
@@ -32,7 +33,6 @@ import {
   text,
   withMethods,
 } from '../schemas/options.ts';
-import { isPlainObject } from '../schemas/shape.ts';
 import type { Logger } from './logger.ts';
 import type { NatsTarget } from './nats-target.ts';
 

@@ -1,5 +1,5 @@
 // A sender numbers its writes, so that it can resend one without having it applied twice. Each attempt carries a stamp
-// in the header `Troupe-Session`, and the actor stores the outcome of each number (kernel/store/outcomes.ts).
+// in the header `Troupe-Session`, and the actor stores the outcome of each number (actors/runtime/ledger/outcomes.ts).
 import { TroupeError } from '../schemas/errors.ts';
 import { sha256 } from './system/digest.ts';
 
@@ -16,7 +16,9 @@ export interface Stamp {
   readonly hasKey?: boolean;
   /** The number of an earlier request of this session that must have its outcome first. */
   readonly after?: number;
-  /** The sender is an actor's outbox, whose entry is kept until it is released (kernel/store/deliveries.ts). */
+  /**
+   * The sender is an actor's outbox, whose entry is kept until it is released (actors/runtime/ledger/deliveries.ts).
+   */
   readonly isFromOutbox?: boolean;
 }
 

@@ -1,6 +1,6 @@
 // Describes the differences between two values of the same shape, for the errors of update validation.
 import { quote } from './findings.ts';
-import { isPlainObject } from './shape.ts';
+import { isPlainObject } from './json.ts';
 
 const MAX_SHOWN = 10;
 

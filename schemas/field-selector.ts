@@ -3,9 +3,9 @@
 import * as E from 'fp-ts/lib/Either.js';
 import { TroupeError } from './errors.ts';
 import { quote } from './findings.ts';
+import { isPlainObject } from './json.ts';
 import type { Kind } from './kind.ts';
 import type { KubeObject } from './object.ts';
-import { isPlainObject } from './shape.ts';
 
 export interface FieldRequirement {
   readonly field: string;

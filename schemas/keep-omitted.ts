@@ -1,6 +1,7 @@
 // Keeps the spec fields that admission filled in when an update omits them.
+
+import { isPlainObject } from './json.ts';
 import type { KubeObject } from './object.ts';
-import { isPlainObject } from './shape.ts';
 
 /** Returns a `prepareUpdate` for a kind. */
 export function keepOmitted(fields: readonly string[]) {

@@ -2,7 +2,7 @@
 import * as E from 'fp-ts/lib/Either.js';
 import { isMap, isScalar, isSeq, LineCounter, type Node } from 'yaml';
 import { type Cause, TroupeError } from './errors.ts';
-import { isPlainObject } from './shape.ts';
+import { isPlainObject } from './json.ts';
 import { hintFor, syntaxError, syntaxErrorMessage, syntaxTrees } from './yaml/syntax.ts';
 import { ValueReader } from './yaml/values.ts';
 

@@ -2,7 +2,8 @@
 // that shapes are made of and report into the same Findings, but an unknown field is an error.
 import { TroupeError } from './errors.ts';
 import { child, Findings } from './findings.ts';
-import { isPlainObject, type Read } from './shape.ts';
+import { isPlainObject } from './json.ts';
+import type { Read } from './shape.ts';
 
 export type Rule = Read<unknown>;
 

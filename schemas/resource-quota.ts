@@ -3,13 +3,13 @@
 import type * as t from 'io-ts';
 import { age, type Column, name } from './columns/column.ts';
 import type { Findings } from './findings.ts';
+import { sameJson } from './json.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { NOT_NEGATIVE } from './metadata-rules.ts';
 import { qualifiedNameErrors } from './names.ts';
 import { type KubeObject, objectOf } from './object.ts';
 import { nanosOf } from './quantity.ts';
-import { sameJson } from './same-json.ts';
 import { quantity, text } from './scalars.ts';
 import { list, map, struct } from './shape.ts';
 

@@ -5,11 +5,12 @@ import { base64, bytesOfBase64, fromBase64, toBase64 } from './base64.ts';
 import { SECRET_COLUMNS } from './columns/core.ts';
 import { checkImmutable, checkKey, MAX_CONFIG_BYTES } from './config-map.ts';
 import { type Findings, REDACTED } from './findings.ts';
+import { isPlainObject } from './json.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { type KubeObject, objectMeta } from './object.ts';
 import { flag, text } from './scalars.ts';
-import { isPlainObject, map, struct } from './shape.ts';
+import { map, struct } from './shape.ts';
 
 export interface Secret extends KubeObject {
   /** Values in base64. */

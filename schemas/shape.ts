@@ -5,6 +5,7 @@
 
 import * as t from 'io-ts';
 import { child, Findings } from './findings.ts';
+import { isPlainObject } from './json.ts';
 import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
 
 export type Read<A> = (value: unknown, path: string, findings: Findings) => A;
@@ -162,10 +163,6 @@ export function list<A>(items: Shape<A>): ListShape<A> {
 
 export function map<A>(values: Shape<A>): MapShape<A> {
   return new MapShape(values);
-}
-
-export function isPlainObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function withWarning(shape: AnyShape, { warning, isUsed }: Unsupported): AnyShape {

@@ -4,15 +4,13 @@
 import * as E from 'fp-ts/lib/Either.js';
 import { type Cause, TroupeError } from './errors.ts';
 import { causesText, Findings, quote } from './findings.ts';
+import { isPlainObject, isTooDeep, MAX_DEPTH } from './json.ts';
 import type { Kind } from './kind.ts';
 import { kindOf } from './kinds.ts';
 import { checkMetadata, checkMetadataUpdate } from './metadata-rules.ts';
 import { missingType } from './missing-type.ts';
 import type { KubeObject } from './object.ts';
-import { isPlainObject } from './shape.ts';
 import { dropZeroValues, keepStoredZeroValues } from './zero-values.ts';
-
-export const MAX_DEPTH = 64;
 
 export interface Validated {
   /** The decoded object with defaults. It still has its unknown fields. */
@@ -152,18 +150,6 @@ function outlineOf(value: unknown): string {
 
 function noMatch(apiVersion: string, kind: string): TroupeError {
   return new TroupeError('UNSUPPORTED', `no matches for kind ${quote(kind)} in version ${quote(apiVersion)}`);
-}
-
-/** Limits the nesting depth. Codecs keep unknown fields, and a deeper object could not be serialized as JSON again. */
-export function isTooDeep(object: unknown): boolean {
-  const waiting: [unknown, number][] = [[object, 0]];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const [value, depth] = next;
-    if (typeof value !== 'object' || value === null) continue;
-    if (depth > MAX_DEPTH) return true;
-    for (const inner of Object.values(value)) waiting.push([inner, depth + 1]);
-  }
-  return false;
 }
 
 function nameOf(object: KubeObject): string {

@@ -1,9 +1,11 @@
 // In Kubernetes' Go types, `false`, `0`, `""`, `[]` and `{}` equal absence in every field that is not a pointer. The
 // protobuf tables identify those fields, so this applies to each built-in kind that has a table. Statuses are left
 // unchanged.
+
+import { isPlainObject } from './json.ts';
 import type { Kind } from './kind.ts';
 import { type Field, type Messages, messagesOf } from './protobuf/messages.ts';
-import { type AnyShape, isPlainObject, ListShape, ScalarShape, StructShape } from './shape.ts';
+import { type AnyShape, ListShape, ScalarShape, StructShape } from './shape.ts';
 
 /** A kind, or a type within one, such as `PodTemplateSpec` of `v1`. */
 type GoType = Pick<Kind, 'apiVersion' | 'kind' | 'codec'>;

@@ -3,8 +3,8 @@
 import { keyOf } from '../../messaging/identity.ts';
 import type { Role, RoleBinding } from '../../schemas/access/rbac.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import type { VerbHost } from '../resources/index.ts';
 import { aggregatedRules } from './aggregation.ts';
 import { waitForCurrentView } from './authorizer.ts';

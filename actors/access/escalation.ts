@@ -9,9 +9,9 @@ import {
 } from '../../schemas/access/rbac.ts';
 import { isAdministrator, type UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { groupOf, resourceOf } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import type { AdmissionPlugin, AdmissionRequest } from '../resources/index.ts';
 import type { View } from '../runtime/index.ts';
 import { authorize, grantFor, grantsOf, rulesOfRole, waitForCurrentView } from './authorizer.ts';

@@ -7,7 +7,7 @@ import {
   roleBindingKind,
   roleKind,
 } from '../../schemas/access/rbac.ts';
-import { sameJson } from '../../schemas/same-json.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { type ActorDefinition, defineKind, passiveMachine, ViewIndex } from '../resources/index.ts';
 import { aggregatedRules, clusterRoleSummary } from './aggregation.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';

@@ -1,9 +1,10 @@
 // The LimitRange kind. At admission it gives containers default resources and checks pods and claims against bounds.
+
+import { sameJson } from '../../schemas/json.ts';
 import { type LimitRangeItem, limitRangeKind } from '../../schemas/limit-range.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { compareQuantities, nanosOf } from '../../schemas/quantity.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import {
   type AdmissionHost,

@@ -1,7 +1,8 @@
 // The RuntimeClass kind. Its admission adds the class's overhead, node selector and tolerations to a new pod.
+
+import { sameJson } from '../../schemas/json.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type RuntimeClass as RuntimeClassObject, runtimeClassKind } from '../../schemas/runtime-class.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import {
   type ActorDefinition,
   type AdmissionPlugin,

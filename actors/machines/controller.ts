@@ -1,6 +1,6 @@
 // The behavior of a built-in kind. Its machine has no children, is supervised, and ends with its object.
 
-import { sameJson } from '../../schemas/same-json.ts';
+import { sameJson } from '../../schemas/json.ts';
 import {
   decideEvent,
   decideWrite,

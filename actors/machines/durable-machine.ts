@@ -26,10 +26,11 @@ import type { MachineDefinition, MachineHost } from './definition/definition.ts'
 import type { CallActor } from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
-import { isOutdated, needsUpgradeNow } from './lifecycle/release.ts';
+import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
 import { callsOf } from './outbox/calls.ts';
 import { Outbox } from './outbox/outbox.ts';
 import { outboxOf, outboxPosition, stateOf, wantedInvocations } from './record/stored-machine.ts';
+import { isOutdated } from './xstate/declarations.ts';
 import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 
@@ -84,6 +85,9 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
   readonly actor: ActorHandle;
   readonly effects: EffectRunner;
   readonly work: RunningWork = this;
+  /** The record that the invocations follow. */
+  private followed: LoadedRecord | undefined;
+  /** Created when an invocation, an action or an entry effect needs them. */
   private invocations: Invocations | undefined;
   /** Created when the record has an outbox, or an effect may use one. */
   private outbox: Outbox | undefined;
@@ -140,12 +144,13 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
 
   perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type !== LOCAL) return this.effects.perform(effect, stored);
-    if (this.invocations) (effect.params as (runtime: StepRuntime) => void)(this.invocations);
+    const invocations = this.openInvocations();
+    if (invocations) (effect.params as (runtime: StepRuntime) => void)(invocations);
     return undefined;
   }
 
   signalOf({ state }: Effect): AbortSignal | undefined {
-    return state === undefined ? undefined : this.invocations?.signalOf(state);
+    return state === undefined ? undefined : this.openInvocations()?.signalOf(state);
   }
 
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor {
@@ -199,19 +204,26 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
 
   private follow(current: LoadedRecord): void {
     if (this.invocations?.uid !== current.record.object.metadata.uid) this.dropInvocations();
-    this.invocations ??= new Invocations(this, current);
-    this.invocations.update(current);
-    if (this.actor.closed) this.invocations.close();
+    this.followed = current;
+    this.invocations?.update(current);
+  }
+
+  private openInvocations(): Invocations | undefined {
+    this.invocations ??= this.followed && new Invocations(this, this.followed);
+    if (this.actor.closed) this.invocations?.close();
+    return this.invocations;
   }
 
   private reconcile(isRemoved: boolean): void {
     if (isRemoved) this.dropInvocations();
-    else this.invocations?.reconcile();
+    else if (this.invocations || wantedInvocations(this.followed?.record).length > 0)
+      this.openInvocations()!.reconcile();
   }
 
   private dropInvocations(): void {
     this.invocations?.close();
     this.invocations = undefined;
+    this.followed = undefined;
   }
 
   close(): void {

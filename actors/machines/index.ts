@@ -26,7 +26,7 @@ export {
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
-export { isOutdated, releaseDigest, upgradeStep } from './lifecycle/release.ts';
+export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { type ActorTarget, actorOf, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
 export { targetOf } from './outbox/targets.ts';
@@ -43,7 +43,7 @@ export type { Publication } from './record/stored-outbox.ts';
 export { checkSubscriptions, startSubscriptions } from './subscriptions/subscriber.ts';
 export { renameStates } from './upgrades/rename-states.ts';
 export { nodesOf } from './xstate/charts.ts';
-export { unknownState } from './xstate/declarations.ts';
+export { isOutdated, releaseDigest, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { copyStatus } from './xstate/json.ts';
 export { type Effect, Stepper } from './xstate/step.ts';

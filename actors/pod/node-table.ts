@@ -4,10 +4,10 @@
 // The trigger `room` means that resources were freed.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { Node } from '../../schemas/node.ts';
 import { type Pod, podSpecOf } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import { type ActorRecord, type Change, isChangeOf, type View } from '../runtime/index.ts';
 import { type ClaimConsumer, type StorageTable, storageTableOf } from '../volume/table.ts';
 import type { PodContext } from './context.ts';

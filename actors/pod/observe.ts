@@ -5,10 +5,10 @@
 
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { type Node, nodeKind } from '../../schemas/node.ts';
 import { noExecuteTaints, readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import { claimKind } from '../../schemas/volume/claim.ts';
 import { stateOf } from '../machines/index.ts';
 import {

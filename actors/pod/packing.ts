@@ -1,6 +1,6 @@
 // The stored form of a Pod's record, from version 2. The node's last report repeats most of the status, so only its
 // differences from the status are stored. Pure.
-import { sameJson } from '../../schemas/same-json.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { ActorRecord, RecordPacking } from '../runtime/index.ts';
 import type { ReportedStatus } from './reported-status.ts';
 

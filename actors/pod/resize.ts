@@ -1,12 +1,12 @@
 // The `resize` subresource: changes the CPU and memory of a pod's containers, as long as the pod has no node.
 import { Findings } from '../../schemas/findings.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { mergePatch } from '../../schemas/patch/merge-patch.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import { containersOf } from '../../schemas/pod/containers.ts';
 import { type Pod, podKind } from '../../schemas/pod/kind.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { checkPodUpdate } from '../../schemas/pod/update-rules.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { WriteSubresource } from '../resources/index.ts';
 

@@ -7,8 +7,8 @@
 import { assign, cancel, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
 import { withDeletionTimestamp } from '../../schemas/deletion.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import { effect } from '../machines/index.ts';
 import { eventOf, kernelEffect, kernelEffects, ownEffect } from '../resources/index.ts';
 import {

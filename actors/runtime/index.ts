@@ -10,6 +10,7 @@ export type {
   Decision,
   RunningWork,
 } from './behavior.ts';
+export { isClockAhead, localDeadlines, OUTBOX_DUE } from './deadlines.ts';
 export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';
 export { checkedFactRetention, factSettingIn, factsIn, saveFactSetting } from './facts/stored-facts.ts';
 export type { DeliveryResult } from './ledger/deliveries.ts';
@@ -45,16 +46,16 @@ export {
 export { Runtime } from './runtime.ts';
 export type { ActorResponse } from './sharding/actor-requester.ts';
 export { HostMembership } from './sharding/host-membership.ts';
-export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
+export type { NodeAuthorizer } from './sharding/shard-ownership.ts';
 export { preferredHost } from './sharding/shards.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
+export { Compactor } from './store/compaction.ts';
 export { readCompactedAt, readMark } from './store/compaction-mark.ts';
-export { Compactor } from './store/compactor.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
 export type { IdleSummaryJson } from './store/idle-records.ts';
 export {
@@ -75,7 +76,9 @@ export {
   encodeRecord,
   encodeTombstone,
   fencesAfter,
+  inNewestVersion,
   type LoadedRecord,
+  newestVersion,
   type ObjectIn,
   objectRevisionOf,
   type Quarantine,
@@ -84,6 +87,8 @@ export {
   type RecordPacking,
   type RecordUpgrade,
   recordIn,
+  upgradeRecord,
+  versionOf,
 } from './store/record.ts';
 export {
   checkedRetention,
@@ -94,11 +99,8 @@ export {
   type Retention,
   retentionIn,
 } from './store/retention.ts';
-export { inNewestVersion, newestVersion, upgradeRecord, versionOf } from './store/versions.ts';
 export { View } from './store/view.ts';
 export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view-entry.ts';
 export { ActorCounts } from './telemetry/actor-counts.ts';
 export { effectSpan, objectAttributes, stateName } from './telemetry/actor-spans.ts';
 export { MessageLog } from './telemetry/message-log.ts';
-export { isClockAhead, localDeadlines } from './timers/clock-skew.ts';
-export { OUTBOX_DUE } from './timers/deadlines.ts';

@@ -9,25 +9,25 @@ import type { Subjects } from '../../messaging/subjects.ts';
 import type { ActivationHost } from './activation/activation-host.ts';
 import { Catalog } from './activation/catalog.ts';
 import type { Behavior } from './behavior.ts';
+import { Deadlines, type DeadlinesHost } from './deadlines.ts';
 import { FactPublisher } from './facts/facts.ts';
 import type { RuntimeLimits } from './limits.ts';
 import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from './message.ts';
 import { ActorRequester, type ActorResponse } from './sharding/actor-requester.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
-import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
 import { Router, type Sender } from './sharding/router.ts';
 import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
-import { ShardOwnership } from './sharding/shard-ownership.ts';
+import { MailboxListener, type NodeAuthorizer, ShardOwnership } from './sharding/shard-ownership.ts';
 import { Shards } from './sharding/shards.ts';
 import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
 import { type HostViewOptions, hostView } from './store/host-view.ts';
-import { type ManagedBucket, manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
-import { type ReadableVersions, StoredVersions } from './store/versions.ts';
+import { type ReadableVersions, StoredVersions } from './store/record.ts';
+import type { ManagedBucket } from './store/reserve.ts';
+import { manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
 import type { View } from './store/view.ts';
 import type { Change } from './store/view-entry.ts';
 import type { MessageLog } from './telemetry/message-log.ts';
-import { Deadlines, type DeadlinesHost } from './timers/deadlines.ts';
 
 export interface RuntimeOptions extends HostViewOptions, Omit<StoreSpaceOptions, 'view' | 'stopped'> {
   /** Unique among running hosts. A restarted host keeps its name and immediately reacquires its shards. */
@@ -138,7 +138,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const { world, limits, subjects, view, shardGroup, stopped, name: host } = this;
     this.reads = this.catalog.readableVersions;
     if (this.ownsView) stopped.addEventListener('abort', () => view.stop());
-    else this.versions.observeKind(view, shardGroup!);
+    else this.observeVersions(shardGroup!);
     view.onChange((change) => this.onViewChange(change));
     const loaded = this.ownsView ? view.start() : undefined;
     await Promise.all([loaded, untilNameIsFree({ ...world, subjects, host, limits })]);
@@ -299,6 +299,15 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const message = { event, id: this.nextId(), answer: () => {}, ...fields };
     if (this.owns(id)) this.catalog.activate(id).deliver(message);
     else message.answer({ ok: false, error: actorMovedError(keyOf(id)) });
+  }
+
+  /** A shared view has been loaded already, so its records do not arrive as changes. */
+  private observeVersions(plural: string): void {
+    for (const entry of this.view.all(plural)) {
+      this.versions.observe(plural, entry.record);
+      entry.compact();
+    }
+    this.versions.raise(plural, this.view.idle.summaryIfLarge(plural)?.version ?? 1);
   }
 
   /** Passes a change on to the activation and the deadline index, since another host may have written it. */

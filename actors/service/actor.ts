@@ -3,7 +3,7 @@
 // `balanced` is the stored load balancer assignment.
 
 import { Findings } from '../../schemas/findings.ts';
-import { sameJson } from '../../schemas/same-json.ts';
+import { sameJson } from '../../schemas/json.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
 import { renameStates } from '../machines/index.ts';

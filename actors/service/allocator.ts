@@ -2,7 +2,7 @@
 // value is allocated or the write is rejected. An unset value is picked from the pool.
 import { TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
-import { sameJson } from '../../schemas/same-json.ts';
+import { sameJson } from '../../schemas/json.ts';
 import {
   allocatesNodePorts,
   HEADLESS,

@@ -1,7 +1,7 @@
 // Distributes a Service's endpoints over EndpointSlices with as few writes as possible. An endpoint stays in its slice,
 // new endpoints fill existing slices, and only the remainder creates new slices. Pure.
 
-import { sameJson } from '../../schemas/same-json.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { Endpoint, EndpointSlice, SlicePort } from '../../schemas/service/endpoint-slice.ts';
 
 /** Maximum number of endpoints in one slice. */

@@ -4,9 +4,9 @@ import type { Kinds } from '../../schemas/kind-types.ts';
 import { findKind } from '../../schemas/kinds.ts';
 
 export { hasCode } from '../../schemas/errors.ts';
+export { sameJson } from '../../schemas/json.ts';
 export { meta } from '../../schemas/meta.ts';
 export { controlledBy } from '../../schemas/owner.ts';
-export { sameJson } from '../../schemas/same-json.ts';
 export { timestamp } from '../../schemas/time.ts';
 export { derivedStates, type ObserveScope, summarize } from '../resources/index.ts';
 export type { ViewEntry } from '../runtime/index.ts';

@@ -2,9 +2,9 @@
 
 import { parseObjectId } from '../../client/target.ts';
 import { HEADER } from '../../messaging/envelope.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, parseOutputFormat } from '../print/output.ts';

@@ -1,7 +1,7 @@
 // Keeps the root causes of a page's unhealthy items up to date. A cause can change while its item does not.
 import { indexObjects } from '../../schemas/diagnosis/diagnose.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { sameJson } from '../../schemas/same-json.ts';
 import { MAX_DIAGNOSED, needsDiagnosis, withRootCause } from '../model/diagnosis.ts';
 import type { Item } from '../model/protocol.ts';
 

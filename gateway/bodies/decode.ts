@@ -1,7 +1,7 @@
 // Decodes request bodies of any supported media type into plain values. Does not validate them as objects.
 import { TroupeError } from '../../schemas/errors.ts';
 import { quote } from '../../schemas/findings.ts';
-import { isTooDeep, MAX_DEPTH } from '../../schemas/validate.ts';
+import { isTooDeep, MAX_DEPTH } from '../../schemas/json.ts';
 import { parseYamlBody } from '../../schemas/yaml/task.ts';
 import { duplicateKeys } from './duplicates.ts';
 import { decodeProtobuf } from './protobuf.ts';

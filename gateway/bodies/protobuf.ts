@@ -4,8 +4,8 @@
 // and `keepsEmpty` a field that appears in JSON even when it is empty.
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
+import { MAX_DEPTH } from '../../schemas/json.ts';
 import { type Field, type Messages, messagesOf, SHARED } from '../../schemas/protobuf/messages.ts';
-import { MAX_DEPTH } from '../../schemas/validate.ts';
 import { JSON_FORMS } from './json-forms.ts';
 
 type Values = Record<string, unknown>;

@@ -1,7 +1,7 @@
 // TokenReview and the access reviews. A host computes the status, and nothing is stored.
 import { REVIEW_GROUPS, type ReviewKind } from '../../schemas/access/reviews.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { sendAccessRequest } from '../permission.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';

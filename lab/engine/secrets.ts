@@ -1,6 +1,7 @@
 // Replaces the values of Secrets with placeholders, so that no result, replay file or report can contain them.
+
+import { isPlainObject } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
 import type { Step } from '../scenarios/scenario.ts';
 
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';

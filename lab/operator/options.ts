@@ -1,7 +1,7 @@
 // The options of `testOperator` and their validation.
 import type { ClusterOptions } from '../../library/cluster-options.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { checkArgument, fields, integer, mapOf, must, ofType, refuse, text } from '../../schemas/options.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
 import { OPERATOR_FAULT_TYPES, parseFault } from './faults.ts';
 
 /** Multi-document YAML or JSON text, or objects. */

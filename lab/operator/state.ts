@@ -1,6 +1,7 @@
 // Reduces a cluster's objects to what two correct runs of an operator have in common.
+
+import { isPlainObject } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
 import { labelOf } from '../engine/objects.ts';
 
 /** The values of an object as JSON, by field path. */

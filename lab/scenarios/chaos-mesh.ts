@@ -1,10 +1,11 @@
 // Converts Chaos Mesh's PodChaos and NetworkChaos to a scenario. What has no matching fault is an error.
 import { TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { locate, type Manifest } from '../../schemas/manifest.ts';
 import { integer, oneOf, optional, required } from '../../schemas/options.ts';
 import { anyText } from '../../schemas/scalars.ts';
-import { isPlainObject, map, type Read } from '../../schemas/shape.ts';
+import { map, type Read } from '../../schemas/shape.ts';
 import { listOf, positiveDuration, record, selector as selectorText, text } from './fields.ts';
 import type { Count } from './scenario.ts';
 import type { ScenarioSpec, StepSpec } from './spec.ts';

@@ -1,9 +1,10 @@
 // Readers for the fields of a scenario file. Each reports into Findings and returns the normalized value.
 import * as E from 'fp-ts/lib/Either.js';
 import { child, type Findings } from '../../schemas/findings.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { closedObject, type Fields, required, scalar } from '../../schemas/options.ts';
 import { parseSelector } from '../../schemas/selector.ts';
-import { isPlainObject, type Read } from '../../schemas/shape.ts';
+import type { Read } from '../../schemas/shape.ts';
 import { parseDuration } from '../../schemas/time.ts';
 
 const MAX_DURATION_MS = 7 * 24 * 3_600_000;

@@ -1,12 +1,13 @@
 // Parses and validates a scenario. Errors name the file, the line and the path of each wrong field.
 import { TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts';
 import { subdomainErrors } from '../../schemas/names.ts';
 import { type Fields, integer, must, oneOf, optional, required, scalar } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { anyText, quantity } from '../../schemas/scalars.ts';
-import { isPlainObject, map, type Read } from '../../schemas/shape.ts';
+import { map, type Read } from '../../schemas/shape.ts';
 import { chaosMeshScenario, isChaosMesh } from './chaos-mesh.ts';
 import { DEFAULT_INVARIANTS, DEFAULT_SPEC } from './defaults.ts';
 import {

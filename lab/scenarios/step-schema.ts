@@ -1,9 +1,10 @@
 // The fields of each type of step in a scenario file: faults, user actions and groups.
 import { child } from '../../schemas/findings.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { parseManifests } from '../../schemas/manifest.ts';
 import { type Fields, integer, oneOf, optional, percent, required, scalar } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
-import { isPlainObject, type Read } from '../../schemas/shape.ts';
+import type { Read } from '../../schemas/shape.ts';
 import {
   duration,
   flag,

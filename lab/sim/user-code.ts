@@ -2,8 +2,8 @@
 import type { AnyStateNode } from 'xstate';
 import { DEFINITIONS } from '../../actors/host.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
 import { invalidField } from '../engine/input-errors.ts';
 import { STATE_ALIASES } from '../engine/targets.ts';
 import { type Invariant, isInvariant } from '../engine/user-invariants.ts';

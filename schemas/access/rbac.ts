@@ -2,12 +2,12 @@
 import type * as t from 'io-ts';
 import { age, type Column, name } from '../columns/column.ts';
 import type { Findings } from '../findings.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { SUBDOMAIN_MAX_BYTES, subdomainErrors } from '../names.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
 import { type LabelSelector, labelSelector } from '../references.ts';
-import { sameJson } from '../same-json.ts';
 import { text } from '../scalars.ts';
 import { checkLabelSelector } from '../selector.ts';
 import { type Fields, list, struct } from '../shape.ts';

@@ -6,13 +6,13 @@ import { age, name } from '../columns/column.ts';
 import { checkConditionTypes, conditionList } from '../condition-list.ts';
 import { findCondition } from '../conditions.ts';
 import type { Findings } from '../findings.ts';
+import { isPlainObject, sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { sameJson } from '../same-json.ts';
 import { choice, int32, text, time } from '../scalars.ts';
-import { isPlainObject, list, map, struct } from '../shape.ts';
+import { list, map, struct } from '../shape.ts';
 
 /** The signer whose certificates authenticate at the Kubernetes API. */
 export const CLIENT_SIGNER = 'kubernetes.io/kube-apiserver-client';

@@ -1,7 +1,7 @@
 // Compiles and runs CEL expressions, and charges both to the running budget.
 
 import type { CelEnv, CelValue } from '@bufbuild/cel';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject } from '../json.ts';
 import { charge, VALUE_COST, withoutCharge } from './budget.ts';
 import { addressFunctions } from './cel/addresses.ts';
 import { authorizerFunctions } from './cel/authorizer.ts';

@@ -2,10 +2,10 @@
 import { describe } from '../describe.ts';
 import type { Cause } from '../errors.ts';
 import { Findings } from '../findings.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
-import { sameJson } from '../same-json.ts';
 import { Shape } from '../shape.ts';
 import { actorNameErrors } from './actor-name.ts';
 import { OBJECT_BUDGET, withinBudget } from './budget.ts';

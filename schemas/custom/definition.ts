@@ -9,11 +9,11 @@ import {
   HTTPS_PORT,
 } from '../extension/client-config.ts';
 import type { Findings } from '../findings.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { serviceNameErrors as labelErrors, subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { sameJson } from '../same-json.ts';
 import { anything, choice, flag, int32, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 import { charge, DEFINITION_BUDGET, withinBudget } from './budget.ts';

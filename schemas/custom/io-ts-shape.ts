@@ -2,8 +2,9 @@
 import type * as t from 'io-ts';
 import { type Description, describe } from '../describe.ts';
 import { child, type Findings } from '../findings.ts';
+import { isPlainObject } from '../json.ts';
 import { meta } from '../meta.ts';
-import { isPlainObject, Shape } from '../shape.ts';
+import { Shape } from '../shape.ts';
 
 /** The result is encoded again, since it is stored as JSON. */
 export function shapeFor(codec: t.Mixed): Shape<unknown> {

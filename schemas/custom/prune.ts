@@ -1,6 +1,6 @@
 // Reads a value by a structural schema: drops unknown fields and nulls, and fills in defaults. It returns a copy.
 import { child, type Findings } from '../findings.ts';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject } from '../json.ts';
 import { charge, VALUE_COST } from './budget.ts';
 import { EMBEDDED, fieldSchema, type JsonSchema, PRESERVE, RESOURCE_FIELDS } from './json-schema.ts';
 

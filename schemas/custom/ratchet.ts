@@ -1,7 +1,6 @@
 // Validation ratcheting: an update is not checked where it leaves the stored value unchanged, so an object that
 // predates a stricter schema can still be edited and deleted.
-import { sameJson } from '../same-json.ts';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject, sameJson } from '../json.ts';
 
 /** `old` is the stored value at the same place, if there is one. The root is compared without its metadata. */
 export function isUnchanged({ value, old, path }: { value: unknown; old?: unknown; path: string }): boolean {

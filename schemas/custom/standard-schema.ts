@@ -1,9 +1,9 @@
 // Reads values with a Standard Schema (https://standardschema.dev), which zod, valibot and ArkType implement.
 import { TroupeError } from '../errors.ts';
 import { child, type Findings } from '../findings.ts';
+import { isPlainObject, sameJson } from '../json.ts';
 import { meta } from '../meta.ts';
-import { sameJson } from '../same-json.ts';
-import { isPlainObject, Shape } from '../shape.ts';
+import { Shape } from '../shape.ts';
 import { descriptionOf, type JsonSchema, PRESERVE } from './json-schema.ts';
 
 interface Issue {

@@ -3,7 +3,7 @@
 
 import type { Ajv, ValidateFunction } from 'ajv';
 import { child, type Findings } from '../findings.ts';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject } from '../json.ts';
 import { CostError, charge, VALUE_COST, withoutCharge } from './budget.ts';
 import { celValue, compile, optionalCelValue, type Program } from './cel.ts';
 import { EMBEDDED, fieldSchema, INT_OR_STRING, type JsonSchema, type ValidationRule } from './json-schema.ts';

@@ -4,11 +4,11 @@ import { age, name } from '../columns/column.ts';
 import { checkConditionTypes } from '../condition-list.ts';
 import { findCondition } from '../conditions.ts';
 import type { Findings } from '../findings.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { labelErrors, subdomainErrors } from '../names.ts';
 import { objectOf } from '../object.ts';
-import { sameJson } from '../same-json.ts';
 import { DEFAULT_FLOW_SCHEMAS, MANDATORY_NAMES } from './defaults.ts';
 import {
   FLOW_CONTROL_API_VERSION,

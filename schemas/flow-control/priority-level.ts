@@ -3,10 +3,10 @@
 import { age, name } from '../columns/column.ts';
 import { checkConditionTypes } from '../condition-list.ts';
 import type { Findings } from '../findings.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { objectOf } from '../object.ts';
-import { sameJson } from '../same-json.ts';
 import { DEFAULT_PRIORITY_LEVELS } from './defaults.ts';
 import {
   FLOW_CONTROL_API_VERSION,

@@ -1,8 +1,8 @@
 // Applies the body of a PATCH request to an object, according to its media type. The caller validates the result.
 
 import { TroupeError } from '../errors.ts';
+import { isPlainObject } from '../json.ts';
 import type { KubeObject } from '../object.ts';
-import { isPlainObject } from '../shape.ts';
 import { jsonPatch } from './json-patch.ts';
 import { mergePatch } from './merge-patch.ts';
 import { strategicPatch } from './strategic.ts';

@@ -1,5 +1,5 @@
 // Computes the JSON merge patch (RFC 7386) that turns one object into another.
-import { sameJson } from '../same-json.ts';
+import { sameJson } from '../json.ts';
 
 type Json = Record<string, unknown>;
 

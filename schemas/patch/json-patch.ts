@@ -2,9 +2,7 @@
 // absent member of an object, `test` takes an absent member as null, and a negative index counts from the end.
 
 import { TroupeError } from '../errors.ts';
-import { sameJson } from '../same-json.ts';
-import { isPlainObject } from '../shape.ts';
-import { MAX_DEPTH } from '../validate.ts';
+import { isPlainObject, MAX_DEPTH, sameJson } from '../json.ts';
 
 /** The same limit as in Kubernetes. */
 const MAX_OPERATIONS = 10_000;

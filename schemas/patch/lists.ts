@@ -1,7 +1,7 @@
 // Merges a list with its strategic merge patch and orders the result. Items that the patch names follow the patch's
 // order, and the other items keep their relative positions.
 import { TroupeError } from '../errors.ts';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject } from '../json.ts';
 
 export type Item = unknown;
 

@@ -1,6 +1,6 @@
 // JSON merge patch.
 import { TroupeError } from '../errors.ts';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject } from '../json.ts';
 
 /** In a patch, sets a field to null. JSON has no way to say that. */
 const SET_NULL = Symbol('null');

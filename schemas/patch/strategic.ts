@@ -8,10 +8,10 @@
 //   $setElementOrder/containers: [{name: a}, …]  sets the order of the list
 //   $deleteFromPrimitiveList/finalizers: [a]     removes values from a list of primitives
 import { TroupeError } from '../errors.ts';
+import { isPlainObject } from '../json.ts';
 import { kindOf } from '../kinds.ts';
 import type { Description } from '../meta.ts';
 import type { KubeObject } from '../object.ts';
-import { isPlainObject } from '../shape.ts';
 import { type Item, keyOf, mergeListPatch } from './lists.ts';
 import { descriptionOf, strategyOf } from './strategy.ts';
 

@@ -1,8 +1,9 @@
 // The three-way merge of client-side apply. It sets the fields of the manifest, removes those that only the last
 // applied manifest had, and keeps the rest of the live object. Without a description, as for custom resources, lists
 // are replaced.
+
+import { isPlainObject } from '../json.ts';
 import type { Description } from '../meta.ts';
-import { isPlainObject } from '../shape.ts';
 import { orderListItems } from './lists.ts';
 import { strategyOf } from './strategy.ts';
 

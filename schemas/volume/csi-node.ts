@@ -2,11 +2,11 @@
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
 import type { Findings } from '../findings.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { qualifiedNameErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
-import { sameJson } from '../same-json.ts';
 import { int32, text } from '../scalars.ts';
 import { list, orZero, struct } from '../shape.ts';
 import { STORAGE_API } from './storage-class.ts';

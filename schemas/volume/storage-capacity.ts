@@ -1,12 +1,12 @@
 // The kind CSIStorageCapacity, storage.k8s.io/v1: how much storage of a class a driver can provision for some nodes.
 import { name } from '../columns/column.ts';
+import { sameJson } from '../json.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { subdomainErrors } from '../names.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
 import { nanosOf } from '../quantity.ts';
 import { type LabelSelector, labelSelector } from '../references.ts';
-import { sameJson } from '../same-json.ts';
 import { anyText, quantity, text } from '../scalars.ts';
 import { checkLabelSelector } from '../selector.ts';
 import { orZero, struct } from '../shape.ts';

@@ -1,6 +1,6 @@
 // Converts YAML syntax trees to JSON values with kubectl's rules for tags, aliases, merge keys and repeated keys.
 import { type Alias, isAlias, isMap, isScalar, isSeq, type Node, type Scalar, type YAMLMap } from 'yaml';
-import { isPlainObject } from '../shape.ts';
+import { isPlainObject } from '../json.ts';
 import { keyText, plainValue, type ScalarValue } from './scalars.ts';
 
 export const MAX_DEPTH = 64;

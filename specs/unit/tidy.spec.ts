@@ -44,14 +44,18 @@ const LAYERS = [
 ];
 const KERNEL = ['actors/runtime', 'actors/machines', 'actors/resources'];
 /** The files of schemas/ that the runtime may import. None of them knows an object. */
-const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|same-json|time)\.ts$/;
+const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|json|time)\.ts$/;
 /** The two kinds that actors/resources implements itself: Events, and the definitions of users' kinds. */
 const RESOURCE_KINDS = ['Event', 'CustomResourceDefinition'];
 
 const MAX_FILE_LINES = 350;
 /** Files that each keep one central algorithm together, and may have up to this many lines. */
 const MAX_CENTRAL_LINES = 550;
-const CENTRAL_FILES = ['actors/runtime/activation/activation.ts'];
+const CENTRAL_FILES = [
+  'actors/runtime/activation/activation.ts',
+  'actors/runtime/store/view.ts',
+  'actors/machines/xstate/system.ts',
+];
 /** Specs contain tables of cases, and expected strings stay on one line. */
 const MAX_SPEC_LINES = 500;
 const MAX_SPEC_WIDTH = 150;

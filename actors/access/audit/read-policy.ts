@@ -2,6 +2,7 @@
 // misspelt condition would match too much.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { causesText, child, Findings } from '../../../schemas/findings.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import { locate, parseDocuments } from '../../../schemas/manifest.ts';
 import { subdomainErrors } from '../../../schemas/names.ts';
 import {
@@ -13,7 +14,6 @@ import {
   type Rule,
   required,
 } from '../../../schemas/options.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
 import { decodeText } from '../../../schemas/yaml/encoding.ts';
 import {
   AUDIT_VERSION,

@@ -1,6 +1,6 @@
 // Keeps Secret values and credentials out of audit events, whatever the policy says.
 import type { Attributes } from '../../../schemas/access/attributes.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 
 export const REDACTED = '[redacted]';
 

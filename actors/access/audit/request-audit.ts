@@ -5,7 +5,7 @@ import type { Clock } from '../../../messaging/ports.ts';
 import type { Attributes } from '../../../schemas/access/attributes.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { isStatus, type Status } from '../../../schemas/errors.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import { ANNOTATION, type AuditEvent, type AuditObjectReference } from './event.ts';
 import {
   AUDIT_VERSION,

@@ -8,8 +8,8 @@ import {
 import { ADMINISTRATOR, ADMINISTRATORS, isAdministrator } from '../../../schemas/access/user.ts';
 import { findCondition } from '../../../schemas/conditions.ts';
 import { Findings } from '../../../schemas/findings.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import {

@@ -2,11 +2,10 @@
 // restricted ones, taints only at creation, and never the pod CIDR. The resulting object is checked, because a request
 // can remove fields without naming them. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
+import { isTooDeep, sameJson } from '../../../schemas/json.ts';
 import type { NodeSpec } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
-import { isTooDeep } from '../../../schemas/validate.ts';
 import { applyDocument } from '../../resources/index.ts';
 import { forbidden } from './errors.ts';
 

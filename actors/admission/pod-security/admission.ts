@@ -2,9 +2,9 @@
 // Audit violations are recorded as Kubernetes Events.
 
 import { keyOf } from '../../../messaging/identity.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import {
   type AdmissionHost,

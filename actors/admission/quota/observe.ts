@@ -1,7 +1,8 @@
 // Counts the objects that a ResourceQuota limits, and finds the reservations that the count makes obsolete.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { type ObserveScope, POSTPONE_MS, type SourceWatch } from '../../resources/index.ts';
+import type { Change } from '../../runtime/index.ts';
 import { entriesIn } from '../namespaced.ts';
 import type { QuotaEvent } from './events.ts';
 import type { QuotaContext, Reservation } from './ledger.ts';
@@ -10,16 +11,30 @@ import { kindsLimitedBy, limitedKinds, QUOTAS, storedUsage, usageIn } from './us
 /** Expiry of a reservation, in case its host crashed. It is much longer than a paused host keeps its leases. */
 const RESERVATION_MS = 60_000;
 
-/** A quota can limit any kind, including custom ones. */
+/** A quota can limit any kind, including custom ones. Without a quota, other changes cost nothing. */
 export const LIMITED_OBJECTS: SourceWatch = {
-  source: ({ view }, notify) =>
-    view.onChange(({ key, now, before }) => {
-      if (view.count(QUOTAS) === 0) return;
+  source({ view }, notify) {
+    const onChange = ({ key, now, before }: Change) => {
       const { plural, namespace } = idOfKey(key);
       const quotas = entriesIn(view, QUOTAS, namespace).filter((quota) => kindsLimitedBy(quota).has(plural));
       if (quotas.length === 0 || sameJson(now && usageIn(now), before && usageIn(before))) return;
       for (const quota of quotas) notify(quota.key);
-    }),
+    };
+    let stopAll: (() => void) | undefined;
+    const follow = () => {
+      if (view.count(QUOTAS) > 0) stopAll ??= view.onChange(onChange);
+      else {
+        stopAll?.();
+        stopAll = undefined;
+      }
+    };
+    const stopQuotas = view.onChange(follow, [QUOTAS]);
+    follow();
+    return () => {
+      stopQuotas();
+      stopAll?.();
+    };
+  },
 };
 
 export function observeUsage({

@@ -8,10 +8,10 @@ import {
   type Webhook,
   type WebhookConfiguration,
 } from '../../../schemas/extension/webhook-configuration.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { converted, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { jsonPatch } from '../../../schemas/patch/json-patch.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
 import {
   type ActorDefinition,

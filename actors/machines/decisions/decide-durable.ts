@@ -1,16 +1,15 @@
 // Decides on a message to a user's actor. To the machine's step it adds upgrades, expiry, schedules, the event's name
 // for history, the fact about a change of state, the outbox and the declared reply. Pure.
 import type { AnyEventObject } from 'xstate';
-import { HEADER } from '../../../messaging/envelope.ts';
+import { HEADER, type Reply } from '../../../messaging/envelope.ts';
 import type { Clock } from '../../../messaging/ports.ts';
-import type { Reply } from '../../../messaging/reply.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import {
   type ActorEvent,
   type ActorHandle,
@@ -37,11 +36,11 @@ import {
   scheduledEvent,
   withKernelTimers,
 } from '../lifecycle/kernel-timers.ts';
-import { isOutdated, releaseOf, upgradeStep } from '../lifecycle/release.ts';
+import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { READ } from '../outbox/transport.ts';
 import { outboxOf, stateOf, timerEventType } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
-import { isFinalState } from '../xstate/declarations.ts';
+import { isFinalState, isOutdated, releaseOf } from '../xstate/declarations.ts';
 import { DELETE_SELF } from '../xstate/declared-effects.ts';
 import {
   type DecideContext,

@@ -8,9 +8,9 @@ import type { Headers } from '../../../messaging/ports.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { fromStatus, type Status, TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import {
   type ActorEffect,
   type ActorHandle,

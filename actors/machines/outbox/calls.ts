@@ -1,7 +1,7 @@
 // The calls that one effect or invocation makes to other actors through its actor's outbox.
 
+import { isReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
-import { isReply } from '../../../messaging/reply.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 import type { ActorOutbox, CallActor } from '../definition/outbox-protocol.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';

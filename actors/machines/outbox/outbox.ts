@@ -1,11 +1,10 @@
 // Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
 // outcome, and only then sends the next. When a lane stays empty, it releases the receiver's entry for this sender
 // (store/deliveries.ts). All state that matters is in the record, so the next owner continues after a crash.
-import { asTroupeError } from '../../../messaging/envelope.ts';
+import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { staleStampRevision } from '../../../messaging/outcome.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { isReply } from '../../../messaging/reply.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus } from '../../../schemas/errors.ts';
 import { type ActorHandle, type ActorRecord, decodeRecord } from '../../runtime/index.ts';

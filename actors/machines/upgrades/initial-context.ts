@@ -2,49 +2,10 @@
 
 import type { AnyStateMachine } from 'xstate';
 import { messageOf } from '../record/stored-machine.ts';
+import { evaluate, tryEvaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
 
-const UNKNOWN_TEXT = '<unknown to an upgrade>';
 const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';
-
-/** Stands for a value that is not available: every property and call gives it again, and its text gives it away. */
-const UNKNOWN: unknown = new Proxy(() => {}, {
-  get(_, key) {
-    if (key === Symbol.toPrimitive || key === 'toJSON') return () => UNKNOWN_TEXT;
-    return typeof key === 'symbol' ? undefined : UNKNOWN;
-  },
-  apply: () => UNKNOWN,
-});
-
-function evaluate(
-  { config: { context } }: AnyStateMachine,
-  input: unknown,
-  self: unknown,
-): Record<string, unknown> {
-  return (
-    (typeof context === 'function'
-      ? context({ input, self, spawn: UNKNOWN } as Parameters<typeof context>[0])
-      : context) ?? {}
-  );
-}
-
-function tryEvaluate(
-  machine: AnyStateMachine,
-  input: unknown,
-  self: unknown,
-): Record<string, unknown> | undefined {
-  try {
-    return evaluate(machine, input, self);
-  } catch {
-    return undefined;
-  }
-}
-
-/** The fields that the context has whatever the input is. Undefined if they cannot be found without an input. */
-export function contextFields(machine: AnyStateMachine): string[] | undefined {
-  const context = tryEvaluate(machine, UNKNOWN, UNKNOWN);
-  return context && Object.keys(context);
-}
 
 function missingFrom(context: object, initial: Record<string, unknown>): [string, unknown][] {
   return Object.entries(initial).filter(([field]) => !Object.hasOwn(context, field));

@@ -1,9 +1,13 @@
 // What a user's machine declares for a stored state: its active state nodes, and their `after` timers and invokes.
-// A record lists these, so that a later release can tell a timer that has fired from one that is new. Pure.
+// A record lists these with a digest of its release, so that a later release can tell a timer that has fired from one
+// that is new. Pure.
 
-import type { AnyStateNode } from 'xstate';
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { sha256 } from '../../../messaging/system/digest.ts';
+import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import { type Ref, ROOT, type State, type StoredChild } from '../record/stored-machine.ts';
-import type { Chart, Charts } from './charts.ts';
+import { type Chart, type Charts, nodesOf } from './charts.ts';
+import { contextFields } from './context-probe.ts';
 import { isInvocation, isMachine } from './internals.ts';
 
 /** A stored state that the machine cannot continue. The message says which upgrade to write. */
@@ -95,4 +99,51 @@ export function isFinalState(node: AnyStateNode, value: unknown): boolean {
     return regions.every((region) => isFinalState(region, (value as Record<string, unknown>)?.[region.key]));
   }
   return node.type === 'final' || (typeof value === 'string' && node.states[value]?.type === 'final');
+}
+
+/** The fields of a kind's definition that identify its release. */
+interface Released {
+  readonly release?: () => string;
+  readonly stepper?: { readonly charts: Charts };
+  readonly upgrades?: readonly unknown[];
+}
+
+/** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
+export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
+  const outline = () =>
+    charts.all.map(({ machine, sources }) => [
+      machine === charts.root.machine ? given.config.context : machine.config.context,
+      contextFields(machine),
+      [...sources].map(([name, logic]) => [name, isInvocation(logic)]),
+      nodesOf(machine.root).map(({ id, path, type, after, invoke }) => [
+        [id, path, type],
+        after.map(({ eventType }) => eventType),
+        invoke.map((one) => [one.id, one.src]),
+      ]),
+    ]);
+  // Initial values do not matter, and may differ between processes.
+  const text = (_: string, value: unknown) => (typeof value === 'function' ? String(value) : value);
+  const withoutValues = ([context, ...rest]: unknown[]) => [typeof context === 'function' && context, rest];
+  let digest: string | undefined;
+  return () => {
+    digest ??= sha256(JSON.stringify([outline().map(withoutValues), options], text)).slice(0, 12);
+    return digest;
+  };
+}
+
+/** True if the record must be upgraded before its machine runs. */
+export function isOutdated({ actor }: ActorRecord, { release }: Released): boolean {
+  if (!release || actor.release?.digest === release()) return false;
+  // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
+  return actor.quarantine?.event !== 'object.delete' && !actor.outgoing?.isDeleted;
+}
+
+/** The `release` field for a record that this definition stores. */
+export function releaseOf(record: ActorRecord, definition: Released): ActorState['release'] {
+  const declared = declarationsOf(activeMachines(definition.stepper!.charts, record.actor));
+  return {
+    digest: definition.release!(),
+    ...(declared.length > 0 && { declared }),
+    ...(definition.upgrades && { state: record.actor.value }),
+  };
 }

@@ -11,4 +11,11 @@ export function effect<Params = undefined>(): (args: unknown, params: Params) =>
 export const DELETE_SELF = 'troupe.deleteSelf';
 
 /** The effects that every kind has, besides those whose name starts with `troupe.`. */
-export const COMMON_EFFECTS: ReadonlySet<string> = new Set([ANNOUNCE, 'note', 'writeObjects']);
+const COMMON_EFFECTS: ReadonlySet<string> = new Set([ANNOUNCE, 'note', 'writeObjects']);
+
+/** True if the kernel or the kind's `effects` implement the action. */
+export function isEffect(name: string, body: unknown, effects: ReadonlySet<string>): boolean {
+  if (effects.has(name)) return true;
+  const isKernelEffect = COMMON_EFFECTS.has(name) || name.startsWith('troupe.');
+  return isKernelEffect && (body === undefined || body === effect());
+}

@@ -1,7 +1,7 @@
 // Runs one step of a user's machine, which may use all of xstate. Pure: no clock, I/O or randomness.
 
 import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import {
   compact,
   invocationsOf,
@@ -10,15 +10,15 @@ import {
   type State,
   type StoredMachine,
 } from '../record/stored-machine.ts';
-import { isEffect, stateKey } from './actions.ts';
 import { type Charts, nameOf } from './charts.ts';
+import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';
 import { copyJson } from './json.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
 import { type Effect, entryActions, type Step, type TimerParams } from './step.ts';
-import { System, type SystemOptions } from './system.ts';
+import { System, type SystemOptions, stateKey } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */
 const LIFECYCLE = /^(object\.(created|changed|statusChanged|deleted)|related\.changed)$/;

@@ -3,9 +3,8 @@
 import { type AnyStateMachine, type AnyStateNode, createMachine, type UnknownMachineConfig } from 'xstate';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { isEffect } from './actions.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
-import { effect } from './declared-effects.ts';
+import { effect, isEffect } from './declared-effects.ts';
 import type { ActionInternals, Implementations } from './internals.ts';
 import type { MachineSteps } from './protocol.ts';
 import { MachineStepper } from './stepper.ts';

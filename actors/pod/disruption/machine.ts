@@ -6,8 +6,8 @@
 // records an Event.
 
 import { assign, enqueueActions, setup } from 'xstate';
+import { sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { effect } from '../../machines/index.ts';
 import { eventOf, kernelEffect } from '../../resources/index.ts';
 import {

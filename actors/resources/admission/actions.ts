@@ -3,8 +3,8 @@
 
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { isDryRun } from '../../../messaging/verb-options.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
 import type { AdmissionRequest, Operation } from '../definition/admission.ts';
 import { type PendingRequest, type PipelineHost, runPhase } from './chain.ts';
 

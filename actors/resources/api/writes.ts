@@ -1,10 +1,9 @@
 // Serves the writes of the NATS API: checks each request and sends it to its actor's mailbox.
 
 import type { AnyEventObject } from 'xstate';
-import { asTroupeError, decode, HEADER } from '../../../messaging/envelope.ts';
+import { asTroupeError, decode, HEADER, isReply, MINIMAL_REPLY } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Bucket, Message } from '../../../messaging/ports.ts';
-import { isReply, MINIMAL_REPLY } from '../../../messaging/reply.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { RESERVED_EVENT, routeHeader } from '../../../messaging/user-event.ts';
 import { deleteOptionsOf, isMutation } from '../../../messaging/verb-options.ts';

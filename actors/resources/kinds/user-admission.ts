@@ -3,9 +3,9 @@
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import type { ScalePaths } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
 import { forbidden } from '../admission/objects.ts';
 import type { Admission, AdmissionRequest } from '../definition/admission.ts';
 import type { WriteSubresource } from '../definition/definition.ts';

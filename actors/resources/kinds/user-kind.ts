@@ -1,12 +1,13 @@
 // Translates the options of a user's kind into those of a built-in kind.
 
+import type { Mixed } from 'io-ts';
 import type { AnyEventObject } from 'xstate';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import { isStandardSchema, parseOrThrow } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { findKind, type Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { orThrow } from '../../../schemas/or-throw.ts';
+import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { selectorOf } from '../../../schemas/selector.ts';
 import {
   checkedSubscriptions,
@@ -22,7 +23,7 @@ import type { ActorDefinition } from '../definition/definition.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
 import { scalePathsOf, userAdmission, userSubresources } from './user-admission.ts';
 import { OPTIONS, type Options, type RelatedKind, type UserObject } from './user-options.ts';
-import { crdFor, eventDecoderFor, isCodec, schemaFor } from './user-schema.ts';
+import { crdFor, isCodec, schemaFor } from './user-schema.ts';
 import { observeRelated, type UserScope, userScope } from './user-scope.ts';
 
 type Own = UserObject<Options['spec'], Options['machine']>;
@@ -133,4 +134,20 @@ function checkedReplies(replies: unknown, refuse: (text: string) => Error): Acto
     typeof replies === 'object' && Object.values(replies ?? [0]).every((one) => typeof one === 'function');
   if (!isValid) throw refuse('replies must have a function for each event type');
   return replies as ActorDefinition['replies'];
+}
+
+/** Returns the function that validates an event from a client or another actor. It throws `BAD_REQUEST`. */
+function eventDecoderFor({ kind, spec, events }: Options): (value: unknown) => AnyEventObject {
+  const named = `${/^[AEIOU]/.test(kind) ? 'an' : 'a'} ${kind}`;
+  const what = `an event for ${named}`;
+  if (isStandardSchema(events)) return (value) => parseOrThrow(events, value, what) as AnyEventObject;
+  if (events) return (value) => decodeOrThrow(events as Mixed, value, what);
+  if (!spec || isStandardSchema(spec)) return (value) => value as AnyEventObject;
+  // COMPAT(0.2.0): such a kind relies on clients being unable to send it the results of its effects.
+  return () => {
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `${named} accepts only the verbs of the API: its kind has no \`events\``,
+    );
+  };
 }

@@ -1,22 +1,19 @@
 // The API of a user's kind: its CustomResourceDefinition, and the codecs of its objects and events.
 
 import type * as t from 'io-ts';
-import type { AnyEventObject } from 'xstate';
 import { customKind } from '../../../schemas/custom/custom-kind.ts';
 import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { shapeFor } from '../../../schemas/custom/io-ts-shape.ts';
 import { type JsonSchema, jsonSchemaOf, PRESERVE } from '../../../schemas/custom/json-schema.ts';
 import {
   isStandardSchema,
-  parseOrThrow,
   standardShape,
   structuralSchemaOf,
 } from '../../../schemas/custom/standard-schema.ts';
 import { describe } from '../../../schemas/describe.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind, ScalePaths } from '../../../schemas/kind.ts';
 import { objectMeta, objectOf } from '../../../schemas/object.ts';
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
 import { anything, text } from '../../../schemas/scalars.ts';
 import { struct } from '../../../schemas/shape.ts';
 import { validate } from '../../../schemas/validate.ts';
@@ -43,22 +40,6 @@ export function schemaFor({ kind, spec }: Options, crd: CustomResourceDefinition
     ...names,
     hasOpaqueIds: true,
     codec: struct(kind, required, { spec: anything, status: anything }),
-  };
-}
-
-/** Returns the function that validates an event from a client or another actor. It throws `BAD_REQUEST`. */
-export function eventDecoderFor({ kind, spec, events }: Options): (value: unknown) => AnyEventObject {
-  const named = `${/^[AEIOU]/.test(kind) ? 'an' : 'a'} ${kind}`;
-  const what = `an event for ${named}`;
-  if (isStandardSchema(events)) return (value) => parseOrThrow(events, value, what) as AnyEventObject;
-  if (events) return (value) => decodeOrThrow(events as t.Mixed, value, what);
-  if (!spec || isStandardSchema(spec)) return (value) => value as AnyEventObject;
-  // COMPAT(0.2.0): such a kind relies on clients being unable to send it the results of its effects.
-  return () => {
-    throw new TroupeError(
-      'BAD_REQUEST',
-      `${named} accepts only the verbs of the API: its kind has no \`events\``,
-    );
   };
 }
 

@@ -1,9 +1,9 @@
 // COMPAT(0.2.0): converts the former hooks of a definition to `admission`, `subresources` and the schema.
 
+import { sameJson } from '../../../schemas/json.ts';
 import { keepOmitted } from '../../../schemas/keep-omitted.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { findObject } from '../admission/objects.ts';
 import type { Admission } from '../definition/admission.ts';
 import type { ActorDefinition, Subresource } from '../definition/definition.ts';

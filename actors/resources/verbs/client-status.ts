@@ -5,9 +5,8 @@
 // crash. Fields and conditions that the actor does not own are kept in the record, and added at every commit.
 
 import { HEADER } from '../../../messaging/envelope.ts';
+import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
 import type { ActorMessage, ActorRecord, Decision } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import type { VerbOutcome } from './verbs.ts';

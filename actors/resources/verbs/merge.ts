@@ -1,12 +1,10 @@
 // Client-side apply: merges a manifest into an object, and keeps it in the last-applied annotation as kubectl does.
 
+import { isPlainObject, isTooDeep, sameJson } from '../../../schemas/json.ts';
 import { kindOf } from '../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../schemas/object.ts';
 import { descriptionOf } from '../../../schemas/patch/strategy.ts';
 import { threeWayMerge, withoutNulls } from '../../../schemas/patch/three-way.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
-import { isTooDeep } from '../../../schemas/validate.ts';
 
 export { LAST_APPLIED };
 

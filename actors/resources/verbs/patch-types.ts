@@ -1,11 +1,11 @@
 // Turns a patch of any type into a merge patch. It runs in the actor's turn, so the object cannot change meanwhile.
 import { TroupeError } from '../../../schemas/errors.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import { kindOf } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { applyPatch, PATCH_MEDIA_TYPES } from '../../../schemas/patch/apply-patch.ts';
 import { difference } from '../../../schemas/patch/difference.ts';
 import { markNulls } from '../../../schemas/patch/merge-patch.ts';
-import { isPlainObject } from '../../../schemas/shape.ts';
 import { withResourceVersion } from '../definition/stored-objects.ts';
 import type { VerbContext } from './verb-context.ts';
 import type { VerbRequest } from './verb-request.ts';

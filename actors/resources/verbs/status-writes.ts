@@ -1,7 +1,8 @@
 // The parts of an object that a write of the status subresource changes. Pure.
+
+import { sameJson } from '../../../schemas/json.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
 
 const DEFAULT_METADATA = ['labels', 'annotations'] as const;

@@ -5,13 +5,13 @@
 import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
 import { withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { isTooDeep, MAX_DEPTH, sameJson } from '../../../schemas/json.ts';
 import { hasStatusSubresource } from '../../../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { detailsOf, notFound, qualifiedName } from '../../../schemas/qualified-resource.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
-import { isTooDeep, MAX_DEPTH, validateUpdate } from '../../../schemas/validate.ts';
+import { validateUpdate } from '../../../schemas/validate.ts';
 import type { ObjectWrite } from '../../machines/index.ts';
 import type { Verb } from '../../runtime/index.ts';
 import { subresourcesOf, type WriteSubresource } from '../definition/definition.ts';

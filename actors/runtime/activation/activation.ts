@@ -48,7 +48,6 @@ import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.t
 import { CachedRecord } from './cached-record.ts';
 import { FailedSteps, redactError } from './failed-steps.ts';
 import { Fences } from './fences.ts';
-import { Mailbox } from './mailbox.ts';
 import { storedRefusal } from './repeated-requests.ts';
 import { RequestDeduplicator } from './request-deduplicator.ts';
 
@@ -492,5 +491,58 @@ export class Activation implements ActiveActor {
         this.host.facts.announce(this.id, this.behavior.name, fact, stored);
       } else this.decider.perform?.(effect, stored, isCommitted);
     }
+  }
+}
+
+const MAX_MAILBOX_BYTES = 16 * 1024 * 1024;
+
+/** The bounded FIFO queue of one actor's messages. A full mailbox rejects new messages. */
+export class Mailbox {
+  private readonly limit: number;
+  private queue: ActorMessage[] = [];
+  private bytes = 0;
+
+  constructor(limit: number) {
+    this.limit = limit;
+  }
+
+  get depth(): number {
+    return this.queue.length;
+  }
+
+  /** Queues the message, or rejects it with TOO_MANY_REQUESTS. */
+  push(message: ActorMessage): boolean {
+    if (this.queue.length >= this.limit || this.bytes + (message.sizeBytes ?? 0) > MAX_MAILBOX_BYTES) {
+      const text = `the mailbox is full (${this.depth} messages queued)`;
+      message.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', text) });
+      return false;
+    }
+    this.queue.push(message);
+    this.bytes += message.sizeBytes ?? 0;
+    return true;
+  }
+
+  peek(): ActorMessage | undefined {
+    return this.queue[0];
+  }
+
+  /** Returns messages to the front of the queue. They were admitted before, so the limits do not apply. */
+  putBack(messages: readonly ActorMessage[]): void {
+    this.queue.unshift(...messages);
+    for (const { sizeBytes = 0 } of messages) this.bytes += sizeBytes;
+  }
+
+  shift(): ActorMessage | undefined {
+    const message = this.queue.shift();
+    this.bytes -= message?.sizeBytes ?? 0;
+    return message;
+  }
+
+  /** Removes and returns all queued messages, in order. */
+  takeAll(): ActorMessage[] {
+    const all = this.queue;
+    this.queue = [];
+    this.bytes = 0;
+    return all;
   }
 }

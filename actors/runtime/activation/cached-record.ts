@@ -4,7 +4,7 @@
 import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import {
   type CurrentRequest,
   fromRequestIds,
@@ -20,13 +20,16 @@ import {
   type ActorRecord,
   decodeRecord,
   decodeTombstone,
+  downgradeRecord,
   encodeRecord,
   encodeTombstone,
   type LoadedRecord,
+  newestVersion,
   objectRevisionOf,
   type RecordCodec,
+  upgradeRecord,
+  versionOf,
 } from '../store/record.ts';
-import { downgradeRecord, newestVersion, upgradeRecord, versionOf } from '../store/versions.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { commit } from './commit.ts';
 

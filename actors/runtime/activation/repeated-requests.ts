@@ -1,17 +1,21 @@
 // Answers a duplicate request with the original reply, rebuilt from the record version that the request stored. The
 // field `applied` of a version is the ID of the message that committed it.
 
-import { HEADER, statusOf } from '../../../messaging/envelope.ts';
+import { HEADER, type Reply, statusOf } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
-import type { Reply } from '../../../messaging/reply.ts';
 import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior } from '../behavior.ts';
 import type { Duplicate } from '../ledger/ledger.ts';
 import type { CurrentRequest } from '../ledger/outcomes.ts';
 import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
-import { type ActorRecord, decodeRecord, decodeTombstone, type LoadedRecord } from '../store/record.ts';
-import { inNewestVersion } from '../store/versions.ts';
+import {
+  type ActorRecord,
+  decodeRecord,
+  decodeTombstone,
+  inNewestVersion,
+  type LoadedRecord,
+} from '../store/record.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */

@@ -1,7 +1,7 @@
 // Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
 
+import { isReply } from '../../../messaging/envelope.ts';
 import { asFinal, staleStamp } from '../../../messaging/outcome.ts';
-import { isReply } from '../../../messaging/reply.ts';
 import { type Identity, mayHaveDuplicates } from '../../../messaging/session.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Decision } from '../behavior.ts';

@@ -4,7 +4,7 @@
 import { FactLog, type FactLogLimits } from '../../../messaging/fact-log.ts';
 import type { Bucket, Bus } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { readPlainRecord, updatePlainRecord } from '../store/plain-records.ts';
 import type { ActorRecord, CommittedFact, RecordOf } from '../store/record.ts';
 import { checkedRetention, clusterId, type FactSetting, type Retention } from '../store/retention.ts';

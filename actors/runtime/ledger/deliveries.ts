@@ -3,8 +3,9 @@
 // A sender has one message in flight for each receiver, so the receiver keeps only its last outcome. No clock removes
 // that entry: the sender asks the receiver to forget it, after it has committed the outcome. That raises `released` to
 // the revision of this commit. Every copy of the message has a lower revision in its stamp, so a late one is rejected.
+
+import { isReply } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
-import { isReply } from '../../../messaging/reply.ts';
 import type { Stamp } from '../../../messaging/session.ts';
 import { type Status, TroupeError } from '../../../schemas/errors.ts';
 import { FORGET } from '../message.ts';

@@ -19,7 +19,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import type { ReadableVersions } from '../store/versions.ts';
+import type { ReadableVersions } from '../store/record.ts';
 import { type HostIncarnation, isNewerIncarnation } from './unique-name.ts';
 
 interface HostHeartbeat extends HostIncarnation {

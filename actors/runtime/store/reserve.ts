@@ -90,3 +90,8 @@ function write(bucket: Bucket, status: ReserveStatus, revision: number): Promise
   const object = { apiVersion: 'troupe.dev/v1', kind: 'Reserve', metadata: { name: ID.name }, status };
   return writePlainRecord(bucket, ID, plainRecord(object), revision);
 }
+
+export interface ManagedBucket extends Bucket {
+  /** Creates, enlarges or restores the reserve of a bucket that has a quota or may get one. Errors: `UNAVAILABLE`. */
+  keepReserve(hasQuota: boolean): Promise<void>;
+}

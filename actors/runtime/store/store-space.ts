@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import { decodeRecord } from './record.ts';
-import { holdReserve, isReleased, RESERVE_KEY, releaseReserve } from './reserve.ts';
+import { holdReserve, isReleased, type ManagedBucket, RESERVE_KEY, releaseReserve } from './reserve.ts';
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
 
@@ -31,11 +31,6 @@ export interface StoreSpaceOptions extends CompactionOptions {
   readonly isStoreExternal?: boolean;
   readonly view: View;
   readonly stopped: AbortSignal;
-}
-
-export interface ManagedBucket extends Bucket {
-  /** Creates, enlarges or restores the reserve of a bucket that has a quota or may get one. Errors: `UNAVAILABLE`. */
-  keepReserve(hasQuota: boolean): Promise<void>;
 }
 
 /** Wraps the object bucket, so that its writes follow the rules above when the store is full. */

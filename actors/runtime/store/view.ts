@@ -9,13 +9,11 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { RUNTIME_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
-import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent } from './compacted-log.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { RecentCache } from './recent.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
-import { RevisionWaiters } from './revision-waiters.ts';
 import { type Change, type EntryOf, pluralOf, readEntry, type ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
@@ -344,4 +342,95 @@ export class View {
 function evict(entry: ViewEntry): void {
   entry.isCached = false;
   entry.compact();
+}
+
+type ChangeListener = (change: Change) => void;
+
+/** The maximum number of kinds with a cached list, since custom kinds can be added and removed. */
+const MAX_KINDS = 1_024;
+
+/** The listeners of a view, indexed by kind, so that a change costs nothing for those that watch other kinds. */
+class ChangeListeners {
+  private readonly all = new Map<ChangeListener, readonly string[] | undefined>();
+  private readonly last: ChangeListener[] = [];
+  private readonly byKind = new Map<string, readonly ChangeListener[]>();
+
+  /** Without `plurals` it listens to every kind. Returns the function that removes it. */
+  add(listener: ChangeListener, plurals?: readonly string[]): () => void {
+    this.all.set(listener, plurals);
+    this.byKind.clear();
+    return () => {
+      this.all.delete(listener);
+      this.byKind.clear();
+    };
+  }
+
+  /** Adds a listener for every kind that runs after those of `add`. */
+  addLast(listener: ChangeListener): void {
+    this.last.push(listener);
+    this.byKind.clear();
+  }
+
+  /** A failing listener does not keep the change from the others. */
+  notify(change: Change, onError: (error: unknown) => void): void {
+    for (const listener of this.of(pluralOf(change.key))) {
+      try {
+        listener(change);
+      } catch (error) {
+        onError(error);
+      }
+    }
+  }
+
+  /** The listeners of a kind, in order of registration. Later registrations do not change the returned list. */
+  of(plural: string): readonly ChangeListener[] {
+    const cached = this.byKind.get(plural);
+    if (cached) return cached;
+    const listeners: ChangeListener[] = [];
+    for (const [listener, plurals] of this.all)
+      if (plurals?.includes(plural) ?? true) listeners.push(listener);
+    listeners.push(...this.last);
+    if (this.byKind.size >= MAX_KINDS) this.byKind.clear();
+    this.byKind.set(plural, listeners);
+    return listeners;
+  }
+}
+
+interface Waiter {
+  readonly revision: number;
+  wake(error?: Error): void;
+}
+
+/** The callers that wait for a view to reach a revision. */
+class RevisionWaiters {
+  private readonly clock: Clock;
+  private readonly waiters = new Set<Waiter>();
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  /** Rejects with the result of `timeoutError` after `withinMs`. */
+  wait(revision: number, withinMs: number, timeoutError: () => Error): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const timer = this.clock.after(withinMs, () => wake(timeoutError()));
+      const wake = (error?: Error) => {
+        this.waiters.delete(waiter);
+        timer.cancel();
+        if (error) reject(error);
+        else resolve();
+      };
+      const waiter = { revision, wake };
+      this.waiters.add(waiter);
+    });
+  }
+
+  wakeUpTo(revision: number): void {
+    if (this.waiters.size === 0) return;
+    for (const waiter of this.waiters) if (waiter.revision <= revision) waiter.wake();
+  }
+
+  wakeAll(error?: Error): void {
+    for (const waiter of this.waiters) waiter.wake(error);
+  }
 }

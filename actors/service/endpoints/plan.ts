@@ -1,6 +1,6 @@
 // Plans the Endpoint set of a Service: its own subsets, and the writes that update its EndpointSlices. Pure.
 
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { type EndpointSlice, endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import type { Service } from '../../../schemas/service/kind.ts';

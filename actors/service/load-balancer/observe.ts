@@ -3,8 +3,8 @@
 // `balanced` is the Service's stored load balancer assignment, and `service.balanced` changes it.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { nodeKind } from '../../../schemas/node.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { isReadyAndNotTerminating } from '../../../schemas/service/endpoint-slice.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import { type ObserveScope, ViewIndex, type Watch } from '../../resources/index.ts';

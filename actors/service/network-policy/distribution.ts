@@ -3,7 +3,7 @@
 import { asTroupeError, encode, respondError } from '../../../messaging/envelope.ts';
 import { fromToken, idOfKey } from '../../../messaging/identity.ts';
 import type { Message, Timer } from '../../../messaging/ports.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { SourceHost } from '../../resources/index.ts';
 import type { Change } from '../../runtime/index.ts';
 import { endpointOf, POLICIES, resolvePolicies } from './resolve.ts';

@@ -6,7 +6,7 @@
 // `claim.look` checks whether the claim is still in use. In `claim.provision`, `order` is the provisioning plan,
 // `place` is the node's topology, and `isChosen` means that the claim's pod is on that node.
 
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { isFallbackClass } from '../../../schemas/volume/default-class.ts';

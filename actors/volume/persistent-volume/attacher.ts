@@ -2,7 +2,7 @@
 // pods needs it. The volume commits its decision to detach before it deletes the object, so that it never tells a node
 // that the volume is attached while a deletion is in flight. Pure.
 import { sha256 } from '../../../messaging/system/digest.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import { STORAGE_API } from '../../../schemas/volume/storage-class.ts';
 import type { VolumeAttachment } from '../../../schemas/volume/volume-attachment.ts';

@@ -6,7 +6,7 @@
 // `content.look` make the actor check whether it can be deleted.
 
 import { TroupeError } from '../../../schemas/errors.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { isDefaultSnapshotClass, type SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { Unstamped } from '../../resources/index.ts';

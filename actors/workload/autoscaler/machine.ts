@@ -2,7 +2,7 @@
 // lost in a crash is computed again at the next reading.
 import { enqueueActions, setup } from 'xstate';
 import type { AutoscalerStatus } from '../../../schemas/autoscaler/spec.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { effect } from '../../machines/index.ts';
 import { kernelEffects, machineTypes } from '../../resources/index.ts';

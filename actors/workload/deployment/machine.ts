@@ -8,7 +8,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { effect } from '../../machines/index.ts';
 import { derivedStates, kernelEffects, machineTypes } from '../../resources/index.ts';
 import { recordRefusal } from '../back-off.ts';

@@ -9,7 +9,7 @@
 // replicas, and `most` is the most pods that it can have now. The stored `sums` are the pod counts over all
 // ReplicaSets.
 
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { REVISION } from '../../../schemas/workload/well-known-keys.ts';
 import { type CreateBackoff, retryAt } from '../back-off.ts';

@@ -12,7 +12,7 @@
 // An observed pod with `leaving` is being deleted. A tracked pod with `isTold` was deleted by the Job itself.
 
 import { isConditionTrue } from '../../../schemas/conditions.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { countBelow, freeIndexes } from '../../../schemas/workload/index-ranges.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';

@@ -8,7 +8,7 @@
 // In a count, `members` are the active pods, and `leaving` names those that are terminating or finished. The stored
 // `tally` holds the status counts.
 
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { generatedName } from '../../resources/index.ts';
 import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';

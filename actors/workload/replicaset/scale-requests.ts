@@ -4,8 +4,8 @@
 // The stored `order` is the last request that was applied: `by` is the Deployment's UID, and `number` is the sequence
 // number.
 
+import { sameJson } from '../../../schemas/json.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import { REVISION, REVISION_HISTORY } from '../../../schemas/workload/well-known-keys.ts';
 import type { SetScaleRequest } from './events.ts';
 import type { SetContext } from './plan.ts';

@@ -1,8 +1,8 @@
 // Keeps the templates of DaemonSets and StatefulSets as ControllerRevisions, for `rollout undo`.
 
+import { sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import {
   type ControllerRevision,
   controllerRevisionKind,

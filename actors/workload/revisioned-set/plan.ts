@@ -7,8 +7,8 @@
 // An observed pod with `leaving` is being deleted.
 
 import { backOff } from '../../../schemas/back-off.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import { type CreateBackoff, remainingCreations, retryAt } from '../back-off.ts';

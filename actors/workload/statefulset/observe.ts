@@ -2,9 +2,9 @@
 // No pod is deleted before that.
 
 import { idOfKey } from '../../../messaging/identity.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { OwnerReference } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import { type ObserveScope, outdated, patchMetadata, type Write } from '../../resources/index.ts';
 import type { View } from '../../runtime/index.ts';

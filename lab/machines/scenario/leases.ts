@@ -4,7 +4,7 @@
 import { processPolling } from '../../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { poll } from '../../../messaging/retry.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import { type Faults, setFaults } from '../faults.ts';
 import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
 import { partitionCuts } from '../partitions.ts';

@@ -1,5 +1,5 @@
 // Compares the outcomes of one sequence of requests on the two servers.
-import { isPlainObject } from '../../../schemas/shape.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
 import type { Request, Sequence } from './requests.ts';
 import type { Outcome } from './transcript.ts';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
+import { sameJson } from '../../../schemas/json.ts';
 import { difference } from '../../../schemas/patch/difference.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 
 test('the merge patch between two objects turns the first into the second, for any key names', () => {
   const key = fc.constantFrom('a', 'b', 'constructor', 'toString');

@@ -1,9 +1,9 @@
 // Merge patches and the three-way merge of apply.
 import { applyDocument } from '../../../actors/resources/index.ts';
 import { LAST_APPLIED, withLastApplied } from '../../../actors/resources/verbs/merge.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
 
 const object = (more: object): KubeObject =>
   ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w' }, ...more }) as KubeObject;

@@ -1,7 +1,7 @@
 // Objects up to their size limit can be changed and deleted, and queues are bounded by bytes.
 
 import { LAST_APPLIED } from '../../../actors/resources/verbs/merge.ts';
-import { Mailbox } from '../../../actors/runtime/activation/mailbox.ts';
+import { Mailbox } from '../../../actors/runtime/activation/activation.ts';
 import { BoundedQueue } from '../../../messaging/bounded-queue.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';

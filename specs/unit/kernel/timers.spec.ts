@@ -1,5 +1,4 @@
-import { BacklogDelay } from '../../../actors/runtime/timers/backlog-delay.ts';
-import { Timers } from '../../../actors/runtime/timers/timers.ts';
+import { BacklogDelay, Timers } from '../../../actors/runtime/deadlines.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 function fixture() {

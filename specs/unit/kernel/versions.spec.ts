@@ -3,7 +3,7 @@
 import { assign, setup } from 'xstate';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import { type ActorRecord, upgradeRecord, versionOf } from '../../../actors/runtime/index.ts';
-import { downgradeRecord } from '../../../actors/runtime/store/versions.ts';
+import { downgradeRecord } from '../../../actors/runtime/store/record.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

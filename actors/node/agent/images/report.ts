@@ -1,8 +1,8 @@
 // Reports the node's images for scheduling and for users. Lists them at startup, shortly after a pull or removal, and
 // periodically, because other programs can change them too. Only changes are reported.
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
+import { sameJson } from '../../../../schemas/json.ts';
 import type { NodeStatus } from '../../../../schemas/node.ts';
-import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Image } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 

@@ -1,8 +1,8 @@
 // The agent's pod checkpoints: one private file per pod, written before the run request is acknowledged. A restarted
 // agent needs only these files and the runtime's state.
 import { decode, encode } from '../../../../messaging/envelope.ts';
+import { sameJson } from '../../../../schemas/json.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Files } from '../../ports/computer.ts';
 import type { Observation, ProbeResults } from '../container/run.ts';
 import type { PodFailure } from './events.ts';

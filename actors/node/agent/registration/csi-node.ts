@@ -1,7 +1,7 @@
 // Keeps the node's CSINode equal to its registered CSI drivers. Sidecars read the node's IDs and topology keys there.
 import { hasCode } from '../../../../schemas/errors.ts';
+import { sameJson } from '../../../../schemas/json.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import { sameJson } from '../../../../schemas/same-json.ts';
 import { type CsiNode, type CsiNodeDriver, isSameRegistration } from '../../../../schemas/volume/csi-node.ts';
 import { STORAGE_API } from '../../../../schemas/volume/storage-class.ts';
 import type { AgentClient } from '../api/agent-client.ts';

@@ -5,8 +5,8 @@ import { readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { isPlainObject } from '../../../../schemas/json.ts';
 import { type Manifest, parseDocuments } from '../../../../schemas/manifest.ts';
-import { isPlainObject } from '../../../../schemas/shape.ts';
 import { decodeText } from '../../../../schemas/yaml/encoding.ts';
 
 /** containerd's name for the settings of all registries that have none of their own. The file says `"*"`. */

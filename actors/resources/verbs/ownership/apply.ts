@@ -2,9 +2,9 @@
 // another manager owns it too, and changing another manager's field is a conflict.
 
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { sameJson } from '../../../../schemas/json.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
-import { sameJson } from '../../../../schemas/same-json.ts';
 import { decodeObject } from '../../../../schemas/validate.ts';
 import { lastApplied, withLastApplied } from '../merge.ts';
 import { statusPartOf } from '../status-writes.ts';

@@ -1,9 +1,9 @@
 // Computes the fields that a manager can own, and the fields that a write changes.
 
+import { sameJson } from '../../../../schemas/json.ts';
 import type { Kind } from '../../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
-import { sameJson } from '../../../../schemas/same-json.ts';
 import { statusPartOf } from '../status-writes.ts';
 import type { FieldOwner } from './managed-fields.ts';
 import { type FieldMap, flattenFields, PATH_SEPARATOR } from './parts.ts';

@@ -1,8 +1,8 @@
 // Reads and writes `metadata.managedFields`, which records the manager of each field. Kubernetes' `FieldsV1` format is
 // a tree of field names, in which `.` marks a field that has children and is itself owned.
+
+import { isPlainObject, sameJson } from '../../../../schemas/json.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import { sameJson } from '../../../../schemas/same-json.ts';
-import { isPlainObject } from '../../../../schemas/shape.ts';
 import { type FieldTree, PATH_SEPARATOR } from './parts.ts';
 
 export interface FieldOwner {

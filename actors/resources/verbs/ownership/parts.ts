@@ -1,7 +1,8 @@
 // The structure of objects for server-side apply. A value is split into parts with stable names: a list item is
 // identified by its keys, not by its index. An atomic value has no parts.
+
+import { isPlainObject } from '../../../../schemas/json.ts';
 import type { Description } from '../../../../schemas/meta.ts';
-import { isPlainObject } from '../../../../schemas/shape.ts';
 
 /**
  * A child of a value, named as in `fieldsV1`: `f:image` in an object, `k:{"name":"web"}` or `v:"x"` in a list.

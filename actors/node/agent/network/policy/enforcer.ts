@@ -5,9 +5,9 @@
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus } from '../../../../../messaging/ports.ts';
 import { hasCode } from '../../../../../schemas/errors.ts';
+import { sameJson } from '../../../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../../../schemas/or-throw.ts';
 import { type Isolation, NodePolicies } from '../../../../../schemas/protocols/network-policy.ts';
-import { sameJson } from '../../../../../schemas/same-json.ts';
 import type { Firewall, FirewallRules } from '../../../ports/firewall.ts';
 import type { AgentClient } from '../../api/agent-client.ts';
 import { Delivery } from '../../api/delivery.ts';

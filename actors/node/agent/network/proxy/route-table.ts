@@ -3,7 +3,7 @@
 // Conflicts are resolved so that each address and port has one owner. A cluster IP belongs to its Service on all ports,
 // because users can list any address in `externalIPs`. For other addresses, a load balancer IP wins over an external
 // IP, and ties go to the first Service by name.
-import { sameJson } from '../../../../../schemas/same-json.ts';
+import { sameJson } from '../../../../../schemas/json.ts';
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import type { CompiledService } from './compile.ts';
 

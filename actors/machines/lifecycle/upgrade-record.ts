@@ -3,60 +3,16 @@
 // Each commit stores a digest of the kind's definition. An actor whose digest differs is upgraded in a commit of its
 // own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
 
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { sha256 } from '../../../messaging/system/digest.ts';
-import { sameJson } from '../../../schemas/same-json.ts';
-import { type ActorRecord, type ActorState, inNewestVersion, localDeadlines } from '../../runtime/index.ts';
+import type { AnyStateNode } from 'xstate';
+import { sameJson } from '../../../schemas/json.ts';
+import { type ActorRecord, inNewestVersion, localDeadlines } from '../../runtime/index.ts';
 import type { MachineDefinition } from '../definition/definition.ts';
 import { inputOf, ROOT, stateOf } from '../record/stored-machine.ts';
-import { contextFields } from '../upgrades/initial-context.ts';
 import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
-import { type Charts, nodesOf } from '../xstate/charts.ts';
-import { activeMachines, declarationsOf, timerKey } from '../xstate/declarations.ts';
-import { isInvocation } from '../xstate/internals.ts';
+import { activeMachines, isOutdated, releaseOf, timerKey } from '../xstate/declarations.ts';
 import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
-
-/** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
-export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
-  const outline = () =>
-    charts.all.map(({ machine, sources }) => [
-      machine === charts.root.machine ? given.config.context : machine.config.context,
-      contextFields(machine),
-      [...sources].map(([name, logic]) => [name, isInvocation(logic)]),
-      nodesOf(machine.root).map(({ id, path, type, after, invoke }) => [
-        [id, path, type],
-        after.map(({ eventType }) => eventType),
-        invoke.map((one) => [one.id, one.src]),
-      ]),
-    ]);
-  // Initial values do not matter, and may differ between processes.
-  const text = (_: string, value: unknown) => (typeof value === 'function' ? String(value) : value);
-  const withoutValues = ([context, ...rest]: unknown[]) => [typeof context === 'function' && context, rest];
-  let digest: string | undefined;
-  return () => {
-    digest ??= sha256(JSON.stringify([outline().map(withoutValues), options], text)).slice(0, 12);
-    return digest;
-  };
-}
-
-/** True if the record must be upgraded before its machine runs. */
-export function isOutdated({ actor }: ActorRecord, { release }: MachineDefinition): boolean {
-  if (!release || actor.release?.digest === release()) return false;
-  // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
-  return actor.quarantine?.event !== 'object.delete' && !actor.outgoing?.isDeleted;
-}
-
-/** The `release` field for a record that this definition stores. */
-export function releaseOf(record: ActorRecord, definition: MachineDefinition): ActorState['release'] {
-  const declared = declarationsOf(activeMachines(definition.stepper!.charts, record.actor));
-  return {
-    digest: definition.release!(),
-    ...(declared.length > 0 && { declared }),
-    ...(definition.upgrades && { state: record.actor.value }),
-  };
-}
 
 /** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
 export function upgradeStep(

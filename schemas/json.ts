@@ -1,0 +1,31 @@
+// Checks and compares JSON values.
+
+/** Deep equality of JSON values, ignoring the order of keys. */
+export function sameJson(left: unknown, right: unknown): boolean {
+  if (left === right) return true;
+  if (Array.isArray(left) && Array.isArray(right)) {
+    return left.length === right.length && left.every((item, index) => sameJson(item, right[index]));
+  }
+  if (!isPlainObject(left) || !isPlainObject(right)) return false;
+  const keys = Object.keys(left).filter((key) => left[key] !== undefined);
+  const others = Object.keys(right).filter((key) => right[key] !== undefined);
+  return keys.length === others.length && keys.every((key) => sameJson(left[key], right[key]));
+}
+
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+export const MAX_DEPTH = 64;
+
+/** Limits the nesting depth. Codecs keep unknown fields, and a deeper object could not be serialized as JSON again. */
+export function isTooDeep(object: unknown): boolean {
+  const waiting: [unknown, number][] = [[object, 0]];
+  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
+    const [value, depth] = next;
+    if (typeof value !== 'object' || value === null) continue;
+    if (depth > MAX_DEPTH) return true;
+    for (const inner of Object.values(value)) waiting.push([inner, depth + 1]);
+  }
+  return false;
+}
