@@ -12,10 +12,10 @@ import {
   sendTo,
   spawnChild,
 } from 'xstate';
-import { withFacts } from '../../../../actors/runtime/facts/stored-facts.ts';
-import { factsIn } from '../../../../actors/runtime/index.ts';
-import { defineKind, startCluster } from '../../../../index.ts';
-import { MachineHost } from '../../../support/machine-host.ts';
+import { withFacts } from '../../../actors/runtime/facts/stored-facts.ts';
+import { factsIn } from '../../../actors/runtime/index.ts';
+import { defineKind, startCluster } from '../../../index.ts';
+import { MachineHost } from '../../support/machine-host.ts';
 
 const onGo = (actions: any, more: object = {}) =>
   createMachine({ context: {} as any, on: { go: { actions }, ...more } });

@@ -1,11 +1,11 @@
 // Compares Troupe with xstate's `createActor` on generated statecharts and events, with crashes of the host between
 // events. `SEED=7` replays one seed, and `SEEDS=1000` runs more of them.
 import { createActor } from 'xstate';
-import { stateOf } from '../../../../actors/machines/index.ts';
-import { defineKind } from '../../../../index.ts';
-import { seededRandom } from '../../../../messaging/memory/index.ts';
-import { EVENTS, generateChart, Outside, TICK_MS } from '../../../support/generated-charts.ts';
-import { MachineHost } from '../../../support/machine-host.ts';
+import { stateOf } from '../../../actors/machines/index.ts';
+import { defineKind } from '../../../index.ts';
+import { seededRandom } from '../../../messaging/memory/index.ts';
+import { EVENTS, generateChart, Outside, TICK_MS } from '../../support/generated-charts.ts';
+import { MachineHost } from '../../support/machine-host.ts';
 
 const { SEED, SEEDS = '20' } = process.env;
 const seeds = SEED

@@ -11,8 +11,8 @@ import {
   sendTo,
   setup,
 } from 'xstate';
-import { effect, invocationOf, withRetry } from '../../../../index.ts';
-import { MachineHost } from '../../../support/machine-host.ts';
+import { effect, invocationOf, withRetry } from '../../../index.ts';
+import { MachineHost } from '../../support/machine-host.ts';
 
 /** A promise actor whose calls the test settles. */
 function manualPromise() {

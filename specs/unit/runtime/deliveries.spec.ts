@@ -5,9 +5,9 @@ import {
   findDelivery,
   MAX_SENDERS,
   withoutResults,
-} from '../../../../actors/runtime/ledger/deliveries.ts';
-import { MAX_KEYS } from '../../../../actors/runtime/ledger/outcomes.ts';
-import { MAX_MARKER_BYTES } from '../../../../messaging/buckets.ts';
+} from '../../../actors/runtime/ledger/deliveries.ts';
+import { MAX_KEYS } from '../../../actors/runtime/ledger/outcomes.ts';
+import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 
 const nameOf = (sender: number) => String(sender).padStart(14, '0');
 const find = (deliveries: Deliveries | undefined, sender: number, sequence: number, since: number) =>
