@@ -110,7 +110,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       ...{ ...shared, hosts, leases: this.leases },
       capableHosts: (serving) => this.versions.capableHosts(serving, (one) => hosts.readableVersionsOf(one)),
       onAcquire: (shard, finished) => this.ownership.begin(shard, finished),
-      onRelease: (shard) => this.ownership.drain(shard),
+      onHandover: (shard) => this.ownership.drain(shard),
       isIdle: (shard) => this.catalog.isIdle(shard),
       onDrop: (shard) => this.ownership.end(shard),
     });
@@ -159,7 +159,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   async stop(): Promise<void> {
     if (this.replaced.aborted) return;
     this.hosts.leave();
-    await this.ownership.withReleaseTimeout(this.drainRequests());
+    await this.ownership.withHandoverTimeout(this.drainRequests());
     this.closeRequests();
     try {
       await this.shards.stop();

@@ -62,7 +62,7 @@ export class HostingService {
       this.closing.abort();
       await Promise.all(this.inFlight);
     };
-    await this.host.ownership.withReleaseTimeout(finish());
+    await this.host.ownership.withHandoverTimeout(finish());
   }
 
   private async serve(message: Message): Promise<void> {

@@ -19,7 +19,7 @@ import type { OutboxFailed } from '../definition/outbox-protocol.ts';
 import { applyProgress, type Progress } from '../outbox/progress.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
-import { stateOf } from '../record/stored-machine.ts';
+import { outboxOf, stateOf, withOutbox } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
   callOf,
@@ -60,7 +60,7 @@ export function withSentMessages(
   traceparent?: string,
 ): Decision {
   if (!decision.record || message.event.type === PROGRESS) return decision;
-  let before = loaded?.record.actor.outgoing;
+  let before = outboxOf(loaded?.record);
   if (message.event.type === UPGRADE && before?.slots)
     before = withMovedSlots(
       before,
@@ -89,11 +89,10 @@ function withSends(
   if (sent.length === 0 && !before && !slots) return decision;
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0) checkRoom(added, headroom);
-  const recordWith = (outgoing: StoredOutbox) => ({ ...record, actor: { ...record.actor, outgoing } });
-  const outgoing = withCallsOf(added, (run) => isRunActive(recordWith(added), run));
-  const stored = { ...decision, effects, record: recordWith(outgoing) };
-  if (!decision.remove && !outgoing.isDeleted) return stored;
-  if (isPending(outgoing)) return retained(stored, nowMs);
+  const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
+  const stored = { ...decision, effects, record: withOutbox(record, outbox) };
+  if (!decision.remove && !outbox.isDeleted) return stored;
+  if (isPending(outbox)) return retained(stored, nowMs);
   return record.object.metadata.finalizers?.length ? stored : { ...stored, remove: true, fact: 'deleted' };
 }
 
@@ -110,8 +109,8 @@ function messagesIn({ effects }: Decision, sender: ActorId): NewMessage[] {
   }
 }
 
-function checkRoom(outgoing: StoredOutbox, headroom: number): void {
-  if (fits(outgoing, headroom)) return;
+function checkRoom(outbox: StoredOutbox, headroom: number): void {
+  if (fits(outbox, headroom)) return;
   throw new TroupeError(
     'TOO_MANY_REQUESTS',
     `the actor's outbox is full (${OUTBOX_LIMITS}); try again later`,
@@ -125,10 +124,10 @@ function checkRoom(outgoing: StoredOutbox, headroom: number): void {
 function retained(decision: Decision, nowMs: number): Decision {
   const { object: given, actor } = decision.record!;
   const object = { ...given, metadata: { deletionTimestamp: timestamp(nowMs), ...given.metadata } };
-  const outgoing: StoredOutbox = { ...actor.outgoing!, isDeleted: true };
+  const outbox: StoredOutbox = { ...outboxOf(decision.record)!, isDeleted: true };
   return {
     ...decision,
-    record: { object, actor: { ...actor, deadlines: {}, settled: true, outgoing } },
+    record: withOutbox({ object, actor: { ...actor, deadlines: {}, settled: true } }, outbox),
     object: decision.object && object,
     remove: false,
     fact: decision.remove ? 'deleting' : decision.fact,
@@ -144,21 +143,21 @@ export function decideProgress(
 ): Decision {
   const progress = message.event.progress as Progress;
   const before = loaded?.record.object.metadata.uid === progress.uid ? loaded?.record : undefined;
-  const { outgoing, verdicts, failed } = applyProgress(before, progress);
-  if (!before || outgoing === before.actor.outgoing) return { ...noChange(), value: verdicts };
+  const { outbox, verdicts, failed } = applyProgress(before, progress);
+  if (!before || outbox === outboxOf(before)) return { ...noChange(), value: verdicts };
   const actor = { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
   const record: ActorRecord = { object: before.object, actor };
-  if (failed && !callOf(failed.message) && !outgoing?.isDeleted && !progress.isMinimal) {
+  if (failed && !callOf(failed.message) && !outbox?.isDeleted && !progress.isMinimal) {
     try {
       const event = failureEvent(failed.message, failed.refusal);
       const step = decide({ ...message, event, origin: { type: 'result', uid: progress.uid } });
       if (step.record)
-        return withSends({ ...step, object: undefined, value: verdicts }, outgoing, Infinity, context);
+        return withSends({ ...step, object: undefined, value: verdicts }, outbox, Infinity, context);
     } catch {
       // A machine that throws on the report must not block its outbox. The dead letter is published anyway.
     }
   }
-  return withSends({ ...noChange(), record, value: verdicts }, outgoing, Infinity, context);
+  return withSends({ ...noChange(), record, value: verdicts }, outbox, Infinity, context);
 }
 
 function receiverOf(key: string): OutboxFailed['to'] {

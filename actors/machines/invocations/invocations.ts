@@ -18,7 +18,7 @@ interface Run {
   readonly actor: LiveActor;
   readonly abort: AbortController;
   /** Ends the time in which a handover of the shard waits for this invocation. */
-  readonly release: () => void;
+  readonly allowHandover: () => void;
   hasResult: boolean;
 }
 
@@ -118,7 +118,7 @@ export class Invocations implements StepRuntime {
       read: () => this.read(),
       report: (report) => this.report(report),
     });
-    this.runs.set(ref, { id: stored.id, actor, abort, release: this.delayHandover(), hasResult: false });
+    this.runs.set(ref, { id: stored.id, actor, abort, allowHandover: this.delayHandover(), hasResult: false });
     try {
       actor.start();
     } catch (error) {
@@ -132,7 +132,7 @@ export class Invocations implements StepRuntime {
     this.runs.delete(ref);
     run.actor.stop();
     run.abort.abort();
-    run.release();
+    run.allowHandover();
   }
 
   forward(ref: Ref, event: AnyEventObject): void {
@@ -168,13 +168,13 @@ export class Invocations implements StepRuntime {
   /** A handover lets recent work finish. It does not wait for an older invocation, which may never end. */
   private delayHandover(): () => void {
     let end: (() => void) | undefined = this.owner.actor.begin();
-    const release = () => {
+    const allow = () => {
       timer.cancel();
       end?.();
       end = undefined;
     };
-    const timer = this.host.world.clock.after(this.host.limits.releaseMs, release);
-    return release;
+    const timer = this.host.world.clock.after(this.host.limits.releaseMs, allow);
+    return allow;
   }
 
   private read(): ActorReader {

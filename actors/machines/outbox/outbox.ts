@@ -1,6 +1,6 @@
 // Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
-// outcome, and only then sends the next. When a lane stays empty, it releases the receiver's entry for this sender
-// (store/deliveries.ts). All state that matters is in the record, so the next owner continues after a crash.
+// outcome, and only then sends the next. When a lane stays empty, it asks the receiver to forget this sender
+// (actors/runtime/ledger/deliveries.ts). All state that matters is in the record, so the next owner continues after a crash.
 import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { staleStampRevision } from '../../../messaging/outcome.ts';
@@ -9,6 +9,7 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus } from '../../../schemas/errors.ts';
 import { type ActorHandle, type ActorRecord, decodeRecord } from '../../runtime/index.ts';
 import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import { callOf, isPending, laneOf, type OutboxMessage, type StoredOutbox } from '../record/stored-outbox.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
@@ -20,8 +21,8 @@ export interface OutboxHost extends TransportHost {
   nextId(): string;
 }
 
-/** How long an empty lane waits before its release, so that a stream of messages needs only one. */
-const RELEASE_DELAY_MS = 500;
+/** How long an empty lane waits before it asks to be forgotten, so that a stream of messages asks only once. */
+const FORGET_DELAY_MS = 500;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** After each run of this many failures, a lane logs a warning and checks that its destination exists. */
@@ -32,7 +33,7 @@ interface Lane {
   failures: number;
   /** A revision at which this message was confirmed to be in the outbox. */
   confirmed?: { readonly message: OutboxMessage; readonly revision: number };
-  /** Ends the delay before the release. */
+  /** Ends that wait. */
   idle?: AbortController;
 }
 
@@ -44,7 +45,7 @@ export class Outbox implements ActorOutbox {
   private readonly lanes = new Map<string, Lane>();
   /** The latest start of each entry effect that is active. */
   private readonly runs = new Map<string, Run>();
-  private outgoing: StoredOutbox | undefined;
+  private outbox: StoredOutbox | undefined;
   private uid = '';
   private revision = 0;
 
@@ -52,16 +53,16 @@ export class Outbox implements ActorOutbox {
     this.actor = actor;
     this.host = host;
     this.transport = new Transport(host, actor);
-    this.writer = new ProgressWriter(actor, host, this.transport, () => this.outgoing);
+    this.writer = new ProgressWriter(actor, host, this.transport, () => this.outbox);
   }
 
   observe(record: ActorRecord | undefined, revision: number): void {
-    this.outgoing = record?.actor.outgoing;
+    this.outbox = outboxOf(record);
     this.uid = record?.object.metadata.uid ?? '';
     this.revision = revision;
     for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
-    if (!isPending(this.outgoing)) return;
-    const { messages = [], unreleased = {}, isDeleted } = this.outgoing!;
+    if (!isPending(this.outbox)) return;
+    const { messages = [], unreleased = {}, isDeleted } = this.outbox!;
     const busy = new Set(messages.map(laneOf));
     for (const name of [...busy, ...Object.keys(unreleased)]) {
       if (!this.lanes.has(name)) void this.run({ name, failures: 0 });
@@ -81,7 +82,7 @@ export class Outbox implements ActorOutbox {
   }
 
   private head({ name }: Lane): OutboxMessage | undefined {
-    return this.outgoing?.messages?.find((message) => laneOf(message) === name);
+    return this.outbox?.messages?.find((message) => laneOf(message) === name);
   }
 
   private async run(lane: Lane): Promise<void> {
@@ -89,10 +90,10 @@ export class Outbox implements ActorOutbox {
     const end = this.actor.begin();
     this.lanes.set(lane.name, lane);
     // Not retry(): it drains the whole lane, and each delivery resets the back-off.
-    while (!this.actor.closed && (this.head(lane) || this.outgoing?.unreleased?.[lane.name])) {
+    while (!this.actor.closed && (this.head(lane) || this.outbox?.unreleased?.[lane.name])) {
       try {
         const message = this.head(lane);
-        await (message ? this.deliver(lane, message) : this.release(lane));
+        await (message ? this.deliver(lane, message) : this.forget(lane));
         lane.failures = 0;
       } catch (error) {
         lane.failures += 1;
@@ -130,42 +131,42 @@ export class Outbox implements ActorOutbox {
       confirmed?.message === message ? confirmed.revision : 0,
     );
     try {
-      return await this.transport.send(message, uid, since, this.outgoing?.isDeleted);
+      return await this.transport.send(message, uid, since, this.outbox?.isDeleted);
     } catch (error) {
       const horizon = staleStampRevision(error);
       if (horizon === undefined) throw error;
-      // A former owner must not renew the stamp of a message that its successor has delivered and released.
+      // A former owner must not renew the stamp of a message that its successor has delivered and had forgotten.
       const revision = Math.max(horizon, this.host.view.revision);
       if (!(await this.isStillQueued(message, uid))) {
-        await this.writer.update(uid, { released: 0, to: lane.name });
+        await this.writer.update(uid, { forgotten: 0, to: lane.name });
         throw error;
       }
       lane.confirmed = { message, revision };
-      return this.transport.send(message, uid, revision, this.outgoing?.isDeleted);
+      return this.transport.send(message, uid, revision, this.outbox?.isDeleted);
     }
   }
 
   private async isStillQueued({ sequence }: OutboxMessage, uid: string): Promise<boolean> {
     const entry = await this.host.bucket.get(this.actor.key, { confirmed: true });
     const record = entry?.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
-    const messages = record?.object.metadata.uid === uid ? record.actor.outgoing?.messages : undefined;
+    const messages = record?.object.metadata.uid === uid ? outboxOf(record)?.messages : undefined;
     return messages?.some((message) => message.sequence === sequence) === true;
   }
 
-  private async release(lane: Lane): Promise<void> {
+  private async forget(lane: Lane): Promise<void> {
     const { uid, revision } = this;
     const to = lane.name;
-    const sequence = this.outgoing!.unreleased![to]!;
-    if (!this.outgoing!.isDeleted) {
+    const sequence = this.outbox!.unreleased![to]!;
+    if (!this.outbox!.isDeleted) {
       lane.idle = new AbortController();
-      await this.host.world.clock.sleep(RELEASE_DELAY_MS, lane.idle.signal);
+      await this.host.world.clock.sleep(FORGET_DELAY_MS, lane.idle.signal);
       lane.idle = undefined;
       if (this.head(lane) || this.actor.closed) return;
     }
     if (!isCheckDue(lane) || !(await this.transport.missingDestination({ to }))) {
-      await this.transport.release(to, uid, sequence, revision);
+      await this.transport.forget(to, uid, sequence, revision);
     }
-    await this.writer.update(uid, { released: sequence, to });
+    await this.writer.update(uid, { forgotten: sequence, to });
   }
 
   /** Published before the commit, so a crash can repeat a dead letter but not skip it. */

@@ -46,7 +46,7 @@ export class ProgressWriter {
   private readonly actor: ActorHandle;
   private readonly host: WriterHost;
   private readonly transport: Transport;
-  private readonly outgoing: () => StoredOutbox | undefined;
+  private readonly outbox: () => StoredOutbox | undefined;
   private readonly updates: PendingUpdate[] = [];
   /** Calls that are not committed yet, in order. */
   private readonly unstored: Caller[] = [];
@@ -57,12 +57,12 @@ export class ProgressWriter {
     actor: ActorHandle,
     host: WriterHost,
     transport: Transport,
-    outgoing: () => StoredOutbox | undefined,
+    outbox: () => StoredOutbox | undefined,
   ) {
     this.actor = actor;
     this.host = host;
     this.transport = transport;
-    this.outgoing = outgoing;
+    this.outbox = outbox;
   }
 
   /** Resolves when the update is committed, or the activation is closed. */
@@ -148,7 +148,7 @@ export class ProgressWriter {
 
   private answerCallers(): void {
     if (this.waiting.size === 0) return;
-    const calls = (this.outgoing()?.messages ?? []).flatMap((message) => callOf(message) ?? []);
+    const calls = (this.outbox()?.messages ?? []).flatMap((message) => callOf(message) ?? []);
     const queued = new Set(calls.map(callId));
     for (const caller of this.waiting) {
       if (queued.has(callId(caller.message.call))) continue;
@@ -158,7 +158,7 @@ export class ProgressWriter {
   }
 
   private async responseTo({ message, receipt }: Caller): Promise<unknown> {
-    const log = callLogOf(this.outgoing(), message.call);
+    const log = callLogOf(this.outbox(), message.call);
     const result = log?.results?.[message.call.index];
     const refusal = receipt?.refusal ?? result?.refusal;
     if (refusal) throw fromStatus(refusal);

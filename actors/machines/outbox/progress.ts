@@ -1,8 +1,9 @@
-// Applies a batch of progress to an outbox: the outcomes of deliveries, releases, and new calls from effects. Pure.
+// Applies a batch of progress to an outbox: the outcomes of deliveries, receivers that forgot the sender, and new calls from effects. Pure.
 // Applying a batch again changes nothing, so one whose commit has an unknown outcome can be repeated.
 import type { Status } from '../../../schemas/errors.ts';
 import type { ActorRecord, DeliveryResult } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
   bytesOf,
@@ -30,7 +31,7 @@ export type Update =
       readonly isHeld: boolean;
       readonly result?: DeliveryResult;
     }
-  | { readonly released: number; readonly to: string };
+  | { readonly forgotten: number; readonly to: string };
 
 export interface Progress {
   readonly uid: string;
@@ -51,7 +52,7 @@ export interface Progress {
 export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge';
 
 export interface Applied {
-  readonly outgoing: StoredOutbox | undefined;
+  readonly outbox: StoredOutbox | undefined;
   /** One for each call, up to the first that does not fit in the outbox. */
   readonly verdicts: readonly Verdict[];
   readonly failed?: { readonly message: OutboxMessage; readonly refusal: Status };
@@ -63,66 +64,66 @@ export function applyProgress(
 ): Applied {
   if (!record)
     return {
-      outgoing: undefined,
+      outbox: undefined,
       verdicts: calls.map(({ isResumed }) => (isResumed ? 'abandoned' : 'gone')),
     };
-  let { outgoing } = record.actor;
+  let outbox = outboxOf(record);
   let failed: Applied['failed'];
   for (const update of updates) {
-    if ('released' in update) {
-      outgoing &&= withoutReceiver(outgoing, update.to, update.released);
+    if ('forgotten' in update) {
+      outbox &&= withoutReceiver(outbox, update.to, update.forgotten);
       continue;
     }
-    const message = outgoing?.messages?.find(({ sequence }) => sequence === update.delivered);
+    const message = outbox?.messages?.find(({ sequence }) => sequence === update.delivered);
     if (!message) continue;
-    outgoing = withResult(withoutMessage(outgoing!, message, update.isHeld), callOf(message), update.result);
+    outbox = withResult(withoutMessage(outbox!, message, update.isHeld), callOf(message), update.result);
     if (update.result?.refusal) failed = { message, refusal: update.result.refusal };
   }
   const verdicts: Verdict[] = [];
-  const room = calls.length > 0 ? maxRecordBytes - bytesOf(record) + bytesOf(record.actor.outgoing) : 0;
+  const room = calls.length > 0 ? maxRecordBytes - bytesOf(record) + bytesOf(outboxOf(record)) : 0;
   for (const call of calls) {
-    const added = withCall(outgoing, call, isRunActive(record, call.message.call.run), room);
+    const added = withCall(outbox, call, isRunActive(record, call.message.call.run), room);
     if (!added) break;
     verdicts.push(typeof added === 'string' ? added : 'stored');
-    if (typeof added !== 'string') outgoing = added;
+    if (typeof added !== 'string') outbox = added;
   }
-  return { outgoing, verdicts, failed };
+  return { outbox, verdicts, failed };
 }
 
 function withResult(
-  outgoing: StoredOutbox,
+  outbox: StoredOutbox,
   call: Call | undefined,
   result: DeliveryResult | undefined,
 ): StoredOutbox {
-  const log = call && result && callLogOf(outgoing, call);
-  if (!log || bytesOf(outgoing.calls) > 2 * MAX_CALL_BYTES) {
+  const log = call && result && callLogOf(outbox, call);
+  if (!log || bytesOf(outbox.calls) > 2 * MAX_CALL_BYTES) {
     // Without room, keep only whether the call was refused.
     const refusal = log && result.refusal && { ...result.refusal, message: 'the event was refused' };
-    if (!refusal) return outgoing;
-    return withCallLog(outgoing, call!, { ...log, results: { ...log.results, [call!.index]: { refusal } } });
+    if (!refusal) return outbox;
+    return withCallLog(outbox, call!, { ...log, results: { ...log.results, [call!.index]: { refusal } } });
   }
-  return withCallLog(outgoing, call, { ...log, results: { ...log.results, [call.index]: result } });
+  return withCallLog(outbox, call, { ...log, results: { ...log.results, [call.index]: result } });
 }
 
 /** Undefined if the outbox is full. `room` is the number of bytes that the record has for it. */
 function withCall(
-  outgoing: StoredOutbox | undefined,
+  outbox: StoredOutbox | undefined,
   { message, isResumed }: NewCall,
   isActive: boolean,
   room: number,
 ): StoredOutbox | Verdict | undefined {
   const { call } = message;
-  const log = callLogOf(outgoing, call);
+  const log = callLogOf(outbox, call);
   const id = callId(call);
   const isQueued = (other: Call | undefined) => other !== undefined && callId(other) === id;
   const { count = 0, skipped = [] } = log ?? {};
   if (skipped.some(([from, before]) => from <= call.index && call.index < before)) return 'tooLarge';
-  if (call.index < count || outgoing?.messages?.map(callOf).some(isQueued)) return 'stored';
+  if (call.index < count || outbox?.messages?.map(callOf).some(isQueued)) return 'stored';
   if (isResumed && !isActive) return 'abandoned';
-  if (isActive && bytesOf(outgoing?.calls) > MAX_CALL_BYTES) return 'tooMany';
-  const added = withMessages(outgoing, [message]);
+  if (isActive && bytesOf(outbox?.calls) > MAX_CALL_BYTES) return 'tooMany';
+  const added = withMessages(outbox, [message]);
   if (!fits(added, ACTOR_HEADROOM)) return undefined;
-  if (bytesOf(added) > room) return outgoing?.messages ? undefined : 'tooLarge';
+  if (bytesOf(added) > room) return outbox?.messages ? undefined : 'tooLarge';
   const gap = call.index > count && { skipped: [...skipped, [count, call.index] as const] };
   return isActive ? withCallLog(added, call, { ...log, ...gap, count: call.index + 1 }) : added;
 }

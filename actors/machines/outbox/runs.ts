@@ -4,6 +4,7 @@
 // An entry effect has a slot, which names its state and its place there. The record maps each slot of an active state
 // to the commit that entered it, and the two together are the effect's run. The run of an invocation is its ref.
 import type { ActorRecord } from '../../runtime/index.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import type { StoredOutbox } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
@@ -29,11 +30,11 @@ export function slotsAfter(
  * so that it does not repeat its calls.
  */
 export function withMovedSlots(
-  outgoing: StoredOutbox | undefined,
+  outbox: StoredOutbox | undefined,
   active: readonly Effect[],
 ): StoredOutbox | undefined {
-  if (!outgoing?.slots) return outgoing;
-  const { slots, calls, messages } = outgoing;
+  if (!outbox?.slots) return outbox;
+  const { slots, calls, messages } = outbox;
   const current = active.flatMap(({ slot }) => slot ?? []);
   const free = current.filter((slot) => !Object.hasOwn(slots, slot));
   const effectOf = (slot: string) => slot.slice(slot.indexOf('.'));
@@ -45,7 +46,7 @@ export function withMovedSlots(
   }
   const runOf = (run: string) => run.replace(/^.*(?=@)/, (slot) => moved.get(slot) ?? slot);
   return {
-    ...outgoing,
+    ...outbox,
     slots: Object.fromEntries([...moved].map(([from, to]) => [to, slots[from]!])),
     calls: calls && Object.fromEntries(Object.entries(calls).map(([run, log]) => [runOf(run), log])),
     messages: messages?.map((one) =>
@@ -55,11 +56,11 @@ export function withMovedSlots(
 }
 
 /** Undefined for an effect that does not run again. It is resumed if another commit has requested it. */
-export function runOfEffect({ actor }: ActorRecord, slot: string | undefined) {
-  const commit = slot === undefined ? undefined : actor.outgoing?.slots?.[slot];
+export function runOfEffect(record: ActorRecord, slot: string | undefined) {
+  const commit = slot === undefined ? undefined : outboxOf(record)?.slots?.[slot];
   return commit === undefined
     ? undefined
-    : { id: `${slot}@${commit}`, isResumed: commit !== digestOf(actor.applied) };
+    : { id: `${slot}@${commit}`, isResumed: commit !== digestOf(record.actor.applied) };
 }
 
 /** `sessionId` is that of the invocation's `self`, and ends with its ref. */
@@ -67,11 +68,11 @@ export function runOfInvocation(sessionId: string): string {
   return INVOCATION + sessionId.slice(sessionId.lastIndexOf('.') + 1);
 }
 
-export function isRunActive({ actor }: ActorRecord, run: string): boolean {
+export function isRunActive(record: ActorRecord, run: string): boolean {
   if (run.startsWith(INVOCATION)) {
-    const child = actor.machine?.actors?.[Number(run.slice(INVOCATION.length))];
+    const child = record.actor.machine?.actors?.[Number(run.slice(INVOCATION.length))];
     return child !== undefined && child.status === undefined;
   }
   const at = run.lastIndexOf('@');
-  return at > 0 && actor.outgoing?.slots?.[run.slice(0, at)] === run.slice(at + 1);
+  return at > 0 && outboxOf(record)?.slots?.[run.slice(0, at)] === run.slice(at + 1);
 }

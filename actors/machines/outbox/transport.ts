@@ -30,7 +30,7 @@ export interface TransportHost {
 
 /** The definite outcome of a message. */
 export interface Receipt {
-  /** The receiver keeps the outcome until it is released. */
+  /** The receiver keeps the outcome until it is asked to forget it. */
   readonly isHeld: boolean;
   readonly refusal?: Status;
   /** The response of an actor; undefined if it applied the event and no longer has the response. */
@@ -78,7 +78,7 @@ export class Transport {
       const error = asTroupeError(thrown);
       if (wasApplied(error)) return { isHeld: true };
       if (isFinal(error)) return { isHeld: true, refusal: storedRefusal(withoutFinal(error)) };
-      // NATS refused it, or a receiver of release 0.2.0 did. The release of the entry rejects any late copy.
+      // NATS refused it, or a receiver of release 0.2.0 did. Once it has forgotten the sender, it rejects any late copy.
       if (hasCode(error, ...UNSTORED_REFUSALS))
         return { isHeld: 'to' in message, refusal: storedRefusal(error) };
       throw error;
@@ -86,7 +86,7 @@ export class Transport {
   }
 
   /** `revision` is that of a commit that no longer has the message. */
-  async release(to: string, uid: string, sequence: number, revision: number): Promise<void> {
+  async forget(to: string, uid: string, sequence: number, revision: number): Promise<void> {
     try {
       await this.host.router.ask(idOfKey(to), { type: FORGET }, this.numbered(uid, sequence, revision));
     } catch (error) {

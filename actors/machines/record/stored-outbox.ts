@@ -56,7 +56,7 @@ export interface StoredOutbox {
   /** The number of the last message. */
   readonly sequence: number;
   readonly messages?: readonly OutboxMessage[];
-  /** By receiver: the last delivered message, whose outcome the receiver keeps until it is released. */
+  /** By receiver: the last delivered message, whose outcome the receiver keeps until it is asked to forget it. */
   readonly unreleased?: Readonly<Record<string, number>>;
   /** The entry effects of the active states (runs.ts). */
   readonly slots?: Readonly<Record<string, string>>;
@@ -66,8 +66,8 @@ export interface StoredOutbox {
   readonly isDeleted?: true;
 }
 
-export function isPending(outgoing: StoredOutbox | undefined): boolean {
-  return outgoing?.messages !== undefined || outgoing?.unreleased !== undefined;
+export function isPending(outbox: StoredOutbox | undefined): boolean {
+  return outbox?.messages !== undefined || outbox?.unreleased !== undefined;
 }
 
 /** Messages of one lane are delivered in order: those to one actor, to one stream, or to core NATS subjects. */
@@ -83,10 +83,10 @@ export function callId({ run, name, index }: Call): string {
   return `${run} ${name} ${index}`;
 }
 
-export function withMessages(outgoing: StoredOutbox | undefined, added: readonly NewMessage[]): StoredOutbox {
-  const { sequence = 0, messages = [] } = outgoing ?? {};
+export function withMessages(outbox: StoredOutbox | undefined, added: readonly NewMessage[]): StoredOutbox {
+  const { sequence = 0, messages = [] } = outbox ?? {};
   const numbered = added.map((message, index) => ({ ...message, sequence: sequence + index + 1 }));
-  return { ...outgoing, sequence: sequence + added.length, messages: [...messages, ...numbered] };
+  return { ...outbox, sequence: sequence + added.length, messages: [...messages, ...numbered] };
 }
 
 export function bytesOf(value: unknown): number {
@@ -107,34 +107,34 @@ export function checkMessagesFit(messages: readonly NewMessage[]): void {
 
 /** Removes a message whose outcome is known. `isHeld` is true if the receiver has stored that outcome. */
 export function withoutMessage(
-  outgoing: StoredOutbox,
+  outbox: StoredOutbox,
   message: OutboxMessage,
   isHeld: boolean,
 ): StoredOutbox {
-  const messages = outgoing.messages?.filter(({ sequence }) => sequence !== message.sequence);
+  const messages = outbox.messages?.filter(({ sequence }) => sequence !== message.sequence);
   const unreleased = isHeld
-    ? { ...outgoing.unreleased, [laneOf(message)]: message.sequence }
-    : outgoing.unreleased;
-  return { ...outgoing, messages: messages?.length ? messages : undefined, unreleased };
+    ? { ...outbox.unreleased, [laneOf(message)]: message.sequence }
+    : outbox.unreleased;
+  return { ...outbox, messages: messages?.length ? messages : undefined, unreleased };
 }
 
-export function withoutReceiver(outgoing: StoredOutbox, to: string, sequence: number): StoredOutbox {
-  const { [to]: held, ...rest } = outgoing.unreleased ?? {};
-  if (held !== sequence) return outgoing;
-  return { ...outgoing, unreleased: Object.keys(rest).length > 0 ? rest : undefined };
+export function withoutReceiver(outbox: StoredOutbox, to: string, sequence: number): StoredOutbox {
+  const { [to]: held, ...rest } = outbox.unreleased ?? {};
+  if (held !== sequence) return outbox;
+  return { ...outbox, unreleased: Object.keys(rest).length > 0 ? rest : undefined };
 }
 
-export function callLogOf(outgoing: StoredOutbox | undefined, { run, name }: Call): CallLog | undefined {
-  return outgoing?.calls?.[run]?.[name];
+export function callLogOf(outbox: StoredOutbox | undefined, { run, name }: Call): CallLog | undefined {
+  return outbox?.calls?.[run]?.[name];
 }
 
-export function withCallLog(outgoing: StoredOutbox, { run, name }: Call, log: CallLog): StoredOutbox {
-  return { ...outgoing, calls: { ...outgoing.calls, [run]: { ...outgoing.calls?.[run], [name]: log } } };
+export function withCallLog(outbox: StoredOutbox, { run, name }: Call, log: CallLog): StoredOutbox {
+  return { ...outbox, calls: { ...outbox.calls, [run]: { ...outbox.calls?.[run], [name]: log } } };
 }
 
 /** Drops the calls of the effects that cannot run again. */
-export function withCallsOf(outgoing: StoredOutbox, isActive: (run: string) => boolean): StoredOutbox {
-  if (!outgoing.calls) return outgoing;
-  const kept = Object.entries(outgoing.calls).filter(([run]) => isActive(run));
-  return { ...outgoing, calls: kept.length > 0 ? Object.fromEntries(kept) : undefined };
+export function withCallsOf(outbox: StoredOutbox, isActive: (run: string) => boolean): StoredOutbox {
+  if (!outbox.calls) return outbox;
+  const kept = Object.entries(outbox.calls).filter(([run]) => isActive(run));
+  return { ...outbox, calls: kept.length > 0 ? Object.fromEntries(kept) : undefined };
 }

@@ -5,7 +5,7 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import type { ActorRecord, ActorState } from '../../runtime/index.ts';
-import { type Ref, ROOT, type State, type StoredChild } from '../record/stored-machine.ts';
+import { outboxOf, type Ref, ROOT, type State, type StoredChild } from '../record/stored-machine.ts';
 import { type Chart, type Charts, nodesOf } from './charts.ts';
 import { contextFields } from './context-probe.ts';
 import { isInvocation, isMachine } from './internals.ts';
@@ -132,10 +132,11 @@ export function releaseDigest(given: AnyStateMachine, charts: Charts, options: u
 }
 
 /** True if the record must be upgraded before its machine runs. */
-export function isOutdated({ actor }: ActorRecord, { release }: Released): boolean {
+export function isOutdated(record: ActorRecord, { release }: Released): boolean {
+  const { actor } = record;
   if (!release || actor.release?.digest === release()) return false;
   // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
-  return actor.quarantine?.event !== 'object.delete' && !actor.outgoing?.isDeleted;
+  return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;
 }
 
 /** The `release` field for a record that this definition stores. */

@@ -97,14 +97,14 @@ export class WorkQueue {
     }
     this.inFlight -= 1;
     const { requeueMs, pauseMs = 0 } = result;
-    const release = () => {
+    const finish = () => {
       const cause = this.busy.get(key);
       this.busy.delete(key);
       if (cause !== undefined) this.add(key, cause);
       else if (requeueMs !== undefined) this.setTimer(key, requeueMs - pauseMs, () => this.add(key, key));
     };
-    if (pauseMs > 0) this.setTimer(key, pauseMs, release);
-    else release();
+    if (pauseMs > 0) this.setTimer(key, pauseMs, finish);
+    else finish();
     this.schedule();
   }
 

@@ -26,12 +26,14 @@ export type SenderEntry = readonly [sequence: number, result?: DeliveryResult];
 
 export interface Deliveries {
   readonly senders?: Readonly<Record<string, SenderEntry>>;
+  /** The highest revision of a request to forget. */
   readonly released?: number;
 }
 
 /** The change that one commit makes to the table. */
 export interface DeliveryChange {
   readonly delivery?: readonly [sender: string, entry: SenderEntry];
+  /** A request to forget the sender. */
   readonly release?: readonly [sender: string, sequence: number, revision: number];
 }
 

@@ -178,7 +178,7 @@ export class HostMembership {
     return host === this.options.host ? this.options.reads() : this.peers.get(host)?.beat.reads;
   }
 
-  /** Stops acquiring shards, and notifies the other hosts before any shard is released. */
+  /** Stops acquiring shards, and notifies the other hosts before any shard is handed over. */
   leave(): void {
     this.leaving = true;
     this.beat('leaving');

@@ -9,10 +9,10 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { HostMembership } from './host-membership.ts';
 
 export interface ShardLease {
-  /** Empty if the last holder released the lease. */
+  /** Empty if the last holder gave up the lease. */
   readonly host: string;
   readonly incarnation: string;
-  /** True if it was released with no work in flight, so the next holder need not resume its actors' effects. */
+  /** True if it was given up with no work in flight, so the next holder need not resume its actors' effects. */
   readonly finished?: boolean;
   readonly revision: number;
 }
@@ -74,8 +74,8 @@ export class Leases {
     return this.write(shard, { host, incarnation });
   }
 
-  /** Releases a shard's lease. */
-  release(shard: number, finished: boolean): Promise<boolean> {
+  /** Gives up a shard's lease. */
+  giveUp(shard: number, finished: boolean): Promise<boolean> {
     return this.write(shard, { host: '', incarnation: this.options.incarnation, finished });
   }
 

@@ -1,4 +1,4 @@
-// Serves the shards that a host holds, from acquisition to release. It subscribes to their mailboxes, activates their
+// Serves the shards that a host holds, from acquisition to handover. It subscribes to their mailboxes, activates their
 // unsettled actors, and drains a shard's work when it is handed over.
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';
@@ -76,12 +76,12 @@ export class ShardOwnership {
   /** Stops receiving messages for the shard, and waits for its work to finish, up to a timeout. */
   async drain(shard: number): Promise<void> {
     const { catalog, limits } = this.options;
-    await this.withReleaseTimeout(this.mailboxes.get(shard)?.drain());
+    await this.withHandoverTimeout(this.mailboxes.get(shard)?.drain());
     await catalog.untilIdle(shard, limits.releaseMs);
   }
 
   /** Waits for `work` for at most `releaseMs`, so that it cannot block a shutdown. */
-  async withReleaseTimeout(work: Promise<void> | undefined): Promise<void> {
+  async withHandoverTimeout(work: Promise<void> | undefined): Promise<void> {
     if (!work) return;
     const timeout = new AbortController();
     const done = work.finally(() => timeout.abort());

@@ -1,6 +1,6 @@
 // Balances the shards that this host holds. Rendezvous hashing over the serving hosts gives each shard's desired owner,
-// and its lease gives the actual one. A host acquires a desired shard once no running host holds it. To release a
-// shard, it stops accepting new work, drains the work in flight and only then releases the lease, so the next owner
+// and its lease gives the actual one. A host acquires a desired shard once no running host holds it. To hand over a
+// shard, it stops accepting new work, drains the work in flight and only then gives up the lease, so the next owner
 // finds nothing half done. A host that cannot confirm its ownership drops all shards at once.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
@@ -20,7 +20,7 @@ export interface ShardsOptions {
   /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */
   readonly onAcquire: (shard: number, finished: boolean) => void;
   /** Stops accepting work for the shard and drains it. Resolves when it is drained, or after a timeout. */
-  readonly onRelease: (shard: number) => Promise<void>;
+  readonly onHandover: (shard: number) => Promise<void>;
   /** True if the shard has no queued messages or effects in flight. */
   readonly isIdle: (shard: number) => boolean;
   /** Stops serving the shard immediately. */
@@ -31,12 +31,12 @@ export class Shards {
   private readonly options: ShardsOptions;
   private readonly held = new Set<number>();
   private readonly busy = new Set<number>();
-  private readonly releasing = new Set<number>();
+  private readonly handingOver = new Set<number>();
   /** By shard, the monotonic time at which another host took it from this one. */
   private readonly lostAt = new Map<number, number>();
   /** By shard, the monotonic time since which the lease holder's heartbeats have not listed it. */
   private readonly disownedAt = new Map<number, number>();
-  /** Acquisitions and releases in flight. */
+  /** Acquisitions and handovers in flight. */
   private readonly inFlight = new Set<Promise<void>>();
   private preferences: { names: string; hosts: (string | undefined)[] } | undefined;
   private scheduled = false;
@@ -54,7 +54,7 @@ export class Shards {
 
   /** True while this host may also start new work for the shard. */
   accepts(shard: number): boolean {
-    return this.holds(shard) && !this.releasing.has(shard);
+    return this.holds(shard) && !this.handingOver.has(shard);
   }
 
   /** True while the shard is held, even if this host is self-fenced. */
@@ -88,7 +88,7 @@ export class Shards {
     }
   }
 
-  /** Acquires and releases shards to match the desired owners. The returned promise covers one round. */
+  /** Acquires and hands over shards to match the desired owners. The returned promise covers one round. */
   async balance(): Promise<void> {
     const { hosts, leases, limits, capableHosts, host } = this.options;
     if (!hosts.hasRecentHeartbeat) return this.dropAll();
@@ -102,14 +102,14 @@ export class Shards {
       if (this.busy.has(shard)) continue;
       const isPreferredHere = preferences[shard] === host;
       if (this.held.has(shard)) {
-        if (!isPreferredHere) work.push(this.startRelease(shard));
+        if (!isPreferredHere) work.push(this.startHandover(shard));
         else if (!lease) work.push(this.startAcquire(shard));
       } else if (isPreferredHere && !this.isHeldByOther(shard, lease) && !this.isRecentlyLost(shard)) {
         // Also rewrite a lease that seems to be ours: only a successful write proves that no other host has taken it.
         work.push(this.startAcquire(shard));
       } else if (isLeasedHere) {
-        // The release was lost. Retry it, because no other host can take the shard while this live host has the lease.
-        work.push(this.startRelease(shard));
+        // The handover's write was lost. Retry it, because no other host can take the shard while this live host has the lease.
+        work.push(this.startHandover(shard));
       }
     }
     if (work.length > 0) await Promise.all(work);
@@ -137,14 +137,14 @@ export class Shards {
     for (const shard of [...this.held]) this.drop(shard);
   }
 
-  /** Hands over all shards and releases their leases. */
+  /** Hands over all shards and gives up their leases. */
   async stop(): Promise<void> {
     this.stopped = true;
-    for (const shard of this.held) if (!this.busy.has(shard)) void this.startRelease(shard);
+    for (const shard of this.held) if (!this.busy.has(shard)) void this.startHandover(shard);
     await Promise.all(this.inFlight);
   }
 
-  /** Drops all shards without releasing their leases, like a crash. */
+  /** Drops all shards without giving up their leases, like a crash. */
   abandon(): void {
     this.stopped = true;
     this.abandoned = true;
@@ -179,11 +179,11 @@ export class Shards {
     const taken = await leases.acquire(shard).finally(() => this.busy.delete(shard));
     if (!taken) this.drop(shard);
     else if (!this.stopped) this.activate(shard, finished);
-    else if (!this.abandoned) await this.release(shard, finished);
+    else if (!this.abandoned) await this.handOver(shard, finished);
   }
 
-  private startRelease(shard: number): Promise<void> {
-    return this.track(this.release(shard, false));
+  private startHandover(shard: number): Promise<void> {
+    return this.track(this.handOver(shard, false));
   }
 
   private track(work: Promise<void>): Promise<void> {
@@ -193,19 +193,19 @@ export class Shards {
   }
 
   /** Pass `finished` for a shard that was acquired but never served, to keep the previous owner's flag. */
-  private async release(shard: number, finished: boolean): Promise<void> {
+  private async handOver(shard: number, finished: boolean): Promise<void> {
     this.busy.add(shard);
     try {
       if (this.held.has(shard)) {
-        this.releasing.add(shard);
-        await this.options.onRelease(shard);
+        this.handingOver.add(shard);
+        await this.options.onHandover(shard);
         // Checked in the same turn as the drop, so that no work can start in between.
         finished = this.holds(shard) && this.options.isIdle(shard);
         this.drop(shard);
       }
-      await this.options.leases.release(shard, finished);
+      await this.options.leases.giveUp(shard, finished);
     } finally {
-      this.releasing.delete(shard);
+      this.handingOver.delete(shard);
       this.busy.delete(shard);
     }
   }
@@ -230,7 +230,7 @@ export class Shards {
   }
 
   private drop(shard: number): void {
-    this.releasing.delete(shard);
+    this.handingOver.delete(shard);
     if (this.held.delete(shard)) this.options.onDrop(shard);
   }
 }

@@ -181,25 +181,25 @@ export class IdleRecords {
   async load(plural: string): Promise<void> {
     const kind = this.kinds.get(plural);
     if (!kind) return;
-    const release = this.keep(plural);
+    const stopKeeping = this.keep(plural);
     if (kind.loading) await succeedsWithin(this.host.clock, LOAD_WAIT_MS, kind.loading);
-    release();
+    stopKeeping();
     if (kind.isPartial) throw loadingError(plural);
   }
 
   /** Keeps one object in the view. `loaded` resolves when the view has it, if it exists. Errors: `UNAVAILABLE`. */
-  keepKey(key: string): { readonly loaded: Promise<void>; release(): void } {
+  keepKey(key: string): { readonly loaded: Promise<void>; stopKeeping(): void } {
     const plural = pluralOf(key);
     this.keptKeys.set(key, (this.keptKeys.get(key) ?? 0) + 1);
     this.kinds.get(plural)?.track(key, undefined);
-    const released = new AbortController();
+    const stopped = new AbortController();
     const load = async () => {
       if (this.isWhole(plural) || this.view.get(key)) return;
-      if (!(await succeedsWithin(this.host.clock, LOAD_WAIT_MS, this.read(key, released))))
+      if (!(await succeedsWithin(this.host.clock, LOAD_WAIT_MS, this.read(key, stopped))))
         throw loadingError(plural);
     };
-    const release = () => {
-      released.abort();
+    const stopKeeping = () => {
+      stopped.abort();
       const readers = this.keptKeys.get(key)! - 1;
       if (readers > 0) return void this.keptKeys.set(key, readers);
       this.keptKeys.delete(key);
@@ -207,7 +207,7 @@ export class IdleRecords {
       if (entry) this.applied(key, entry);
       entry?.compact();
     };
-    return { loaded: load(), release };
+    return { loaded: load(), stopKeeping };
   }
 
   /** Every record of the kind, without keeping the omitted ones. One that is written meanwhile may be skipped. */

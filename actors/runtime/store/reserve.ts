@@ -1,6 +1,6 @@
 // Reserves space in the object bucket for deletions, which are writes too. Padding in old entries of one key occupies
 // the space, because removing an old entry needs no free space. The key's current value records whether the reserve is
-// held or released.
+// held or freed.
 
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
@@ -34,17 +34,17 @@ declare module './record.ts' {
   }
 }
 
-export function isReleased(reserve: RecordOf<'reserves'> | undefined): boolean {
+export function isFreed(reserve: RecordOf<'reserves'> | undefined): boolean {
   return statusIn(reserve)?.released === true;
 }
 
 /** Frees the space. Does nothing in a bucket without a reserve. Errors: those of the store. */
-export async function releaseReserve(bucket: Bucket): Promise<void> {
+export async function freeReserve(bucket: Bucket): Promise<void> {
   const kept = await readPlainRecord(bucket, ID);
   if (!kept) return;
-  // The release is recorded as soon as there is room for it, so that other writes stop before most of the space is
+  // The change is recorded as soon as there is room for it, so that other writes stop before most of the space is
   // free.
-  for (const { revision } of isReleased(kept.record) ? [] : await bucket.history(RESERVE_KEY)) {
+  for (const { revision } of isFreed(kept.record) ? [] : await bucket.history(RESERVE_KEY)) {
     await bucket.trim(RESERVE_KEY, revision);
     try {
       await write(bucket, { released: true }, kept.revision);
@@ -65,20 +65,20 @@ export async function holdReserve(bucket: Bucket, spareBytes: number): Promise<n
   const current = entries.at(-1);
   const status =
     current?.operation === 'put' ? statusIn(decodeRecord(current.value, RESERVE_KEY)) : undefined;
-  const wasReleased = status?.released === true;
+  const wasFreed = status?.released === true;
   let revision = current?.revision ?? 0;
   const { sizeBytes, freeBytes } = await bucket.usage();
   const share = freeBytes === undefined ? MIN_BYTES : (sizeBytes + freeBytes) * QUOTA_SHARE;
   const bytes = Math.floor(Math.min(MAX_BYTES, share));
   // A restored backup has no padding, and an interrupted attempt leaves only part of it.
   const heldBytes = entries.slice(0, -1).reduce((sum, { value }) => sum + value.length, 0);
-  if (status && !wasReleased && !status.padding && heldBytes >= bytes / 2) return revision;
+  if (status && !wasFreed && !status.padding && heldBytes >= bytes / 2) return revision;
   if (freeBytes !== undefined && freeBytes + heldBytes < bytes + (CHUNKS + 1) * ENTRY_BYTES + spareBytes)
     return undefined;
   await bucket.trim(RESERVE_KEY, revision - 1);
   const padding = '.'.repeat(bytes / CHUNKS);
   for (let chunk = 0; chunk < CHUNKS; chunk += 1)
-    revision = await write(bucket, { released: wasReleased, padding }, revision);
+    revision = await write(bucket, { released: wasFreed, padding }, revision);
   return write(bucket, { released: false }, revision);
 }
 

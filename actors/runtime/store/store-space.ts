@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import { decodeRecord } from './record.ts';
-import { holdReserve, isReleased, type ManagedBucket, RESERVE_KEY, releaseReserve } from './reserve.ts';
+import { holdReserve, isFreed, type ManagedBucket, RESERVE_KEY, freeReserve } from './reserve.ts';
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
 
@@ -105,8 +105,8 @@ class StoreSpace {
       );
     }
     this.checkDisk(MIN_DISK_BYTES_TO_DELETE + bytes);
-    const release = () => this.step('release the reserve', () => releaseReserve(this.raw));
-    for (const makeSpace of [() => this.removeHistory(), release, () => this.removeHistory()]) {
+    const free = () => this.step('free the reserve', () => freeReserve(this.raw));
+    for (const makeSpace of [() => this.removeHistory(), free, () => this.removeHistory()]) {
       try {
         return await send();
       } catch (error) {
@@ -125,7 +125,7 @@ class StoreSpace {
 
   private get isReserveInUse(): boolean {
     const entry = this.options.view.get(RESERVE_KEY);
-    return entry !== undefined && entry.revision > this.heldAt && isReleased(entry.record);
+    return entry !== undefined && entry.revision > this.heldAt && isFreed(entry.record);
   }
 
   private get freeDiskBytes(): number {

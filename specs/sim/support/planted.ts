@@ -177,7 +177,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    name: 'a shard whose release was lost is neither released again nor taken over',
+    name: 'a shard whose handover was lost is neither handed over again nor taken over',
     expectedViolations: ['everything settles'],
     withinSeeds: 10,
     swarm: {
@@ -192,13 +192,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         replaceMethod(HostMembership, 'disownsShard', () => () => false),
         replaceMethod(
           Shards,
-          'startRelease',
-          (startRelease) =>
+          'startHandover',
+          (startHandover) =>
             async function once(this: any, shard: number) {
               this.given ??= new Set();
               if (!this.held.has(shard) && this.given.has(shard)) return;
               this.given.add(shard);
-              await startRelease.call(this, shard);
+              await startHandover.call(this, shard);
             },
         ),
       ),
