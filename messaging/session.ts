@@ -17,7 +17,8 @@ export interface Stamp {
   /** The number of an earlier request of this session that must have its outcome first. */
   readonly after?: number;
   /**
-   * The sender is an actor's outbox, whose entry is kept until it asks to be forgotten (actors/runtime/ledger/deliveries.ts).
+   * The sender is an actor's outbox, whose entry is kept until it asks to be forgotten
+   * (actors/runtime/ledger/deliveries.ts).
    */
   readonly isFromOutbox?: boolean;
 }

@@ -118,7 +118,13 @@ export class Invocations implements StepRuntime {
       read: () => this.read(),
       report: (report) => this.report(report),
     });
-    this.runs.set(ref, { id: stored.id, actor, abort, allowHandover: this.delayHandover(), hasResult: false });
+    this.runs.set(ref, {
+      id: stored.id,
+      actor,
+      abort,
+      allowHandover: this.delayHandover(),
+      hasResult: false,
+    });
     try {
       actor.start();
     } catch (error) {

@@ -1,6 +1,7 @@
 // Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
 // outcome, and only then sends the next. When a lane stays empty, it asks the receiver to forget this sender
-// (actors/runtime/ledger/deliveries.ts). All state that matters is in the record, so the next owner continues after a crash.
+// (actors/runtime/ledger/deliveries.ts). All state that matters is in the record, so the next owner continues after a
+// crash.
 import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { staleStampRevision } from '../../../messaging/outcome.ts';

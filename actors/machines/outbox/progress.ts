@@ -1,5 +1,6 @@
-// Applies a batch of progress to an outbox: the outcomes of deliveries, receivers that forgot the sender, and new calls from effects. Pure.
-// Applying a batch again changes nothing, so one whose commit has an unknown outcome can be repeated.
+// Applies a batch of progress to an outbox: the outcomes of deliveries, receivers that forgot the sender, and new calls
+// from effects. Pure. Applying a batch again changes nothing, so one whose commit has an unknown outcome can be
+// repeated.
 import type { Status } from '../../../schemas/errors.ts';
 import type { ActorRecord, DeliveryResult } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';

@@ -78,7 +78,8 @@ export class Transport {
       const error = asTroupeError(thrown);
       if (wasApplied(error)) return { isHeld: true };
       if (isFinal(error)) return { isHeld: true, refusal: storedRefusal(withoutFinal(error)) };
-      // NATS refused it, or a receiver of release 0.2.0 did. Once it has forgotten the sender, it rejects any late copy.
+      // NATS refused it, or a receiver of release 0.2.0 did. Once it has forgotten the sender, it rejects any late
+      // copy.
       if (hasCode(error, ...UNSTORED_REFUSALS))
         return { isHeld: 'to' in message, refusal: storedRefusal(error) };
       throw error;

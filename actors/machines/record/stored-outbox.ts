@@ -106,11 +106,7 @@ export function checkMessagesFit(messages: readonly NewMessage[]): void {
 }
 
 /** Removes a message whose outcome is known. `isHeld` is true if the receiver has stored that outcome. */
-export function withoutMessage(
-  outbox: StoredOutbox,
-  message: OutboxMessage,
-  isHeld: boolean,
-): StoredOutbox {
+export function withoutMessage(outbox: StoredOutbox, message: OutboxMessage, isHeld: boolean): StoredOutbox {
   const messages = outbox.messages?.filter(({ sequence }) => sequence !== message.sequence);
   const unreleased = isHeld
     ? { ...outbox.unreleased, [laneOf(message)]: message.sequence }

@@ -166,7 +166,9 @@ export class ReadHandler {
     const timeoutMs = Number(options.timeoutSeconds ?? 0) * 1_000 || Number.POSITIVE_INFINITY;
     const ports = { bus, clock, subjects: this.host.subjects };
     const key = selectedKey(kind, criteria);
-    const kept = key ? view.idle.keepKey(key) : { loaded: undefined, stopKeeping: view.idle.keep(kind.plural) };
+    const kept = key
+      ? view.idle.keepKey(key)
+      : { loaded: undefined, stopKeeping: view.idle.keep(kind.plural) };
     try {
       await (kept.loaded ?? view.idle.load(kind.plural));
       if (typeof from === 'number' && view.isSynced) {

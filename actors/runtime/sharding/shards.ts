@@ -108,7 +108,8 @@ export class Shards {
         // Also rewrite a lease that seems to be ours: only a successful write proves that no other host has taken it.
         work.push(this.startAcquire(shard));
       } else if (isLeasedHere) {
-        // The handover's write was lost. Retry it, because no other host can take the shard while this live host has the lease.
+        // The handover's write was lost. Retry it, because no other host can take the shard while this live host has
+        // the lease.
         work.push(this.startHandover(shard));
       }
     }

@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import { decodeRecord } from './record.ts';
-import { holdReserve, isFreed, type ManagedBucket, RESERVE_KEY, freeReserve } from './reserve.ts';
+import { freeReserve, holdReserve, isFreed, type ManagedBucket, RESERVE_KEY } from './reserve.ts';
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
 
