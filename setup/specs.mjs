@@ -2,8 +2,8 @@
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
 //   the long specs (see long-specs.cjs).
 // - `npm run test:system`: the real side of specs/conformance, then specs/exclusive one file at a time, then
-//   specs/system. These often wait, so the long specs and the emulated machine of specs/kernel run beside them,
-//   at a lower priority.
+//   specs/system. These often wait, so specs/kernel runs beside them in an emulated machine, and so do the long specs, at
+//   a lower priority.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -66,8 +66,7 @@ function longSpecs(root) {
 export async function runSystemSuite(root, args) {
   const endsAt = performance.now() + SYSTEM_TIMEOUT_MS;
   if (process.getuid?.() !== 0) print('not root: most system specs need root and will fail');
-  const why = await ensureNewerPrograms(root);
-  const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
+  const checks = [];
   const { conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
   // jest refuses --maxWorkers together with the user's --runInBand.
   const isSerial = args.includes('-i') || args.includes('--runInBand');
@@ -79,6 +78,8 @@ export async function runSystemSuite(root, args) {
     runs.push(await jest(root, { folders, options: all, args, env, endsAt, ...more }));
   };
   const clusters = async () => {
+    const why = await ensureNewerPrograms(root);
+    if (why !== undefined) checks.push({ ...part('programs for specs of clusters', false), why });
     // These mount loop devices, which the mount namespace of a system spec's lab would keep in use.
     await runFolders(conformance, CONFORMANCE_AT_A_TIME);
     // These leave the most CPU time unused, so they run while the long specs can use it.

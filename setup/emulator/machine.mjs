@@ -23,8 +23,8 @@ export async function runInside(program, args, { kernel, shared, cwd, env = {}, 
   const inside = join(import.meta.dirname, 'inside.sh');
   const hardware = devices({ kernel, shared, archive, variables: { inside } });
   const machine = ['qemu-system-x86_64', ...hardware, '-serial', 'stdio'];
-  // qemu would change the terminal's settings, so its standard input is /dev/null. It runs at a low priority.
-  const command = ['--pdeathsig', 'KILL', 'sh', '-c', 'exec nice -n 10 "$@" < /dev/null', 'sh', ...machine];
+  // qemu would change the terminal's settings, so its standard input is /dev/null.
+  const command = ['--pdeathsig', 'KILL', 'sh', '-c', 'exec "$@" < /dev/null', 'sh', ...machine];
   const { code, late } = await run('setpriv', command, { boundMs });
   const result = join(shared, 'code');
   if (existsSync(result)) return { code: Number(readFileSync(result, 'utf8')), late };

@@ -9,10 +9,10 @@ import { ensureKernel } from './kernel.mjs';
 import { runInside } from './machine.mjs';
 
 /**
- * The timeout in seconds of guest time, which advances only while the guest runs. A spec that leaves a mount without
- * its server can block jest indefinitely.
+ * The timeout in seconds of guest time, which advances while the guest runs or waits for this machine's files. A spec
+ * that leaves a mount without its server can block jest indefinitely.
  */
-const TIMEOUT_ARGS = ['-k', '10', '480'];
+const TIMEOUT_ARGS = ['-k', '10', '1200'];
 
 /** Like `run`, for jest. The result counts are written to the file named by `env.TROUPE_SPEC_COUNTS`. */
 export async function runJestInside(program, args, options) {

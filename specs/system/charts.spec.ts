@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
+import { packageCache } from '../../lab/registry/mirror.ts';
 import { condaProgram } from '../support/conda-programs.ts';
 import { podWithProgram } from '../support/host-program.ts';
 import { kubectl } from '../support/kubectl.ts';
@@ -24,7 +25,12 @@ beforeAll(async () => {
   home = await mkdtemp('/tmp/troupe-charts-');
   cluster = await startRealCluster({ runtime: 'containerd' });
   // The tag that `helm create` writes.
-  await pushImage(cluster.mirror!, 'library/nginx', '1.16.0', await buildNginx(home));
+  await pushImage(
+    cluster.mirror!,
+    'library/nginx',
+    '1.16.0',
+    await buildNginx(home, { cache: packageCache() }),
+  );
 });
 
 afterAll(async () => {
