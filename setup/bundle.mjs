@@ -20,6 +20,29 @@ const REQUIRE =
 const DEFERRED =
   /^(\s*(?:var )?import_\w+ = )(require\("(?:@grpc\/.+|@nats-io\/.+|croner|dns-packet|yaml)"\));$/gm;
 
+/**
+ * esbuild puts everything that an index.ts exports into each command that imports it. This plugin gives each importer
+ * its own copy of a kernel layer's index, with only the files whose exports it mentions.
+ */
+const NARROW_INDEXES = {
+  name: 'narrow-indexes',
+  setup(build) {
+    const filter = /actors[\\/](runtime|machines|resources)[\\/]index\.ts$/;
+    build.onResolve({ filter: /^\..*\/index\.ts$/ }, ({ path, resolveDir, importer }) => {
+      const file = join(resolveDir, path);
+      const suffix = `?${relative(build.initialOptions.absWorkingDir, importer)}`;
+      return filter.test(file) ? { path: file, suffix, pluginData: importer } : undefined;
+    });
+    build.onLoad({ filter }, ({ path, pluginData: importer }) => {
+      const words = new Set(readFileSync(importer, 'utf8').match(/\w+/g));
+      const isUsed = (name) => !name.includes('type ') && words.has(name.trim());
+      const exports = [...readFileSync(path, 'utf8').matchAll(/export \{([^}]*)\} from '.*';/g)];
+      const used = exports.filter(([, names]) => names.split(',').some(isUsed));
+      return { contents: used.map(([statement]) => statement).join('\n'), loader: 'ts' };
+    });
+  },
+};
+
 const LIBRARY_BANNER = `"use strict";
 const __url = require("node:url").pathToFileURL(__filename).href;
 const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= load())[name] });`;
@@ -106,6 +129,7 @@ async function bundleCommand(root, build) {
     splitting: true,
     format: 'esm',
     banner: { js: REQUIRE },
+    plugins: [NARROW_INDEXES],
   });
   chmodSync(join(outdir, 'main.js'), 0o755);
   rejectDynamicCommonJs(metafile);
