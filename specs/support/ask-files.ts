@@ -1,5 +1,6 @@
-// Prints the source files that run in each of five steady calls of `ask` to a counter, as JSON. It uses V8's call coverage,
-// so it needs a process of its own. The view's handling of the commit counts, and the memory adapter does not.
+// Prints the source files that run in each of five steady calls of `ask` to a counter, as JSON. It uses V8's call
+// coverage, so it needs a process of its own. The view's handling of the commit counts, and the memory adapter does
+// not.
 import { Session } from 'node:inspector/promises';
 import { relative, resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -20,7 +21,8 @@ async function filesThatRan(session: Session): Promise<string[]> {
     const { scriptSource } = await session.post('Debugger.getScriptSource', { scriptId });
     const isExport = (text: string) => EXPORT_GETTER.test(text) && !text.includes('this.');
     const ran = functions.map(({ ranges }) => ranges[0]!).filter(({ count }) => count > 0);
-    if (ran.some(({ startOffset, endOffset }) => !isExport(scriptSource.slice(startOffset, endOffset)))) files.push(path);
+    if (ran.some(({ startOffset, endOffset }) => !isExport(scriptSource.slice(startOffset, endOffset))))
+      files.push(path);
   }
   return files;
 }

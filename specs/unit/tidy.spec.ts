@@ -145,6 +145,7 @@ const SPEC_PROGRAMS = [
   'specs/sim/support/golden-main.ts',
   'specs/sim/support/self-test-main.ts',
   'specs/support/agent-process.ts',
+  'specs/support/ask-files.ts',
   'specs/support/members/lab-main.ts',
   'specs/support/outcomes/counter-main.ts',
   'specs/support/outcomes/lab-main.ts',
