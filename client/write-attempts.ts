@@ -1,7 +1,6 @@
-// Tracks the attempts of one write that retries and hedging send. A reply describes only its own attempt, unless the
-// actor has stored the outcome. So a rejection reaches the caller only if it is final, or if every other attempt is
-// known not to have been applied.
-
+// Stamps and sends the attempts of one write, which overlap because of hedging. A reply reaches the caller only if it
+// is valid for the whole write: the actor has stored it, or no other attempt may be applied (messaging/attempts.ts).
+import { Attempts } from '../messaging/attempts.ts';
 import { asTroupeError, decodeReply, HEADER } from '../messaging/envelope.ts';
 import {
   isFinal,
@@ -9,7 +8,6 @@ import {
   isRefusal,
   staleStampRevision,
   unknownOutcome,
-  wasApplied,
   withoutFinal,
 } from '../messaging/outcome.ts';
 import type { Bus, Headers, Message } from '../messaging/ports.ts';
@@ -26,8 +24,7 @@ export class WriteAttempts {
   private readonly hasKey: boolean;
   private readonly turn: Turn | undefined;
   private sinceRevision: number;
-  /** The number of attempts that have been applied, or may still be. */
-  private possiblyApplied = 0;
+  private readonly attempts = new Attempts();
 
   constructor(session: Session, numbered: NumberedRequest, hasKey: boolean, turn?: Turn) {
     this.turn = turn;
@@ -46,7 +43,7 @@ export class WriteAttempts {
     headers: Headers,
     timeoutMs: number,
   ): Promise<Message> {
-    const isRetry = this.possiblyApplied > 0;
+    const isRetry = this.attempts.begin();
     const mustStore = isRetry || this.turn?.isPipelined === true;
     const stamp = {
       [HEADER.session]: stampHeader({
@@ -55,12 +52,11 @@ export class WriteAttempts {
         after: this.turn?.predecessor(),
       }),
     };
-    this.possiblyApplied += 1;
     let reply: Message;
     try {
       reply = await bus.request(subject, data, { timeoutMs, headers: Object.assign({}, headers, stamp) });
     } catch (error) {
-      if (isNotApplied(asTroupeError(error))) this.possiblyApplied -= 1;
+      this.attempts.failed(asTroupeError(error));
       throw error;
     }
     const error = errorIn(reply);
@@ -68,16 +64,17 @@ export class WriteAttempts {
     // A first attempt that changed nothing is not stored, so a second one could still change the object.
     const isStored =
       mustStore || this.hasKey || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
-    if (isStored || this.possiblyApplied === 1) return reply;
-    this.possiblyApplied -= 1;
+    if (isStored || this.attempts.isAlone) return reply;
+    this.attempts.changedNothing();
     throw new TroupeError('TIMEOUT', `${subject}: a copy of the request has not been answered`);
   }
 
   /** Returns the error to report to the caller. */
   toCallerError(error: unknown): unknown {
     if (!(error instanceof TroupeError)) return error;
-    if (isFinal(error)) return withoutFinal(error);
-    if (this.possiblyApplied > 0 && isNotApplied(error)) return unknownOutcome(error);
+    const outcome = this.attempts.outcomeOf(error);
+    if (outcome === 'rejected') return withoutFinal(error);
+    if (outcome !== 'notApplied') return this.attempts.errorFor(error);
     // A stale stamp is not a rejection of the request: the caller's next attempt gets a new stamp.
     return staleStampRevision(error) === undefined ? error : new TroupeError('UNAVAILABLE', error.message);
   }
@@ -87,12 +84,11 @@ export class WriteAttempts {
   }
 
   private classifyError(reply: Message, error: TroupeError, isRetry: boolean): Message {
-    if (isFinal(error) || wasApplied(error)) return reply;
-    if (!isNotApplied(error)) return reply;
-    this.possiblyApplied -= 1;
+    if (isFinal(error) || !isNotApplied(error)) return reply;
+    this.attempts.failed(error);
     const revision = staleStampRevision(error);
     if (revision !== undefined) this.session.revision = Math.max(this.session.revision, revision);
-    if (this.possiblyApplied === 0) {
+    if (!this.attempts.mayBeApplied) {
       this.sinceRevision = this.session.revision;
       return reply;
     }

@@ -1,8 +1,9 @@
 // Sends one copy of an outbox message to its actor or subject, and classifies the response.
+import { Attempts } from '../../../messaging/attempts.ts';
 import { asTroupeError, decode, decodeReply, encode, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { JS_ERROR } from '../../../messaging/nats/jetstream-errors.ts';
-import { isFinal, wasApplied, withoutFinal } from '../../../messaging/outcome.ts';
+import { withoutFinal } from '../../../messaging/outcome.ts';
 import type { Message, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
@@ -76,8 +77,10 @@ export class Transport {
       return { isHeld: true, response: value };
     } catch (thrown) {
       const error = asTroupeError(thrown);
-      if (wasApplied(error)) return { isHeld: true };
-      if (isFinal(error)) return { isHeld: true, refusal: storedRefusal(withoutFinal(error)) };
+      // An earlier activation may have sent the message, so only an outcome that the receiver has stored is definite.
+      const outcome = Attempts.resumed().outcomeOf(error);
+      if (outcome === 'applied') return { isHeld: true };
+      if (outcome === 'rejected') return { isHeld: true, refusal: storedRefusal(withoutFinal(error)) };
       // NATS refused it, or a receiver of release 0.2.0 did. Once it has forgotten the sender, it rejects any late
       // copy.
       if (hasCode(error, ...UNSTORED_REFUSALS))

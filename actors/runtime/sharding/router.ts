@@ -2,10 +2,11 @@
 // locally. It retries until the sender's timeout, and each attempt waits at most `attemptTimeoutMs`. Writes have
 // sequence numbers (their `stamp`), so that a retry is recognised.
 
+import { Attempts } from '../../../messaging/attempts.ts';
 import { isStoreFull } from '../../../messaging/buckets.ts';
-import { decode, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
+import { asTroupeError, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
-import { isFinal, isNotApplied, staleStampRevision, unknownOutcome } from '../../../messaging/outcome.ts';
+import { staleStampRevision } from '../../../messaging/outcome.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import {
   type Identity,
@@ -19,7 +20,7 @@ import type { UserInfo } from '../../../messaging/user-header.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
 
 export interface RouterOptions {
@@ -58,10 +59,14 @@ export interface Sender {
 }
 
 /** The state shared by the attempts of one request. */
-interface Attempts {
-  /** An attempt may have been applied. */
-  mayBeApplied: boolean;
+interface RequestState {
+  readonly attempts: Attempts;
   readonly stamp?: (isRetry: boolean) => Stamp;
+}
+
+interface Reply {
+  readonly value: unknown;
+  readonly headers: Headers;
 }
 
 /** Messages that the kernel sends to every actor. They are idempotent. */
@@ -80,7 +85,7 @@ export class Router {
   }
 
   /** Resolves to the actor's reply after its commit. Errors: its rejection; `TIMEOUT` if the outcome is unknown. */
-  async ask(to: ActorId, event: object, sender: Sender): Promise<{ value: unknown; headers: Headers }> {
+  async ask(to: ActorId, event: object, sender: Sender): Promise<Reply> {
     const { subjects, limits, newId, view } = this.options;
     const hasShardGroup = sender.hasShardGroup ?? this.options.hasShardGroup?.(to.plural) === true;
     const subject = (hasShardGroup ? subjects.hosted(to.plural).mailbox : subjects.mail)(
@@ -96,20 +101,13 @@ export class Router {
       typeof identity === 'object'
         ? (isRetry: boolean) => ({ ...identity, isRetry: isRetry || identity.isRetry })
         : numbered && ((isRetry: boolean) => numbered.stamp(since, isRetry));
-    const attempts: Attempts = { mayBeApplied: false, stamp };
+    const attempts = new Attempts();
     try {
-      const message = await this.requestWithRetries(
-        subject,
-        encode(event),
-        Object.assign({}, sender, { id }),
-        key,
-        attempts,
-      );
-      return { value: decodeReply(message), headers: message.headers };
+      const named = Object.assign({}, sender, { id });
+      return await this.requestWithRetries(subject, encode(event), named, key, { attempts, stamp });
     } catch (error) {
-      if (!(error instanceof TroupeError) || isFinal(error) || !(mayHaveDuplicates(identity) || stamp))
-        throw error;
-      if (attempts.mayBeApplied && isNotApplied(error)) throw unknownOutcome(error);
+      if (!(error instanceof TroupeError) || !(mayHaveDuplicates(identity) || stamp)) throw error;
+      if (attempts.outcomeOf(error) !== 'notApplied') throw attempts.errorFor(error);
       const revision = numbered && staleStampRevision(error);
       if (revision === undefined || revision <= since) throw error;
       this.session.revision = Math.max(this.session.revision, revision);
@@ -122,7 +120,7 @@ export class Router {
   /** Sends a request to a node's agent. */
   async askNode(node: string, verb: string, body: unknown, sender: Sender): Promise<unknown> {
     const subject = this.options.subjects.node(node, verb);
-    return decodeReply(await this.requestWithRetries(subject, encode(body), sender, `node "${node}"`));
+    return (await this.requestWithRetries(subject, encode(body), sender, `node "${node}"`)).value;
   }
 
   private async requestWithRetries(
@@ -130,8 +128,8 @@ export class Router {
     data: Uint8Array,
     sender: Sender,
     recipient: string,
-    attempts: Attempts = { mayBeApplied: false },
-  ): Promise<Message> {
+    { attempts, stamp }: RequestState = { attempts: new Attempts() },
+  ): Promise<Reply> {
     const { bus, clock, limits, newId } = this.options;
     const withinMs = sender.withinMs ?? limits.requestTimeoutMs;
     const until = clock.monotonic() + withinMs;
@@ -153,27 +151,29 @@ export class Router {
       if (sender.shouldContinue?.() === false) {
         throw new TroupeError('UNAVAILABLE', `"${sender.from}" has moved to another host`);
       }
+      const timeoutMs = Math.max(1, Math.min(limits.attemptTimeoutMs, leftMs));
+      const timeout = String(Math.max(1, Math.round(leftMs)));
+      const isRetry = attempts.begin();
+      const stamped = stamp && { [HEADER.session]: stampHeader(stamp(isRetry)) };
+      let reply: Message | undefined;
       try {
-        const timeoutMs = Math.max(1, Math.min(limits.attemptTimeoutMs, leftMs));
-        const timeout = String(Math.max(1, Math.round(leftMs)));
-        const stamp = attempts.stamp && {
-          [HEADER.session]: stampHeader(attempts.stamp(attempts.mayBeApplied)),
-        };
-        const message = await bus.request(subject, data, {
+        reply = await bus.request(subject, data, {
           timeoutMs,
-          headers: Object.assign({}, headers, stamp, { [HEADER.timeout]: timeout }),
+          headers: Object.assign({}, headers, stamped, { [HEADER.timeout]: timeout }),
         });
-        if (message.headers[HEADER.serviceErrorCode] !== '503') return message;
-        const status = decode(message.data) as Status | undefined;
-        attempts.mayBeApplied ||= status?.details?.moved === true;
-        if (sender.callerRetries || isLast() || isStoreFull(status)) return message;
+        return { value: decodeReply(reply), headers: reply.headers };
       } catch (error) {
-        if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
-        attempts.mayBeApplied ||= error.code === 'TIMEOUT';
-        if (error.code === 'UNAVAILABLE' && sender.onNoResponders) await sender.onNoResponders();
-        // The receiver may have got a request that timed out, so a sender with its own backoff decides on the retry.
-        const isFinalAttempt = isLast() || (sender.callerRetries && hasCode(error, 'TIMEOUT'));
-        if (isFinalAttempt) throw noReplyError(error, recipient, withinMs);
+        if (!hasMoved(error)) attempts.failed(asTroupeError(error));
+        if (reply) {
+          const isUnavailable = reply.headers[HEADER.serviceErrorCode] === '503';
+          if (!isUnavailable || sender.callerRetries || isLast() || isStoreFull(error)) throw error;
+        } else {
+          if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
+          if (error.code === 'UNAVAILABLE' && sender.onNoResponders) await sender.onNoResponders();
+          // The receiver may have got a request that timed out, so a sender with its own backoff decides on the retry.
+          const isFinalAttempt = isLast() || (sender.callerRetries && hasCode(error, 'TIMEOUT'));
+          if (isFinalAttempt) throw noReplyError(error, recipient, withinMs);
+        }
       }
       await clock.sleep(pauseMs);
     }
@@ -187,6 +187,11 @@ function isWrite(
 ): boolean {
   if (requestsDryRun(options)) return false;
   return from === 'api' || type.startsWith('object.') || (hasShardGroup && !LEVEL_TRIGGERED.test(type));
+}
+
+/** A former owner can still be subscribed, so its reply does not prove that the new owner missed the attempt. */
+function hasMoved(error: unknown): boolean {
+  return hasCode(error, 'UNAVAILABLE') && error.details.moved === true;
 }
 
 function noReplyError(error: TroupeError, recipient: string, withinMs: number): TroupeError {
