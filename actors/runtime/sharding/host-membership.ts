@@ -14,7 +14,6 @@
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
-import { poll } from '../../../messaging/retry.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
@@ -216,8 +215,11 @@ export class HostMembership {
       return;
     this.pinging.add(name);
     try {
-      const policy = { clock, delayMs: limits.heartbeatMs / 2, maxAttempts: PING_ATTEMPTS };
-      if (await poll(policy, this.stopping.signal, () => this.ping(bus, subjects.hostPresence(name)))) return;
+      // Not retry(): when this host stops, the remaining pings are still sent, without their delay.
+      for (let attempt = 0; attempt < PING_ATTEMPTS; attempt += 1) {
+        if (attempt > 0) await clock.sleep(limits.heartbeatMs / 2, this.stopping.signal);
+        if (await this.ping(bus, subjects.hostPresence(name))) return;
+      }
     } finally {
       this.pinging.delete(name);
     }
