@@ -9,9 +9,8 @@ import { Session } from '../messaging/session.ts';
 import { ABORTED, sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
-import type { UntypedObject } from '../schemas/any.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import type { KubeObject } from '../schemas/object.ts';
+import type { KubeObject, UntypedObject } from '../schemas/object.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
 import type { MetricsList } from '../schemas/usage.ts';
 import { DirectRoutes } from './direct-routes.ts';
@@ -193,9 +192,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Yields the existing objects, a BOOKMARK, and then each revision once, until the loop exits or `signal` is
-   * aborted. Resumes after lost connections and hosts. Errors: `UNAVAILABLE` if no host responds for
-   * `requestTimeoutMs`.
+   * Yields the existing objects, a BOOKMARK, and then each revision once, until the loop exits or `signal` is aborted.
+   * Resumes after lost connections and hosts. Errors: `UNAVAILABLE` if no host responds for `requestTimeoutMs`.
    */
   watch(kind: string, options: WatchOptions = {}): AsyncIterable<WatchEvent> {
     checkedOptions('watch', options, WATCH_OPTIONS);
@@ -307,10 +305,7 @@ export class Client implements AsyncDisposable {
     options?: ResourceOptions,
   ): Resource<T, ActorRef<T, E>>;
   resource<T extends object = KubeObject>(kind: string, options?: ResourceOptions): CustomResource<T>;
-  resource(
-    kind: string | TypedKind<KubeObject<unknown, unknown>, unknown>,
-    options?: ResourceOptions,
-  ): unknown {
+  resource(kind: string | TypedKind<KubeObject, unknown>, options?: ResourceOptions): unknown {
     return new Resource(this, kind, options);
   }
 

@@ -45,7 +45,9 @@ export class ScalableRef<T extends KubeObject<unknown, unknown>> extends ObjectR
   }
 }
 
-type SetRollout<K extends 'statefulsets' | 'daemonsets'> = { readonly rollout: Omit<Rollout<Kinds[K]>, 'pause' | 'resume'> };
+type SetRollout<K extends 'statefulsets' | 'daemonsets'> = {
+  readonly rollout: Omit<Rollout<Kinds[K]>, 'pause' | 'resume'>;
+};
 
 interface Refs {
   pods: PodRef;

@@ -45,6 +45,10 @@ export interface KubeObject<Spec = Record<string, unknown>, St = Record<string, 
   [key: string]: unknown;
 }
 
+/** An object whose kind is known only at run time. The compiler does not check its spec and status. */
+// biome-ignore lint/suspicious/noExplicitAny: public types give this to programs that read fields without a cast.
+export type UntypedObject = KubeObject<any, any>;
+
 export const ownerReference: Shape<OwnerReference> = meta(
   struct(
     'OwnerReference',

@@ -3,8 +3,8 @@
 import type { TypedKind } from '../../client/handle.ts';
 import type { Kinds } from '../../client/kind-types.ts';
 import { kindNamed } from '../../client/target.ts';
-import type { UntypedObject } from '../../schemas/any.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
+import type { UntypedObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';

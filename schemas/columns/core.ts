@@ -9,6 +9,7 @@ import type { Pod } from '../pod/kind.ts';
 import type { PriorityClass } from '../priority-class.ts';
 import type { Secret } from '../secret.ts';
 import type { EndpointSlice } from '../service/endpoint-slice.ts';
+import type { Endpoints } from '../service/endpoints.ts';
 import type { Service } from '../service/kind.ts';
 import { age, type Column, name } from './column.ts';
 import { summarisePod } from './pod-status.ts';
@@ -21,7 +22,6 @@ import {
   sliceAddresses,
   slicePorts,
 } from './services.ts';
-import type { Endpoints } from '../service/endpoints.ts';
 
 const NONE = '<none>';
 export const POD_COLUMNS: readonly Column[] = [

@@ -146,6 +146,33 @@ describe('retry loops', () => {
   });
 });
 
+describe('untyped values', () => {
+  const usesIn = (text: string, maxUses: number) => checks.untypedUses(tree({ 'a.ts': text }), maxUses);
+
+  test.each([
+    'let a: any;',
+    'run(a as any[]);',
+    'type A = Map<string, UntypedObject>;',
+    'interface A extends UntypedObject {}',
+  ])('requires a reason above %s', (code) => {
+    expect(usesIn(`// Runs.\n${code}`, 1)).toEqual(['a.ts:2: untyped without a reason']);
+    expect(usesIn(`// Untyped: it is public.\n${code}`, 1)).toEqual([]);
+  });
+
+  test('counts each use, but no import, comment or property', () => {
+    const other = "import type { UntypedObject } from './b.ts';\n// let a: any;\nAbortSignal.any([]);";
+    const text = `${other}\n// biome-ignore lint/suspicious/noExplicitAny: it is public.\nlet a: Map<any, any>;`;
+    expect(usesIn(text, 2)).toEqual([]);
+    expect(usesIn(text, 1)).toEqual(['2 untyped values; the limit is 1']);
+  });
+
+  test.each(['any', 'UntypedObject'])('reports an alias of %s, even with a reason', (type) => {
+    expect(usesIn(`// Untyped: it is short.\ntype A = ${type};`, 1)).toEqual([
+      'a.ts:2: an alias hides an untyped value',
+    ]);
+  });
+});
+
 test('reports long files and long lines', () => {
   const sources = tree({ 'fits.ts': 'abc;\nabc;\n', 'long.ts': 'a;\nb;\nc;\n', 'wide.ts': 'a;\nabcd;\n' });
   expect(checks.longFiles(sources, 2, 4)).toEqual([

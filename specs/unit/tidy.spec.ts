@@ -61,6 +61,8 @@ const MAX_SPEC_LINES = 500;
 const MAX_SPEC_WIDTH = 150;
 const MAX_FUNCTION_LINES = 70;
 const MAX_LINE_WIDTH = 120;
+/** Most are in public types, and untyped-fields.spec.ts shows the programs that need them. */
+const MAX_UNTYPED = 30;
 
 /**
  * Adapters are the real or simulated implementations of ports. They may use time, randomness, sockets, files and
@@ -283,6 +285,10 @@ test(`files have at most ${MAX_FILE_LINES} lines of at most ${MAX_LINE_WIDTH} ch
 
 test(`functions have at most ${MAX_FUNCTION_LINES} lines`, () => {
   expect(checks.longFunctions(product, MAX_FUNCTION_LINES)).toEqual([]);
+});
+
+test(`the source uses any and UntypedObject at most ${MAX_UNTYPED} times, each with a reason`, () => {
+  expect(checks.untypedUses(product, MAX_UNTYPED)).toEqual([]);
 });
 
 test('every source file has an opening comment and a specific name', () => {

@@ -2,7 +2,6 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
-import type { AnyType } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ActorLimits, ActorRecord, RecordCodec, Runtime, Sender, View } from '../../runtime/index.ts';
@@ -65,7 +64,8 @@ export interface EffectScope<Own = KubeObject> {
 
 /** Performs one effect. Its result is sent back to the actor as an event. */
 export type PerformEffect<Own = KubeObject> = (
-  params: AnyType,
+  // biome-ignore lint/suspicious/noExplicitAny: each effect of `defineActor` declares its own parameters, or none.
+  params: any,
   scope: EffectScope<Own>,
 ) => Promise<AnyEventObject | undefined>;
 
@@ -81,7 +81,8 @@ export interface MachineDefinition<Own = KubeObject> extends Omit<RecordCodec, '
   /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
   readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
   /** A user's kind: by event type, computes the reply to `ask` from the event and the committed state. */
-  readonly replies?: Readonly<Record<string, (state: AnyType) => unknown>>;
+  // biome-ignore lint/suspicious/noExplicitAny: the type of the state depends on the kind's machine.
+  readonly replies?: Readonly<Record<string, (state: any) => unknown>>;
   /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
   readonly replyIfMissing?: (event: AnyEventObject) => unknown;
   /** An ordinary machine: the object's spec is its input, and the object is not in its context. */

@@ -3,9 +3,8 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
-import type { UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import type { CommitListener, Router, View } from '../../runtime/index.ts';
 import type { EventRecorder } from '../events/event-recorder.ts';
 import type { KernelLimits } from '../limits.ts';

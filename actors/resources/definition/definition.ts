@@ -5,10 +5,9 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, Headers, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
-import type { Untyped, UntypedObject } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import type { MachineDefinition } from '../../machines/index.ts';
 import type { Router, Sender, View, ViewEntry } from '../../runtime/index.ts';
 import type { KernelLimits } from '../limits.ts';
@@ -67,9 +66,10 @@ export type KindVerb = (
 ) => Promise<unknown>;
 
 /** A subresource that changes fields which an ordinary update may not. It is written with `patch`. */
-export interface WriteSubresource<Own = UntypedObject> {
+export interface WriteSubresource<Own = KubeObject> {
   /** Returns the object after the request, which is then admitted and validated. `body` is unvalidated. */
-  update(before: Own, body: Untyped): Own;
+  // biome-ignore lint/suspicious/noExplicitAny: a program may read any field of the body.
+  update(before: Own, body: any): Own;
   /** It changes the status, as the status subresource does, instead of the spec. */
   readonly writesStatus?: true;
   /** Replaces the schema's rules for updates. Throws INVALID. */
@@ -81,7 +81,7 @@ export interface ActionSubresource {
   readonly perform: KindVerb;
 }
 
-export type Subresource<Own = UntypedObject> = WriteSubresource<Own> | ActionSubresource;
+export type Subresource<Own = KubeObject> = WriteSubresource<Own> | ActionSubresource;
 
 // COMPAT(0.2.0): the former hooks, which the registry converts.
 interface DeprecatedHooks<Own> extends DeprecatedWriteHooks<Own> {
@@ -127,6 +127,7 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
   readonly isHosted?: boolean;
+  // Untyped: a program may read any field of its kind's `crd`.
   readonly crd?: UntypedObject;
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;

@@ -1,8 +1,7 @@
 // COMPAT(0.2.0): the former write hooks of a definition. convert-hooks.ts converts them.
 
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { UntypedObject } from '../../../schemas/any.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import type { ObjectIn } from '../../runtime/index.ts';
 import type { Admission, AdmissionHost } from './admission.ts';
 

@@ -1,8 +1,8 @@
 // Types and declared actions for the `setup()` of a kind's machine, so that it needs no casts.
 
 import type { MachineContext, StateMachine } from 'xstate';
-import type { UntypedObject } from '../../../schemas/any.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
+import type { UntypedObject } from '../../../schemas/object.ts';
 import { DELETE_SELF, type EventDetails, effect, type OutboxFailed } from '../../machines/index.ts';
 import type { DependentsOutdated } from '../reconcile/writes.ts';
 

@@ -129,6 +129,21 @@ export function restrictedReferences(sources: readonly Source[], rules: readonly
   );
 }
 
+/** Uses of `any` and `UntypedObject` that have no reason on the line above, aliases of them, and too many uses. */
+export function untypedUses(sources: readonly Source[], maxUses: number): string[] {
+  const count = sources.flatMap(({ untyped }) => untyped).length;
+  const problems = sources.flatMap(({ path, text, untyped }) =>
+    untyped.flatMap(({ line, isAlias }) => {
+      if (isAlias) return [`${path}:${line}: an alias hides an untyped value`];
+      const hasReason = /^\s*\/\/ (Untyped|biome-ignore \S+noExplicitAny): \S/.test(
+        text.split('\n')[line - 2] ?? '',
+      );
+      return hasReason ? [] : [`${path}:${line}: untyped without a reason`];
+    }),
+  );
+  return count > maxUses ? [...problems, `${count} untyped values; the limit is ${maxUses}`] : problems;
+}
+
 export function longFunctions(sources: readonly Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, functions }) =>
     functions

@@ -20,6 +20,8 @@ export interface Source {
   readonly references: readonly { readonly name: string; readonly line: number }[];
   /** The first lines of the loops that repeat asynchronous work after a failure. */
   readonly retryLoops: readonly number[];
+  /** Uses of `any` and `UntypedObject`. `isAlias` marks one that is the whole of a type alias. */
+  readonly untyped: readonly { readonly line: number; readonly isAlias: boolean }[];
 }
 
 /** The fields of swc's syntax nodes that are read here. */
@@ -34,6 +36,10 @@ interface SyntaxNode {
   readonly arguments?: readonly { readonly expression: SyntaxNode }[];
   readonly object?: SyntaxNode;
   readonly property?: SyntaxNode;
+  readonly kind?: string;
+  readonly typeName?: SyntaxNode;
+  readonly typeAnnotation?: SyntaxNode;
+  readonly expression?: SyntaxNode;
   readonly body?: SyntaxNode;
   readonly block?: SyntaxNode;
   readonly handler?: SyntaxNode;
@@ -68,7 +74,11 @@ export function parseSource(path: string, text: string): Source {
   const functions: Source['functions'][number][] = [];
   const references: Source['references'][number][] = [];
   const retryLoops: number[] = [];
+  const untyped: Source['untyped'][number][] = [];
+  let aliased: SyntaxNode | undefined;
   walk(module, (node) => {
+    if (node.type === 'TsTypeAliasDeclaration') aliased = node.typeAnnotation;
+    if (isUntyped(node)) untyped.push({ line: lineAt(node.span.start), isAlias: node === aliased });
     if (isRetryLoop(node)) retryLoops.push(lineAt(node.span.start));
     const specifier = specifierOf(node);
     if (specifier !== undefined) {
@@ -82,7 +92,7 @@ export function parseSource(path: string, text: string): Source {
     const name = referenceOf(node);
     if (name !== undefined) references.push({ name, line: lineAt(node.span.start) });
   });
-  return { path, text, imports, functions, references, retryLoops };
+  return { path, text, imports, functions, references, retryLoops, untyped };
 }
 
 /**
@@ -131,6 +141,11 @@ function lineFinder(code: string, base: number): (position: number) => number {
     }
     return low + 1;
   };
+}
+
+function isUntyped({ type, kind, typeName, expression }: SyntaxNode): boolean {
+  if (type === 'TsKeywordType') return kind === 'any';
+  return (type === 'TsExpressionWithTypeArguments' ? expression : typeName)?.value === 'UntypedObject';
 }
 
 function specifierOf({ type, source, argument, callee, arguments: args }: SyntaxNode): string | undefined {
