@@ -67,6 +67,21 @@ describe('dead files', () => {
   });
 });
 
+test('reports what specs import through a fixture, unless the allowed folder imports it too', () => {
+  const sources = tree({
+    'core/a.ts': "import '../base/b.ts';",
+    'base/b.ts': '',
+    'app/c.ts': '',
+    'specs/core/a.spec.ts': "import '../../core/a.ts'; import '../../base/b.ts'; import '../fixture.ts';",
+    'specs/fixture.ts': "import type { C } from '../app/c.ts';\nimport 'xstate';",
+    'specs/app/c.spec.ts': "import '../../app/c.ts';",
+  });
+  expect(checks.extraDependencies(sources, 'specs/core', ['core'])).toEqual([
+    'specs/fixture.ts:1: imports app/c.ts',
+    'specs/fixture.ts:2: imports xstate',
+  ]);
+});
+
 test('reports an import cycle through a type, but not a shared dependency', () => {
   const files = { 'a.ts': "import './b.ts'; import './c.ts';", 'b.ts': "import './c.ts';", 'c.ts': '' };
   expect(checks.importCycles(tree(files))).toEqual([]);

@@ -237,6 +237,12 @@ test('the runtime knows neither xstate nor Kubernetes', () => {
   expect(checks.forbiddenCode(runtime, words)).toEqual([]);
 });
 
+test("the runtime's specs import only the runtime, its dependencies and the memory network", () => {
+  expect(specs.filter(({ path }) => path.startsWith('specs/unit/runtime/'))).not.toHaveLength(0);
+  const allowed = ['actors/runtime', 'messaging/memory'];
+  expect(checks.extraDependencies(sources, 'specs/unit/runtime', allowed)).toEqual([]);
+});
+
 test.each(KERNEL)('%s names no built-in kind', (folder) => {
   const kinds = KINDS.filter(({ kind }) => folder === 'actors/runtime' || !RESOURCE_KINDS.includes(kind));
   const names = kinds.flatMap(({ kind, plural, singular }) => [

@@ -46,11 +46,40 @@ export function layerViolations(sources: readonly Source[], layers: readonly str
   ];
 }
 
+/** These files, and the files and packages that they import directly or indirectly, type imports included. */
+function reachedFrom(sources: readonly Source[], paths: readonly string[]): Set<string> {
+  const byPath = new Map(sources.map((source) => [source.path, source]));
+  const reached = new Set(paths);
+  for (const path of reached) for (const { target } of byPath.get(path)?.imports ?? []) reached.add(target);
+  return reached;
+}
+
+/** The imports by which the files in `folder` reach, even indirectly, something that the `allowed` folders do not. */
+export function extraDependencies(
+  sources: readonly Source[],
+  folder: string,
+  allowed: readonly string[],
+): string[] {
+  const reachedBy = (folders: readonly string[]) =>
+    reachedFrom(
+      sources,
+      sources.map(({ path }) => path).filter((path) => folders.some((one) => path.startsWith(`${one}/`))),
+    );
+  const [reached, known] = [reachedBy([folder]), reachedBy(allowed)];
+  const isSpec = (path: string) => path.startsWith('specs/');
+  return sources
+    .filter(({ path }) => reached.has(path) && isSpec(path))
+    .flatMap(({ path, imports }) =>
+      imports
+        .filter(({ target }) => !isSpec(target) && !known.has(target))
+        .map(({ target, line }) => `${path}:${line}: imports ${target}`),
+    );
+}
+
 /** Files that no chain of imports from an entry point reaches, and entry points that do not exist. */
 export function deadFiles(sources: readonly Source[], entryPoints: readonly string[]): string[] {
   const byPath = new Map(sources.map((source) => [source.path, source]));
-  const reached = new Set(entryPoints);
-  for (const path of reached) for (const { target } of byPath.get(path)?.imports ?? []) reached.add(target);
+  const reached = reachedFrom(sources, entryPoints);
   return [
     ...entryPoints.filter((path) => !byPath.has(path)).map((path) => `${path}: no such entry point`),
     ...sources

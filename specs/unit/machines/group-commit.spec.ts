@@ -73,34 +73,6 @@ test('a duplicate gets its own reply or refusal, also from the next owner', asyn
   expect(counts.writes).toBe(1);
 });
 
-test.each(['loseRequest', 'loseReply'] as const)(
-  'each event of a group is applied once: %s',
-  async (fate) => {
-    const { run, actor, callers } = await start(Ledger, (write) => (write === 1 ? fate : undefined));
-    const replies = await run(Promise.all(callers(100).map((one, index) => one.ask(add(index)))));
-    const { items } = (await run(actor.get())).status.context;
-    expect(replies.map(({ position }: any) => items.a[position - 1])).toEqual(range(100));
-    expect(items.a).toHaveLength(100);
-  },
-);
-
-test('a group that loses the compare-and-set is decided again', async () => {
-  const { world, run, actor, counts, callers } = await start(Ledger, (write) => {
-    if (write === 1) void overwrite();
-    return write === 2 ? 'ok' : undefined;
-  });
-  const overwrite = async () => {
-    const bucket = await world.network.store('other').bucket('troupe_spec');
-    const entry = (await bucket.get(LEDGER_KEY))!;
-    await bucket.update(LEDGER_KEY, entry.value, entry.revision);
-  };
-  const replies = await run(Promise.all(callers(100).map((one, index) => one.ask(add(index)))));
-  expect(replies).toEqual(range(100).map((index) => ({ position: index + 1 })));
-  expect((await run(actor.get())).status.context.items.a).toEqual(range(100));
-  // The lost group, the other writer, the first event alone, and the rest.
-  expect(counts.writes).toBe(4);
-});
-
 const actions: string[] = [];
 const Gate = defineKind({
   kind: 'Gate',

@@ -1,4 +1,4 @@
-// Each request has exactly one outcome, even if its attempts are lost, delayed or duplicated, or hosts crash.
+// Each request of a client has exactly one outcome, even if its attempts are lost, delayed or duplicated, or hosts crash.
 import * as t from 'io-ts';
 import { assign, createMachine } from 'xstate';
 import { MAX_KEYS, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
@@ -201,26 +201,6 @@ describe('a lost reply', () => {
   });
 });
 
-test('acknowledges a write that is stored after its timeout without deciding it again', async () => {
-  const { world, client, run } = await started();
-  await run(client.create(map('m', { v: 'a' })));
-  let writes = 0;
-  world.network.faults = {
-    onWrite: (_client, _bucket, key) =>
-      key.startsWith('configmaps')
-        ? { delayMs: writes++ === 0 ? world.network.writeTimeoutMs + 100 : 500 }
-        : 'ok',
-  };
-  const patch = [
-    { op: 'test', path: '/data/v', value: 'a' },
-    { op: 'replace', path: '/data/v', value: 'b' },
-  ];
-  expect(await run(client.patch('configmaps', 'm', patch, { patchType: 'json' }))).toMatchObject({
-    data: { v: 'b' },
-  });
-  expect((await run(client.history('configmaps', 'm'))).changes).toHaveLength(2);
-});
-
 test('a patch that seems to change nothing is not acknowledged from an outdated record', async () => {
   const { world, client, run } = await started();
   await run(client.create(map('m', { v: '1' })));
@@ -253,22 +233,6 @@ test('200 concurrent JSON and strategic patches each take one request', async ()
   await run(times(200, patch));
   expect(requests).toBe(200);
   expect(Object.keys(((await run(client.get('configmaps', 'm'))) as any).data)).toHaveLength(201);
-});
-
-test('a record keeps one outcome entry per client, and drops it when the client is idle', async () => {
-  const { world, client, other, run } = await started();
-  await run(client.create(map('m')));
-  await run(times(200, (n) => client.patch('configmaps', 'm', { data: { by: `${n}` } })));
-  const table = async (writer: typeof client) => {
-    for (const by of ['a', 'b']) await run(writer.patch('configmaps', 'm', { data: { by } }));
-    const bucket = await world.network.store('reader').bucket('troupe_spec');
-    const { sessions } = (decode((await run(bucket.get('configmaps.default.m')))!.value) as any).actor
-      .outcomes;
-    return Object.values(sessions).map(({ done }: any) => done.length);
-  };
-  expect(await table(client)).toEqual([1]);
-  await world.clock.advance(OUTCOME_WINDOW_MS + 1);
-  expect(await table(other)).toEqual([1]);
 });
 
 describe('a caller-supplied request ID', () => {
@@ -315,19 +279,6 @@ describe('a caller-supplied request ID', () => {
     await run(client.create(map('m', { n: 'new' })));
     await patch(0);
     expect(await run(client.get('configmaps', 'm'))).toMatchObject({ data: { n: 'new' } });
-  });
-
-  test('is recognised in a record of the previous release', async () => {
-    const { world, client, run } = await started();
-    await run(client.create(map('m', { v: '1' })));
-    const bucket = await world.network.store('old').bucket('troupe_spec');
-    const { key, value, revision } = (await run(bucket.get('configmaps.default.m')))!;
-    const { object, actor } = decode(value) as any;
-    const old = { object, actor: { ...actor, outcomes: undefined, applied: 'k', requests: ['j', 'k'] } };
-    await run(bucket.update(key, encode(old), revision));
-    await world.clock.advance(100);
-    const patch = client.patch('configmaps', 'm', { data: { v: '2' } }, { requestId: 'k' });
-    expect(await run(patch)).toMatchObject({ data: { v: '1' } });
   });
 });
 

@@ -1,7 +1,6 @@
 // Objects up to their size limit can be changed and deleted, and queues are bounded by bytes.
 
 import { LAST_APPLIED } from '../../../actors/resources/verbs/merge.ts';
-import { Mailbox } from '../../../actors/runtime/activation/activation.ts';
 import { BoundedQueue } from '../../../messaging/bounded-queue.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
@@ -57,21 +56,6 @@ test('a host rejects requests over its byte limit, and frees the bytes after eac
     until(client.create(configMap(name, { a: 'x'.repeat(size) })));
   for (const name of 'abc') await create(name, 40_000);
   await expect(create('d', 60_000)).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
-});
-
-test('a mailbox is bounded by bytes', () => {
-  const mailbox = new Mailbox(256);
-  const push = () =>
-    mailbox.push({
-      origin: { type: 'host' } as const,
-      event: { type: 'x' },
-      id: '',
-      sizeBytes: 8 * MIB,
-      answer: () => {},
-    });
-  expect([push(), push(), push()]).toEqual([true, true, false]);
-  mailbox.shift();
-  expect(push()).toBe(true);
 });
 
 test('an overflowed queue yields its earlier items and accepts no more', () => {

@@ -1,6 +1,6 @@
 // The router's retries and timeouts. They use elapsed time, so changes to the wall clock do not affect them.
-import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
-import { Router } from '../../../actors/runtime/index.ts';
+import { RUNTIME_LIMITS } from '../../../actors/runtime/limits.ts';
+import { Router } from '../../../actors/runtime/sharding/router.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -18,11 +18,11 @@ test.each([-3_600_000, 3_600_000])(
     };
     const bus = memoryNetwork({ clock, random: seededRandom(1) }).bus('asker');
     const subjects = subjectsOf('spec');
-    const router = new Router({ bus, clock, subjects, limits: KERNEL_LIMITS, newId: () => 'm' });
+    const router = new Router({ bus, clock, subjects, limits: RUNTIME_LIMITS, newId: () => 'm' });
     let endedAt = 0;
     const requested = router
       .ask(
-        { plural: 'pods', namespace: 'default', name: 'web' },
+        { plural: 'counters', namespace: 'default', name: 'c' },
         { type: 'x' },
         { from: 'spec', withinMs: 8_000 },
       )
@@ -47,7 +47,7 @@ test('stops retrying once the sender has moved to another host', async () => {
     bus: network.bus('asker'),
     clock,
     subjects,
-    limits: KERNEL_LIMITS,
+    limits: RUNTIME_LIMITS,
     newId: () => 'm',
   });
   let requested = 0;
@@ -55,7 +55,7 @@ test('stops retrying once the sender has moved to another host', async () => {
     requested += 1;
   });
   let isOwner = true;
-  const sender = { from: 'pods.default.web', fence: 7, shouldContinue: () => isOwner };
+  const sender = { from: 'counters.default.c', fence: 7, shouldContinue: () => isOwner };
   const failure = router.askNode('n1', 'stop', {}, sender).catch((error: Error) => error);
   await clock.advance(1_000);
   expect(requested).toBe(1);
@@ -63,7 +63,7 @@ test('stops retrying once the sender has moved to another host', async () => {
   await clock.advance(10_000);
   expect(await failure).toMatchObject({
     code: 'UNAVAILABLE',
-    message: '"pods.default.web" has moved to another host',
+    message: '"counters.default.c" has moved to another host',
   });
   expect(requested).toBe(1);
 });
@@ -73,7 +73,7 @@ test('sends the remaining time in the timeout header, since the clocks of machin
   const network = memoryNetwork({ clock, random: seededRandom(1) });
   const subjects = subjectsOf('spec');
   const bus = network.bus('asker');
-  const router = new Router({ bus, clock, subjects, limits: KERNEL_LIMITS, newId: () => 'm' });
+  const router = new Router({ bus, clock, subjects, limits: RUNTIME_LIMITS, newId: () => 'm' });
   const timeouts: (string | undefined)[] = [];
   network.bus('n1').subscribe(subjects.node('n1', 'stop'), (message) => {
     timeouts.push(message.headers['Troupe-Timeout']);

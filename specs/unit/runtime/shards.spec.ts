@@ -1,6 +1,6 @@
 // Shard ownership with several hosts: when a host joins, leaves, crashes or is partitioned.
-import { preferredHost } from '../../../actors/runtime/index.ts';
-import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { preferredHost } from '../../../actors/runtime/sharding/shards.ts';
+import { idOf, RuntimeWorld } from '../../support/runtime-world.ts';
 
 const SHARDS = 64;
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -17,112 +17,107 @@ test('rendezvous hashing spreads the shards, and moves only those of a removed h
 });
 
 test('a second host acquires its share of shards, and releases them when it stops', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
-  expect(first.kernel.shardCount).toBe(SHARDS);
+  expect(first.shardCount).toBe(SHARDS);
   const second = await world.host('h2');
   await world.clock.advance(3_000);
-  expect(second.kernel.shardCount).toBeGreaterThan(8);
-  expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
+  expect(second.shardCount).toBeGreaterThan(8);
+  expect(first.shardCount + second.shardCount).toBe(SHARDS);
   await world.clock.until(second.stop());
   await world.clock.advance(3_000);
-  expect(first.kernel.shardCount).toBe(SHARDS);
+  expect(first.shardCount).toBe(SHARDS);
 });
 
 test('a crashed host loses its shards, and its actors continue on another host', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(3_000);
-  await world.agent('n1');
   second.crash();
   world.network.crash('h2');
-  const client = world.client();
-  const all = Promise.all(Array.from({ length: 20 }, (_, index) => client.create(podNamed(`w${index}`))));
+  const router = world.router();
+  const names = Array.from({ length: 20 }, (_, index) => `w${index}`);
+  const all = Promise.all(names.map((name) => router.ask(idOf(name), { type: 'work' }, { from: 'api' })));
   await world.clock.advance(12_000);
   await world.clock.until(all);
   await world.clock.advance(1_000);
-  expect(first.kernel.shardCount).toBe(SHARDS);
-  const { items } = await world.clock.until(client.list('pods'));
-  expect(items.map(({ status }) => (status as { phase: string }).phase)).toEqual(Array(20).fill('Running'));
+  expect(first.shardCount).toBe(SHARDS);
+  for (const name of names) expect((await world.stored(name))!.actor.value).toBe('resting');
 });
 
 test('the shards of a host whose connection closed move before its lease expires', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(6_000);
-  expect(second.kernel.shardCount).toBeGreaterThan(8);
+  expect(second.shardCount).toBeGreaterThan(8);
   second.crash();
   world.network.crash('h2');
   await world.clock.advance(3_600);
-  expect(first.kernel.shardCount).toBe(SHARDS);
+  expect(first.shardCount).toBe(SHARDS);
 });
 
 test('a connected host whose heartbeats are lost keeps its shards until its lease expires', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(6_000);
-  const share = second.kernel.shardCount;
+  const share = second.shardCount;
   world.network.faults = { onMessage: (from) => (from === 'h2' ? 'drop' : 'deliver') };
   await world.clock.advance(3_600);
-  expect(first.kernel.shardCount).toBe(SHARDS - share);
+  expect(first.shardCount).toBe(SHARDS - share);
   await world.clock.advance(3_000);
-  expect(first.kernel.shardCount).toBe(SHARDS);
+  expect(first.shardCount).toBe(SHARDS);
 });
 
 test('a host that was disconnected drops all shards when it reconnects, and then reacquires them', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(6_000);
   world.network.faults = { connected: (client) => client !== 'h2' };
   world.network.refresh();
   await world.clock.advance(800);
-  expect(second.kernel.shardCount).toBeGreaterThan(8);
+  expect(second.shardCount).toBeGreaterThan(8);
   world.network.faults = {};
   world.network.refresh();
-  expect(second.kernel.shardCount).toBe(0);
+  expect(second.shardCount).toBe(0);
   await world.clock.advance(3_000);
-  expect(second.kernel.shardCount).toBeGreaterThan(8);
+  expect(second.shardCount).toBeGreaterThan(8);
 });
 
 test('a host that cannot reach the store drops all shards before others take over', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(3_000);
   world.network.faults = { connected: (client) => client !== 'h2' };
   world.network.refresh();
   await world.clock.advance(4_500);
-  expect(second.kernel.shardCount).toBe(0);
+  expect(second.shardCount).toBe(0);
   await world.clock.advance(3_000);
-  expect(first.kernel.shardCount).toBe(SHARDS);
+  expect(first.shardCount).toBe(SHARDS);
   world.network.faults = {};
   world.network.refresh();
   await world.clock.advance(10_000);
-  expect(second.kernel.shardCount).toBeGreaterThan(8);
-  expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
+  expect(second.shardCount).toBeGreaterThan(8);
+  expect(first.shardCount + second.shardCount).toBe(SHARDS);
 });
 
 test('reacquires the leases after a NATS restart loses them', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
-  await world.agent('n1');
   world.network.restart();
   await world.clock.advance(10_000);
-  expect(first.kernel.shardCount).toBe(SHARDS);
-  const client = world.client();
-  await world.clock.until(client.create(podNamed('web')));
+  expect(first.shardCount).toBe(SHARDS);
+  await world.send('work');
   await world.clock.advance(100);
-  expect((await world.clock.until(client.get('pods', 'default/web'))).status).toMatchObject({
-    phase: 'Running',
-  });
+  expect((await world.stored())!.actor.value).toBe('resting');
 });
 
 test('rebalances shards after their leases were deleted manually', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const bucket = await world.network.store('stranger').bucket('troupe_spec_leases');
   for (let shard = 0; shard < SHARDS; shard += 1) {
@@ -131,12 +126,12 @@ test('rebalances shards after their leases were deleted manually', async () => {
   }
   const second = await world.host('h2');
   await world.clock.advance(10_000);
-  expect(second.kernel.shardCount).toBeGreaterThan(8);
-  expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
+  expect(second.shardCount).toBeGreaterThan(8);
+  expect(first.shardCount + second.shardCount).toBe(SHARDS);
 });
 
 test('takes over a shard whose lease names a host that never saw that lease', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(6_000);
@@ -150,13 +145,13 @@ test('takes over a shard whose lease names a host that never saw that lease', as
   const { key, revision } = of('h2');
   await world.clock.until(bucket.update(key, of('h1').value, revision));
   await world.clock.advance(1_000);
-  expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS - 1);
+  expect(first.shardCount + second.shardCount).toBe(SHARDS - 1);
   await world.clock.advance(8_000);
-  expect(first.kernel.shardCount + second.kernel.shardCount).toBe(SHARDS);
+  expect(first.shardCount + second.shardCount).toBe(SHARDS);
 });
 
 test('a host that stops while acquiring shards releases them with their finished flag unchanged', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   await world.host('h1');
   const leaseHistory = new Map<string, string[]>();
   world.network.buckets.get('troupe_spec_leases')!.observe('>', {
@@ -169,7 +164,7 @@ test('a host that stops while acquiring shards releases them with their finished
   };
   const second = await world.host('h2');
   await world.clock.advance(250);
-  expect(second.kernel.shardCount).toBe(0);
+  expect(second.shardCount).toBe(0);
   await world.clock.until(second.stop());
   await world.clock.advance(1_000);
   const after = [...leaseHistory.values()].flatMap((all) => {
@@ -181,7 +176,7 @@ test('a host that stops while acquiring shards releases them with their finished
 });
 
 test('reacquires leases after the store reverts to older ones', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   const first = await world.host('h1');
   const store = world.network.store('stranger');
   const bucket = await store.bucket('troupe_spec_leases');
@@ -190,7 +185,7 @@ test('reacquires leases after the store reverts to older ones', async () => {
   );
   const second = await world.host('h2');
   await world.clock.advance(6_000);
-  const share = second.kernel.shardCount;
+  const share = second.shardCount;
   expect(share).toBeGreaterThan(8);
   // The new leader missed the writes made when h2 joined, and the watches stay on the servers that have them.
   world.network.buckets.delete(bucket.name);
@@ -199,15 +194,15 @@ test('reacquires leases after the store reverts to older ones', async () => {
   world.network.faults = { connected: (client) => client === 'stranger' };
   world.network.refresh();
   await world.clock.advance(4_000);
-  expect(first.kernel.shardCount + second.kernel.shardCount).toBe(0);
+  expect(first.shardCount + second.shardCount).toBe(0);
   world.network.faults = {};
   world.network.refresh();
   await world.clock.advance(10_000);
-  expect([first.kernel.shardCount, second.kernel.shardCount]).toEqual([SHARDS - share, share]);
+  expect([first.shardCount, second.shardCount]).toEqual([SHARDS - share, share]);
 });
 
 test('two partitioned hosts take shards from each other at most once per heartbeat', async () => {
-  const world = new KernelWorld();
+  const world = new RuntimeWorld();
   await world.host('h1');
   await world.host('h2');
   await world.clock.advance(6_000);

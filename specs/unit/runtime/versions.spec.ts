@@ -1,47 +1,21 @@
 // A rolling upgrade, with hosts of two record versions side by side. The newer host writes the old version until all
 // hosts can read the new one. The older host never touches a record of the new version.
-import { assign, setup } from 'xstate';
-import type { ActorDefinition } from '../../../actors/resources/index.ts';
-import { type ActorRecord, upgradeRecord, versionOf } from '../../../actors/runtime/index.ts';
-import { downgradeRecord } from '../../../actors/runtime/store/record.ts';
-import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
-import { shardOf } from '../../../messaging/identity.ts';
-import { subjectsOf } from '../../../messaging/subjects.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
-import { counterKind } from '../../support/counter.ts';
-import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
-
-const id = { plural: 'counters', namespace: 'default', name: 'c' };
-const counter = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: 'c' } };
-
-/** Version 2 renames the counter field and records the last step, which version 1 cannot represent. */
-const machine = setup({
-  types: {
-    context: {} as { object: KubeObject; total: number; fired: number; last?: string },
-    events: {} as { type: 'add' | 'object.deleted' },
-    tags: {} as 'settled',
-  },
-}).createMachine({
-  id: 'counter',
-  context: { object: {} as KubeObject, total: 0, fired: 0 },
-  initial: 'idle',
-  on: {
-    add: { actions: assign({ total: ({ context }) => context.total + 1, last: 'add' }) },
-    'object.deleted': '.gone',
-  },
-  states: { idle: { tags: 'settled' }, gone: { type: 'final' } },
-});
+import {
+  type ActorRecord,
+  downgradeRecord,
+  type RecordCodec,
+  upgradeRecord,
+  versionOf,
+} from '../../../actors/runtime/store/record.ts';
+import { encode } from '../../../messaging/envelope.ts';
+import { change, type HostOptions, idOf, RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
 function withContext(record: ActorRecord, value: string, context: Record<string, unknown>): ActorRecord {
   return { object: record.object, actor: { ...record.actor, value, context } };
 }
 
-const older = counterKind();
-const newer: ActorDefinition = {
-  ...older,
-  machine,
-  effects: {},
-  status: ({ value, context }) => ({ state: value, count: (context as any).total }),
+/** Version 2 renames the counter field and records the last step, which version 1 cannot represent. */
+const codec: RecordCodec = {
   upgrades: [
     {
       up: (record) => {
@@ -56,85 +30,85 @@ const newer: ActorDefinition = {
   ],
 };
 
-async function started() {
-  const world = new KernelWorld();
-  const bus = world.network.bus('asker');
-  let number = 0;
-  const ask = async (type: string, body?: unknown) => {
-    number += 1;
-    const subject = subjectsOf('spec').mail(shardOf(id, 64), id);
-    const headers = { [HEADER.id]: `m${number}` };
-    const request = bus.request(subject, encode({ type, body }), { timeoutMs: 20_000, headers });
-    return decode((await world.clock.until(request)).data) as any;
-  };
-  const stored = async () => {
-    const bucket = await world.network.store('reader').bucket('troupe_spec');
-    return decode((await world.clock.until(bucket.get('counters.default.c')))!.value) as ActorRecord;
-  };
-  return { world, ask, stored };
+const older: HostOptions = {};
+const newer: HostOptions = {
+  behavior: (counter) => ({
+    ...counter,
+    codec,
+    attach: (actor) => ({
+      decide(message) {
+        const total = Number(actor.current?.record.actor.context.total ?? 0) + 1;
+        return change(actor, message, { value: 'idle', context: { total, last: 'add' } }, reply(total));
+      },
+    }),
+  }),
+};
+
+function started() {
+  const world = new RuntimeWorld();
+  return { world, send: world.send, stored: async () => (await world.stored())! };
 }
 
 test('upgrades an old record, and writes the new version once all hosts can read it', async () => {
-  const { world, ask, stored } = await started();
-  const first = await world.host('h1', { definitions: [older] });
-  await ask('object.create', counter);
-  await ask('add');
+  const { world, send, stored } = started();
+  const first = await world.host('h1', older);
+  await send('add');
   expect((await stored()).actor).toMatchObject({ value: 'resting', context: { count: 1 } });
-  const second = await world.host('h2', { definitions: [newer] });
+  const second = await world.host('h2', newer);
   await world.clock.advance(8_000);
   await world.clock.until(first.stop());
   await world.clock.advance(1_000);
-  expect(second.kernel.shardCount).toBe(64);
-  await ask('add');
-  const record = await stored();
-  expect(record.actor).toMatchObject({ version: 2, value: 'idle', context: { total: 2, last: 'add' } });
-  expect(record.object.status).toEqual({ state: 'idle', count: 2 });
+  expect(second.shardCount).toBe(64);
+  await send('add');
+  expect((await stored()).actor).toMatchObject({
+    version: 2,
+    value: 'idle',
+    context: { total: 2, last: 'add' },
+  });
 });
 
 test('writes the old version without losing data while an older host is running', async () => {
-  const { world, ask, stored } = await started();
-  const newest = await world.host('h2', { definitions: [newer] });
-  const old = await world.host('h1', { definitions: [older] });
+  const { world, send, stored } = started();
+  const newest = await world.host('h2', newer);
+  const old = await world.host('h1', older);
   await world.clock.advance(8_000);
-  await ask('object.create', counter);
-  for (let index = 0; index < 3; index += 1) await ask('add');
+  for (let index = 0; index < 3; index += 1) await send('add');
   expect(versionOf(await stored())).toBe(1);
   // Whichever host owned the actor, the other continues from its state after the handover.
-  const holder = newest.kernel.owns(id) ? newest : old;
+  const holder = newest.owns(idOf('c')) ? newest : old;
   const other = holder === newest ? old : newest;
   await world.clock.until(holder.stop());
   await world.clock.advance(2_000);
-  expect(other.kernel.owns(id)).toBe(true);
-  await ask('add');
+  expect(other.owns(idOf('c'))).toBe(true);
+  await send('add');
   const { actor } = await stored();
   expect(actor.context.count ?? actor.context.total).toBe(4);
 });
 
 test('an older host acquires no shards once a newer host has stored a newer version', async () => {
-  const { world, ask, stored } = await started();
-  const newest = await world.host('h2', { definitions: [newer] });
+  const { world, send, stored } = started();
+  const newest = await world.host('h2', newer);
   await world.clock.advance(8_000);
-  await ask('object.create', counter);
-  await ask('add');
+  await send('add');
   expect(versionOf(await stored())).toBe(2);
-  const old = await world.host('h1', { definitions: [older] });
+  const old = await world.host('h1', older);
   await world.clock.advance(10_000);
-  expect(old.kernel.shardCount).toBe(0);
-  expect(newest.kernel.shardCount).toBe(64);
-  expect(await ask('add')).toMatchObject({ accepted: true });
+  expect(old.shardCount).toBe(0);
+  expect(newest.shardCount).toBe(64);
+  expect(await send('add')).toEqual(reply(2));
   expect((await stored()).actor).toMatchObject({ version: 2, context: { total: 2 } });
 });
 
 test('an older host that is alone rejects requests for a newer record and leaves it unchanged', async () => {
-  const { world, ask, stored } = await started();
-  const newest = await world.host('h2', { definitions: [newer] });
+  const { world, send, stored } = started();
+  const newest = await world.host('h2', newer);
   await world.clock.advance(8_000);
-  await ask('object.create', counter);
+  await send('add');
   const before = await stored();
   await world.clock.until(newest.stop());
-  await world.host('h1', { definitions: [older] });
+  await world.host('h1', older);
   await world.clock.advance(2_000);
-  expect(await ask('add')).toMatchObject({
+  expect(await send('add')).toMatchObject({
     kind: 'Status',
     reason: 'ServiceUnavailable',
     message:
@@ -143,22 +117,24 @@ test('an older host that is alone rejects requests for a newer record and leaves
   expect(await stored()).toEqual(before);
 });
 
-test('a client gets the version error instead of a timeout when no host can read a record', async () => {
-  const world = new KernelWorld();
-  await world.host('h1');
-  await world.host('h2');
-  const client = world.client();
+test('a sender gets the version error instead of a timeout when no host can read a record', async () => {
+  const { world, send } = started();
+  await world.host('h1', newer);
+  await world.host('h2', newer);
+  await world.clock.advance(3_000);
+  const bucket = await world.bucket('newest');
   const names = ['a', 'b', 'c', 'd'];
-  for (const name of names) await world.clock.until(client.create(podNamed(name)));
-  const bucket = await world.clock.until(world.network.store('newer').bucket('troupe_spec'));
+  for (const name of names) await send('add', {}, name);
   for (const name of names) {
-    const { key, value, revision } = (await world.clock.until(bucket.get(`pods.default.${name}`)))!;
-    const { object, actor } = decode(value) as ActorRecord;
+    const { object, actor } = (await world.stored(name))!;
     await world.clock.until(
-      bucket.update(key, encode({ object, actor: { ...actor, version: 9 } }), revision),
+      bucket.put(`counters.default.${name}`, encode({ object, actor: { ...actor, version: 9 } })),
     );
   }
-  const refused = names.map((name) => client.patch('pods', name, { metadata: {} }).catch((error) => error));
+  const router = world.router();
+  const refused = names.map((name) =>
+    router.ask(idOf(name), { type: 'add' }, { from: 'api' }).catch((error) => error),
+  );
   for (const error of await world.clock.until(Promise.all(refused))) {
     expect(error).toMatchObject({ code: 'UNAVAILABLE' });
     expect(error.message).toMatch(/is stored in version 9 of its kind and this host reads up to 2/);
@@ -168,12 +144,12 @@ test('a client gets the version error instead of a timeout when no host can read
 test('a record survives an upgrade and a downgrade unchanged', () => {
   const actor = { value: 'resting', context: { count: 3, fired: 0 }, deadlines: {}, settled: true };
   const record = {
-    object: counter,
+    object: { metadata: { name: 'c' } },
     actor: { ...actor, createdBy: '', applied: 'm' },
   } as unknown as ActorRecord;
-  const up = upgradeRecord(record, newer, 'k');
+  const up = upgradeRecord(record, codec, 'k');
   expect(up.actor).toMatchObject({ value: 'idle', context: { total: 3, fired: 0 } });
-  expect(downgradeRecord(up, newer, 1)).toEqual(record);
-  expect(downgradeRecord(up, newer, 2).actor).toMatchObject({ version: 2, context: { total: 3 } });
-  expect(upgradeRecord(downgradeRecord(up, newer, 2), newer, 'k').actor.context).toEqual(up.actor.context);
+  expect(downgradeRecord(up, codec, 1)).toEqual(record);
+  expect(downgradeRecord(up, codec, 2).actor).toMatchObject({ version: 2, context: { total: 3 } });
+  expect(upgradeRecord(downgradeRecord(up, codec, 2), codec, 'k').actor.context).toEqual(up.actor.context);
 });

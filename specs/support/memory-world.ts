@@ -1,0 +1,47 @@
+// The ports of simulated processes: the memory network, a manual clock and a shared log.
+import {
+  ManualClock,
+  type MemoryNetwork,
+  memoryNetwork,
+  seededRandom,
+} from '../../messaging/memory/index.ts';
+import type { Trace, World } from '../../messaging/ports.ts';
+
+interface LogLine {
+  readonly level: string;
+  readonly message: string;
+  readonly fields?: Record<string, unknown>;
+}
+
+export class MemoryWorld {
+  readonly cluster = 'spec';
+  readonly clock = new ManualClock();
+  readonly random = seededRandom(1);
+  readonly network: MemoryNetwork;
+  /** The log lines of all processes. */
+  readonly lines: LogLine[] = [];
+  readonly trace: Trace = {
+    log: (level, message, fields) => void this.lines.push({ level, message, fields }),
+    with: () => this.trace,
+  };
+
+  constructor(maxPayloadBytes?: number) {
+    this.network = memoryNetwork({ clock: this.clock, random: this.random.fork('network'), maxPayloadBytes });
+  }
+
+  /** Returns the ports for the process `name`. */
+  of(name: string): World {
+    const { clock, random, network, trace } = this;
+    return { clock, random: random.fork(name), bus: network.bus(name), store: network.store(name), trace };
+  }
+
+  /** Collects the facts published from now on, as subject suffixes such as `pods.default.web.ready`. */
+  facts(): string[] {
+    const published: string[] = [];
+    const root = `troupe.${this.cluster}.fact.`;
+    this.network
+      .bus('listener')
+      .subscribe(`${root}>`, ({ subject }) => published.push(subject.slice(root.length)));
+    return published;
+  }
+}
