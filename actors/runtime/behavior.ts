@@ -19,7 +19,10 @@ export interface ActorEffect {
 export type CommitListener = (result: number | undefined | 'unsure') => void;
 
 export interface Decision {
-  /** The record to store; undefined when the message changed nothing. */
+  /**
+   * The record to store; undefined when the message changed nothing. The behavior sets `applied` to the message's ID,
+   * and maintains `fences` (`fencesAfter`) and `storedAt` (`localDeadlines`) if it needs them.
+   */
   readonly record: ActorRecord | undefined;
   /** True if the record must be deleted instead of stored. */
   readonly remove: boolean;
@@ -27,6 +30,7 @@ export interface Decision {
   readonly effects: readonly ActorEffect[];
   /** The object to reply with. Without one, the reply is `value`. */
   readonly object: AnyObject | undefined;
+  /** For a timer, `{ accepted: true }`. Otherwise a deadline that the record still has fires again with back-off. */
   readonly value: unknown;
   readonly headers?: Headers;
   readonly afterCommit?: readonly CommitListener[];
@@ -99,7 +103,7 @@ export interface Decider {
   prepare?(message: ActorMessage): ActorMessage;
   /**
    * Decides on `actor.current`, and has no side effects, since it runs again when a commit is lost. A `TroupeError`
-   * refuses the message, and any other exception is a fault.
+   * refuses the message, and any other exception is a fault. It also gets the messages of a quarantined actor.
    */
   decide(message: ActorMessage): Decision | Promise<Decision>;
   /** Starts an effect, and never throws. `isCommitted` is false for that of a decision that changed nothing. */
