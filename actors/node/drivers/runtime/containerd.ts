@@ -51,8 +51,8 @@ const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
  * The first program in the new mount namespace. $1 is containerd, $2 is its configuration, and the remaining arguments
  * are the mounts that must not propagate back to the computer.
  * - Each mount is made a slave separately: `--make-rslave /` would include the volume directory, and a slave cannot
- *   become a peer again. The step fails for a mount that was removed or hidden since it was listed. A hidden mount stays
- *   a peer, which is harmless because no path leads to it. Without the privilege, the next step fails too.
+ *   become a peer again. The step fails for a mount that was removed or hidden since it was listed. A hidden mount
+ *   stays a peer, which is harmless because no path leads to it. Without the privilege, the next step fails too.
  * - `rshared` enables bidirectional propagation inside the namespace.
  * - crun rejects a cgroup v1 computer that also has the v2 hierarchy mounted.
  * - Shims always put their sockets below /run/containerd, so it gets its own tmpfs. The directory can be removed
