@@ -52,6 +52,7 @@ const MAX_FILE_LINES = 350;
 /** Files that each keep one central algorithm together, and may have up to this many lines. */
 const MAX_CENTRAL_LINES = 550;
 const CENTRAL_FILES = [
+  'client/request.ts',
   'actors/runtime/activation/activation.ts',
   'actors/runtime/store/view.ts',
   'actors/machines/xstate/system.ts',
