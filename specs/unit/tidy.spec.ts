@@ -63,7 +63,7 @@ const MAX_SPEC_WIDTH = 150;
 const MAX_FUNCTION_LINES = 70;
 const MAX_LINE_WIDTH = 120;
 /** Most are in public types, and untyped-fields.spec.ts shows the programs that need them. */
-const MAX_UNTYPED = 30;
+const MAX_UNTYPED = 32;
 
 /**
  * Adapters are the real or simulated implementations of ports. They may use time, randomness, sockets, files and

@@ -7,7 +7,7 @@ import { hashOf, idOfKey } from '../../../messaging/identity.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
 import { type EffectScope, targetOf } from '../../machines/index.ts';
 import { objectRevisionOf, type ViewEntry } from '../../runtime/index.ts';
@@ -27,9 +27,11 @@ export interface UserScope<Own>
    * Creates or updates children by server-side apply, in the owner's namespace and with the owner as controller.
    * Errors: `FORBIDDEN` for a kind that is not in `owns`, `CONFLICT` for an existing object that it does not own.
    */
-  apply(...children: readonly KubeObject<unknown, unknown>[]): Promise<void>;
+  // Untyped: a program's own implementation, such as a mock, reads the children's fields without a cast.
+  apply(...children: readonly UntypedObject[]): Promise<void>;
   /** Deletes children. One that does not exist is skipped. Errors: as for `apply`. */
-  delete(...children: readonly KubeObject<unknown, unknown>[]): Promise<void>;
+  // Untyped: as for `apply`.
+  delete(...children: readonly UntypedObject[]): Promise<void>;
   /**
    * Sends an event to another actor through the outbox, and resolves to its object after the commit. It is applied
    * once, also if this effect runs again. Errors: `NOT_FOUND`; `CONFLICT` if it is refused or not handled.
