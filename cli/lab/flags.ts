@@ -105,14 +105,14 @@ export function parseLabTopology(
   };
 }
 
-/** Checks that the counts set by flags match the running lab. A machine's `parts` are its roles. Errors: `SETUP`. */
+/** Checks that the counts set by flags match the running lab. Errors: `SETUP`. */
 export function checkSameTopology(
   plan: LabPlan,
   requested: Pick<LabPlanOptions, CountFlag>,
   flags: LabFlags,
 ): void {
-  const parts = plan.machines.flatMap((machine) => machine.parts);
-  const count = (part: MachineRole) => parts.filter((one) => one === part).length;
+  const roles = plan.machines.flatMap((machine) => machine.roles);
+  const count = (role: MachineRole) => roles.filter((one) => one === role).length;
   const actual = {
     nodes: count('node'),
     hosts: count('host'),
@@ -171,7 +171,7 @@ export function checkRunsProcesses(machines: readonly MachinePlan[], names: read
   for (const machine of machines) {
     const absent = names.find((name) => !processNames(machine).includes(name));
     if (absent)
-      throw new UsageError(`${machine.name} runs no ${absent}: it runs ${machine.parts.join(', ')}`);
+      throw new UsageError(`${machine.name} runs no ${absent}: it runs ${machine.roles.join(', ')}`);
   }
 }
 

@@ -1,5 +1,4 @@
-// Formats a lab's status as a table with one row per machine. A machine's `parts` are its roles, `cuts` are its network
-// partitions, and `slow` is its added latency and packet loss. Pure.
+// Formats a lab's status as a table with one row per machine. Pure.
 
 import type { MachineState } from '../../lab/machines/lab.ts';
 import { ALL } from '../../lab/machines/partitions.ts';

@@ -53,7 +53,7 @@ export async function createLabCredentials(
 }
 
 /**
- * Writes a join token to the disk of each machine whose roles (`parts`) include host or node. The first host must have
+ * Writes a join token to the disk of each machine whose roles include host or node. The first host must have
  * initialized the cluster.
  */
 export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOptions): Promise<void> {
@@ -64,7 +64,7 @@ export async function writeJoinTokens(plan: LabPlan, { clock, signal }: WaitOpti
   try {
     for (const machine of plan.machines) {
       for (const role of ['host', 'node'] as const) {
-        if (!machine.parts.includes(role) || (role === 'host' && machine === first)) continue;
+        if (!machine.roles.includes(role) || (role === 'host' && machine === first)) continue;
         const times = { credentialMs: CREDENTIAL_MS, expiresAt: clock.now() + TOKEN_MS };
         // Every host gets the signing keys, so that the cluster survives the loss of any host.
         const spec = { role, uses: 1, ...times, ...(role === 'host' && { signs: true }) };

@@ -14,16 +14,24 @@ import { namespacePath } from './tools.ts';
 
 export interface Faults {
   /** Network partitions, each in one direction. */
-  readonly cuts: readonly Cut[];
+  readonly partitions: readonly Cut[];
   /** Network delay and loss, by machine name. */
-  readonly slow: ImpairmentsByMachine;
-  /** Clock offsets in milliseconds, by machine name. */
-  readonly clocks: Readonly<Record<string, number>>;
+  readonly impairments: ImpairmentsByMachine;
+  /** By machine name. */
+  readonly clockOffsetsMs: Readonly<Record<string, number>>;
   /** Machines whose nats-server has a full disk. */
-  readonly full: readonly string[];
+  readonly fullDisks: readonly string[];
 }
 
-const NONE: Faults = { cuts: [], slow: {}, clocks: {}, full: [] };
+const NONE: Faults = { partitions: [], impairments: {}, clockOffsetsMs: {}, fullDisks: [] };
+
+// COMPAT(0.3.0): the former names in the file.
+const NEW_NAMES: Readonly<Record<string, keyof Faults>> = {
+  cuts: 'partitions',
+  slow: 'impairments',
+  clocks: 'clockOffsetsMs',
+  full: 'fullDisks',
+};
 
 export function readFaults(plan: LabPlan): Faults {
   let text: string;
@@ -32,7 +40,8 @@ export function readFaults(plan: LabPlan): Faults {
   } catch {
     return NONE;
   }
-  return { ...NONE, ...(JSON.parse(text) as Partial<Faults>) };
+  const stored = Object.entries(JSON.parse(text) as object);
+  return { ...NONE, ...Object.fromEntries(stored.map(([name, value]) => [NEW_NAMES[name] ?? name, value])) };
 }
 
 /** The faults that remain after healing these machines. An empty list heals all machines. */
@@ -41,10 +50,10 @@ export function faultsAfterHealing(faults: Faults, machines: readonly string[]):
   const withoutHealed = <T>(byMachine: Readonly<Record<string, T>>) =>
     Object.fromEntries(Object.entries(byMachine).filter(([name]) => !machines.includes(name)));
   return {
-    cuts: cutsAfterHealing(faults.cuts, machines),
-    slow: withoutHealed(faults.slow),
-    clocks: withoutHealed(faults.clocks),
-    full: faults.full.filter((name) => !machines.includes(name)),
+    partitions: cutsAfterHealing(faults.partitions, machines),
+    impairments: withoutHealed(faults.impairments),
+    clockOffsetsMs: withoutHealed(faults.clockOffsetsMs),
+    fullDisks: faults.fullDisks.filter((name) => !machines.includes(name)),
   };
 }
 
@@ -60,8 +69,8 @@ export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Pr
   const connected = await connectedMachines(plan);
   for (const machine of plan.machines) {
     const { name } = machine;
-    if (!connected.includes(name) || !(name in before.slow || name in faults.slow)) continue;
-    await setLinkImpairment(plan, machine, faults.slow[name], clock);
+    if (!connected.includes(name) || !(name in before.impairments || name in faults.impairments)) continue;
+    await setLinkImpairment(plan, machine, faults.impairments[name], clock);
   }
 }
 
@@ -69,9 +78,10 @@ export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Pr
 async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): Promise<void> {
   for (const { name } of plan.machines) {
     const directory = labPaths(plan.directory).machine(name);
-    if (before.clocks[name] !== faults.clocks[name]) setClock(directory, faults.clocks[name] ?? 0);
-    const isFull = faults.full.includes(name);
-    if (isFull === before.full.includes(name)) continue;
+    if (before.clockOffsetsMs[name] !== faults.clockOffsetsMs[name])
+      setClock(directory, faults.clockOffsetsMs[name] ?? 0);
+    const isFull = faults.fullDisks.includes(name);
+    if (isFull === before.fullDisks.includes(name)) continue;
     if (isFull) await fillDisk(directory);
     else await freeDisk(directory);
   }
@@ -80,13 +90,13 @@ async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): P
 /** Applies the stored network faults to a machine that has just been connected. */
 export async function restoreFaults(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
   await applyCuts(plan);
-  const slow = readFaults(plan).slow[machine.name];
-  if (slow) await setLinkImpairment(plan, machine, slow, clock);
+  const impairment = readFaults(plan).impairments[machine.name];
+  if (impairment) await setLinkImpairment(plan, machine, impairment, clock);
 }
 
 async function applyCuts(plan: LabPlan): Promise<void> {
-  const { cuts } = readFaults(plan);
-  const table = cutTable(plan, cuts, await connectedMachines(plan));
+  const { partitions } = readFaults(plan);
+  const table = cutTable(plan, partitions, await connectedMachines(plan));
   const where = `--net=${namespacePath(namespaceOf(plan.name, SWITCH))}`;
   const { exitCode, stderr } = await runProgram('nsenter', [where, '--', 'nft', '-f', '-'], table);
   if (exitCode === 0) return;

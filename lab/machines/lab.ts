@@ -1,8 +1,5 @@
 // A lab: several machines on one Linux system, each with its own network namespace, processes, mounts and disk. All
 // state is in files and named kernel objects, not in a process, so any command that knows the directory can operate it.
-//
-// Stored names: `parts` are the roles of a machine. Among the faults, `cuts` are one-way network partitions, `slow` is
-// delay and packet loss, `clocks` are clock offsets, and `full` lists the machines with a full disk.
 import { existsSync, readFileSync } from 'node:fs';
 import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -33,10 +30,14 @@ export interface LabTools {
 /** Operations on existing machines need only a clock. */
 type ClockTools = Pick<LabTools, 'clock'>;
 
-export interface MachineState extends MachinePlan {
+/** A machine as `troupe lab status -o json` prints it. */
+export interface MachineState extends Omit<MachinePlan, 'roles'> {
+  /** Its roles. */
+  readonly parts: MachinePlan['roles'];
   readonly power: Power;
-  /** The cuts from or to this machine. */
+  /** The one-way network partitions from or to this machine. */
   readonly cuts: readonly Cut[];
+  /** Its network delay and packet loss. */
   readonly slow?: LinkImpairment;
   /** The processes that are paused while the machine itself is running. */
   readonly paused?: readonly ProcessName[];
@@ -44,6 +45,17 @@ export interface MachineState extends MachinePlan {
   readonly clockOffsetMs?: number;
   /** Whether the disk of its nats-server is full. */
   readonly isDiskFull?: boolean;
+}
+
+// COMPAT(0.3.0): a lab that an earlier release created has `hostWords` and `parts`.
+interface StoredPlan extends LabPlan {
+  readonly hostWords?: LabPlan['hostArgs'];
+  readonly machines: readonly (MachinePlan & { readonly parts?: MachinePlan['roles'] })[];
+}
+
+function withCurrentNames({ hostWords, machines, ...plan }: StoredPlan): LabPlan {
+  const renamed = machines.map(({ parts, ...machine }) => ({ ...machine, roles: parts ?? machine.roles }));
+  return { hostArgs: hostWords, ...plan, machines: renamed };
 }
 
 /**
@@ -54,8 +66,9 @@ export function readLab(directory: string): LabPlan | undefined {
   const { plan: path } = labPaths(directory);
   if (!existsSync(path)) return undefined;
   try {
-    const plan = JSON.parse(readFileSync(path, 'utf8')) as LabPlan;
-    if (typeof plan.name === 'string' && Array.isArray(plan.machines)) return { ...plan, directory };
+    const plan = JSON.parse(readFileSync(path, 'utf8')) as StoredPlan;
+    if (typeof plan.name === 'string' && Array.isArray(plan.machines))
+      return { ...withCurrentNames(plan), directory };
   } catch {
     // Reported below.
   }
@@ -71,19 +84,19 @@ export async function startLab(plan: LabPlan, images: readonly LabImage[], tools
   const step = progress.step('starting the switch');
   const paths = labPaths(plan.directory);
   try {
-    for (const { name, parts } of plan.machines) {
-      if (parts.includes('nats')) await createNatsDisk(paths.machine(name));
+    for (const { name, roles } of plan.machines) {
+      if (roles.includes('nats')) await createNatsDisk(paths.machine(name));
     }
     writeSwitchFiles(plan);
     await powerOn(paths.machine(SWITCH), SWITCH, namespaceOf(plan.name, SWITCH), clock);
     step.update('starting nats-server');
-    const servers = plan.machines.filter(({ parts }) => parts.includes('nats'));
+    const servers = plan.machines.filter(({ roles }) => roles.includes('nats'));
     await createLabCredentials(plan, servers, clock);
     writeNatsSettings(plan, servers);
-    for (const machine of servers) await configureAndStart(plan, { ...machine, parts: ['nats'] }, tools);
+    for (const machine of servers) await configureAndStart(plan, { ...machine, roles: ['nats'] }, tools);
     await waitForNatsServers(plan, servers, tools);
     const first = firstHost(plan);
-    await configureAndStart(plan, { ...first, parts: first.parts.filter((part) => part !== 'node') }, tools);
+    await configureAndStart(plan, { ...first, roles: first.roles.filter((role) => role !== 'node') }, tools);
     step.update('serving images');
     await waitForRegistry(plan, tools);
     await serveImages(plan, images, (line) => step.update(line));
@@ -137,7 +150,7 @@ export async function partitionMachines(
   { clock }: ClockTools,
 ): Promise<void> {
   const faults = readFaults(plan);
-  await setFaults(plan, { ...faults, cuts: mergeCuts(faults.cuts, cuts) }, clock);
+  await setFaults(plan, { ...faults, partitions: mergeCuts(faults.partitions, cuts) }, clock);
 }
 
 /** Adds delay and packet loss to the traffic that these machines send and receive. */
@@ -149,7 +162,7 @@ export async function slow(
 ): Promise<void> {
   const faults = readFaults(plan);
   const more = Object.fromEntries(machines.map((name) => [name, slowness]));
-  await setFaults(plan, { ...faults, slow: { ...faults.slow, ...more } }, clock);
+  await setFaults(plan, { ...faults, impairments: { ...faults.impairments, ...more } }, clock);
 }
 
 /** Sets the clocks of these machines ahead by `offsetMs`. */
@@ -161,7 +174,7 @@ export async function shiftClocks(
 ): Promise<void> {
   const faults = readFaults(plan);
   const more = Object.fromEntries(machines.map((name) => [name, offsetMs]));
-  await setFaults(plan, { ...faults, clocks: { ...faults.clocks, ...more } }, clock);
+  await setFaults(plan, { ...faults, clockOffsetsMs: { ...faults.clockOffsetsMs, ...more } }, clock);
 }
 
 /** Fills the disks of the nats-servers on these machines. */
@@ -171,8 +184,8 @@ export async function fillDisks(
   { clock }: ClockTools,
 ): Promise<void> {
   const faults = readFaults(plan);
-  const full = [...new Set([...faults.full, ...machines])];
-  await setFaults(plan, { ...faults, full }, clock);
+  const fullDisks = [...new Set([...faults.fullDisks, ...machines])];
+  await setFaults(plan, { ...faults, fullDisks }, clock);
 }
 
 /** Removes all faults from these machines, and starts or resumes them. An empty list heals all machines. */
@@ -188,20 +201,21 @@ export async function heal(plan: LabPlan, machines: readonly string[], tools: Cl
 }
 
 export function machineStates(plan: LabPlan): MachineState[] {
-  const { cuts, slow, clocks, full } = readFaults(plan);
-  return plan.machines.map((machine) => {
-    const { name } = machine;
+  const { partitions, impairments, clockOffsetsMs, fullDisks } = readFaults(plan);
+  return plan.machines.map(({ name, roles, ...machine }) => {
     const directory = labPaths(plan.directory).machine(name);
     const power = powerOf(directory);
     const paused = power === 'on' ? pausedProcesses(directory) : [];
     return {
+      name,
+      parts: roles,
       ...machine,
       power,
-      cuts: cuts.filter(({ from, to }) => from === name || to === name),
-      slow: slow[name],
+      cuts: partitions.filter(({ from, to }) => from === name || to === name),
+      slow: impairments[name],
       ...(paused.length > 0 && { paused }),
-      ...(clocks[name] && { clockOffsetMs: clocks[name] }),
-      ...(full.includes(name) && { isDiskFull: true }),
+      ...(clockOffsetsMs[name] && { clockOffsetMs: clockOffsetsMs[name] }),
+      ...(fullDisks.includes(name) && { isDiskFull: true }),
     };
   });
 }

@@ -1,7 +1,5 @@
 // Writes the files that a machine needs at boot: the plan of its node, and its units, which are the programs that it
 // runs. They are rewritten before each start. Files that the programs create are left unchanged.
-//
-// Stored names: `parts` are the roles of a machine, and `hostWords` are extra flags for the hosts.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { programPath } from '../../daemon/roles.ts';
@@ -24,9 +22,9 @@ export function writeSwitchFiles(plan: LabPlan): void {
 }
 
 export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
-  const { name, parts } = machine;
+  const { name, roles } = machine;
   const stateDirectory = createStateDirectory(labPaths(plan.directory).machine(name));
-  if (parts.includes('node')) {
+  if (roles.includes('node')) {
     writePlan(stateDirectory, {
       cluster: plan.cluster,
       node: name,
@@ -43,7 +41,7 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
 
 /** Hosts and nodes join on their first start, except for the first host, which initializes the cluster. */
 function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> {
-  const { name, parts } = machine;
+  const { name, roles } = machine;
   const stateDirectory = createStateDirectory(labPaths(plan.directory).machine(name));
   const program = [process.execPath, ...installClock(stateDirectory.directory), programPath()];
   const directory = ['--directory', stateDirectory.directory];
@@ -53,19 +51,19 @@ function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> 
     return [...program, role, ...flags, ...(joins ? ['--token-file', tokenOf(role)] : [])];
   };
   const units: Record<string, string[]> = {};
-  if (parts.includes('nats')) {
+  if (roles.includes('nats')) {
     const server = plan.natsServer ? [`NATS_SERVER=${plan.natsServer}`] : [];
     units.nats = [...server, ...program, 'lab', 'serve-nats', ...directory, '--name', plan.name];
   }
   const isFirst = firstHost(plan).name === name;
-  if (parts.includes('host'))
+  if (roles.includes('host'))
     units.host = [
       ...member('host', hostNameOf(machine), !isFirst),
       '--api-listen',
       machine.address,
-      ...(plan.hostWords ?? []),
+      ...(plan.hostArgs ?? []),
     ];
-  if (parts.includes('node')) units.node = member('node', name, true);
+  if (roles.includes('node')) units.node = member('node', name, true);
   return units;
 }
 

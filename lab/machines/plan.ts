@@ -11,8 +11,7 @@ export type MachineRole = 'nats' | 'host' | 'node';
 export interface MachinePlan {
   /** Such as `n1`, `h1` or `s1`. It is also the name of the machine's port on the switch. */
   readonly name: string;
-  /** The roles that the machine runs. */
-  readonly parts: readonly MachineRole[];
+  readonly roles: readonly MachineRole[];
   /** The index of the network segment that the machine is connected to. */
   readonly segment: number;
   readonly address: string;
@@ -28,7 +27,7 @@ export interface LabPlan {
   /** The capacity that each node reports. Default: that of the whole system. */
   readonly capacity?: LabCapacity;
   /** Extra flags for the hosts, which set the node liveness timeouts. */
-  readonly hostWords?: readonly string[];
+  readonly hostArgs?: readonly string[];
   /** The path of the nats-server binary. Default: the system's. */
   readonly natsServer?: string;
 }
@@ -85,7 +84,7 @@ export function labPlan(options: LabPlanOptions): LabPlan {
       if (sharedMachine)
         machines[machines.indexOf(sharedMachine)] = {
           ...sharedMachine,
-          parts: [machineRole, ...sharedMachine.parts],
+          roles: [machineRole, ...sharedMachine.roles],
         };
       else
         machines.push(
@@ -98,7 +97,7 @@ export function labPlan(options: LabPlanOptions): LabPlan {
   add('nats', options.nats);
   const { hostArgs, natsServer } = options;
   const capacity = capacityOf(options);
-  return { name, cluster, directory, segments, machines, capacity, hostWords: hostArgs, natsServer };
+  return { name, cluster, directory, segments, machines, capacity, hostArgs, natsServer };
 }
 
 /** Divides the system's CPU and memory evenly among the nodes. */
@@ -110,7 +109,7 @@ function capacityOf({ systemCapacity, capacityOverride, nodes }: LabPlanOptions)
 function machineOf(machineRole: MachineRole, index: number, segments: readonly string[]): MachinePlan {
   const segment = (index - 1) % segments.length;
   const address = addressIn(segments[segment]!, FIRST_ADDRESS[machineRole] + index - 1);
-  return { name: `${NAME_PREFIX[machineRole]}${index}`, parts: [machineRole], segment, address };
+  return { name: `${NAME_PREFIX[machineRole]}${index}`, roles: [machineRole], segment, address };
 }
 
 function segmentsFor({ segments, isRouted }: LabPlanOptions): string[] {
@@ -149,7 +148,7 @@ export function hostNameOf({ name }: MachinePlan): string {
 
 /** The machine that initializes the cluster and creates its keys. */
 export function firstHost({ machines }: LabPlan): MachinePlan {
-  return machines.find(({ parts }) => parts.includes('host'))!;
+  return machines.find(({ roles }) => roles.includes('host'))!;
 }
 
 export function namespaceOf(lab: string, machine: string): string {

@@ -20,9 +20,9 @@ const ROLE_OF_PROCESS: Readonly<Record<ProcessName, MachineRole>> = {
   nats: 'nats',
 };
 
-/** The processes that a machine should run for its roles (`parts`). */
-export function processNames({ parts }: Pick<MachinePlan, 'parts'>): ProcessName[] {
-  return PROCESSES.filter((name) => parts.includes(ROLE_OF_PROCESS[name]));
+/** The processes that a machine should run for its roles. */
+export function processNames({ roles }: Pick<MachinePlan, 'roles'>): ProcessName[] {
+  return PROCESSES.filter((name) => roles.includes(ROLE_OF_PROCESS[name]));
 }
 
 /** Identifies the process of this machine that has a command line. Undefined for any other program. */

@@ -79,7 +79,7 @@ export async function waitForRegistry(plan: LabPlan, waitOptions: WaitOptions): 
  * Resolves when every machine with the role node is Ready. Errors: `SETUP`, `TIMEOUT` with the nodes that are not.
  */
 export async function waitForLabNodes(plan: LabPlan, waitOptions: WaitOptions, step: Step): Promise<void> {
-  const names = plan.machines.filter(({ parts }) => parts.includes('node')).map(({ name }) => name);
+  const names = plan.machines.filter(({ roles }) => roles.includes('node')).map(({ name }) => name);
   const withinMs = READY_WITHIN_MS + READY_PER_MACHINE_MS * plan.machines.length;
   let missing: readonly string[] = names;
   const areReady = (client: Client) =>

@@ -29,7 +29,7 @@ export class ConvergenceCheck {
 
   constructor(lab: SpecLab) {
     this.#lab = lab;
-    const nodes = lab.plan.machines.filter(({ parts }) => parts.includes('node'));
+    const nodes = lab.plan.machines.filter(({ roles }) => roles.includes('node'));
     this.#runtimes = new Map(
       nodes.map(({ name }) => {
         const { node } = statePaths(labPaths(lab.plan.directory).machine(name));

@@ -31,29 +31,26 @@ export type MachineFault = { readonly machine: string } & (
   | { readonly type: 'skew'; readonly offsetMs: number }
 );
 
-/**
- * Delays, losses and offsets of the same machine add up. In the result, `cuts` are one-way network partitions, `slow`
- * is delay and packet loss, and `full` lists the machines with a full disk.
- */
+/** Delays, losses and offsets of the same machine add up. */
 export function combinedFaults(leased: readonly MachineFault[]): Faults {
-  const slow: Record<string, LinkImpairment> = {};
-  const clocks: Record<string, number> = {};
+  const impairments: Record<string, LinkImpairment> = {};
+  const clockOffsetsMs: Record<string, number> = {};
   for (const fault of leased) {
     const { machine } = fault;
-    if (fault.type === 'skew') clocks[machine] = (clocks[machine] ?? 0) + fault.offsetMs;
+    if (fault.type === 'skew') clockOffsetsMs[machine] = (clockOffsetsMs[machine] ?? 0) + fault.offsetMs;
     if (fault.type !== 'slow') continue;
-    const { delayMs, lossPercent } = slow[machine] ?? { delayMs: 0, lossPercent: 0 };
-    slow[machine] = {
+    const { delayMs, lossPercent } = impairments[machine] ?? { delayMs: 0, lossPercent: 0 };
+    impairments[machine] = {
       delayMs: delayMs + fault.delayMs,
       lossPercent: Math.min(100, lossPercent + fault.lossPercent),
     };
   }
-  const cuts = leased.flatMap((fault) =>
+  const partitions = leased.flatMap((fault) =>
     fault.type === 'cut'
       ? partitionCuts({ machines: [fault.machine], others: [], oneWay: fault.oneWay })
       : [],
   );
-  return { cuts, slow, clocks, full: [] };
+  return { partitions, impairments, clockOffsetsMs, fullDisks: [] };
 }
 
 /** Calls must not overlap. */

@@ -1,5 +1,5 @@
-// Implements the scenario engine's LabWorld on the lab's machines. `parts` are the roles of a machine. Among the leased
-// faults, `cut` is a network partition, `slow` is delay and packet loss, and `freeze` pauses one process.
+// Implements the scenario engine's LabWorld on the lab's machines. Among the leased faults, `cut` is a network
+// partition, `slow` is delay and packet loss, and `freeze` pauses one process.
 
 import { LABEL } from '../../../actors/node/agent/scope.ts';
 import { KERNEL_LIMITS } from '../../../actors/resources/index.ts';
@@ -153,7 +153,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   }
 
   #machines(role: MachineRole): MachinePlan[] {
-    return this.#plan.machines.filter(({ parts }) => parts.includes(role));
+    return this.#plan.machines.filter(({ roles }) => roles.includes(role));
   }
 
   #isReachable(node: string): boolean {
@@ -199,7 +199,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
   }
 }
 
-function machineFault(fault: FaultStep, { name: machine, parts }: MachinePlan): MachineFault {
+function machineFault(fault: FaultStep, { name: machine, roles }: MachinePlan): MachineFault {
   switch (fault.type) {
     case 'node-kill':
       return { machine, type: 'off' };
@@ -208,7 +208,7 @@ function machineFault(fault: FaultStep, { name: machine, parts }: MachinePlan): 
     case 'agent-crash':
       return { machine, type: 'crash', process: 'agent' };
     case 'host-crash':
-      return parts.length === 1 ? { machine, type: 'off' } : { machine, type: 'crash', process: 'host' };
+      return roles.length === 1 ? { machine, type: 'off' } : { machine, type: 'crash', process: 'host' };
     case 'host-pause':
       return { machine, type: 'freeze', process: 'host' };
     case 'store-outage':

@@ -1,10 +1,12 @@
 // Process and clock faults: identifying a process by its command line, and what healing removes.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { installClock, setClock } from '../../../../lab/machines/clock.ts';
 import { faultsAfterHealing } from '../../../../lab/machines/faults.ts';
+import { machineStates, readLab } from '../../../../lab/machines/lab.ts';
+import { labPaths } from '../../../../lab/machines/plan.ts';
 import { processName, processNames } from '../../../../lab/machines/processes.ts';
 
 const DIRECTORY = '/var/lib/troupe/lab/n1';
@@ -24,28 +26,33 @@ test.each([
   expect(processName(args, DIRECTORY)).toBe(name);
 });
 
-test("lists the processes of a machine's parts", () => {
-  expect(processNames({ parts: ['nats'] })).toEqual(['nats']);
-  expect(processNames({ parts: ['host', 'node'] })).toEqual(['agent', 'containerd', 'host']);
+test("lists the processes of a machine's roles", () => {
+  expect(processNames({ roles: ['nats'] })).toEqual(['nats']);
+  expect(processNames({ roles: ['host', 'node'] })).toEqual(['agent', 'containerd', 'host']);
 });
 
 test('heals every kind of fault on the given machines, or on all machines', () => {
   const faults = {
-    cuts: [
+    partitions: [
       { from: 'n1', to: 'n2' },
       { from: 'n3', to: '*' },
     ],
-    slow: { n1: { delayMs: 1, lossPercent: 0 }, n3: { delayMs: 2, lossPercent: 0 } },
-    clocks: { n1: 600_000, n3: 1 },
-    full: ['n1', 'n3'],
+    impairments: { n1: { delayMs: 1, lossPercent: 0 }, n3: { delayMs: 2, lossPercent: 0 } },
+    clockOffsetsMs: { n1: 600_000, n3: 1 },
+    fullDisks: ['n1', 'n3'],
   };
   expect(faultsAfterHealing(faults, ['n1'])).toEqual({
-    cuts: [{ from: 'n3', to: '*' }],
-    slow: { n3: { delayMs: 2, lossPercent: 0 } },
-    clocks: { n3: 1 },
-    full: ['n3'],
+    partitions: [{ from: 'n3', to: '*' }],
+    impairments: { n3: { delayMs: 2, lossPercent: 0 } },
+    clockOffsetsMs: { n3: 1 },
+    fullDisks: ['n3'],
   });
-  expect(faultsAfterHealing(faults, [])).toEqual({ cuts: [], slow: {}, clocks: {}, full: [] });
+  expect(faultsAfterHealing(faults, [])).toEqual({
+    partitions: [],
+    impairments: {},
+    clockOffsetsMs: {},
+    fullDisks: [],
+  });
 });
 
 test('a clock offset shifts every wall clock read in a Node.js process, but not explicit times', () => {
@@ -68,6 +75,29 @@ test('a clock offset shifts every wall clock read in a Node.js process, but not 
       expect(Math.abs(after - before + 600_000)).toBeLessThan(60_000);
     }
     for (const same of [rest, laterRest]) expect(same).toEqual([5, true, 0, true]);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test('reads the plan and the faults of a lab that 0.3.0 created, and prints them as it did', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-lab-'));
+  const machine = { name: 'n1', parts: ['host', 'node'], segment: 0, address: '10.77.0.11' };
+  const hostWords = ['--node-grace', '5s'];
+  const cuts = [{ from: 'n1', to: '*' }];
+  const slow = { delayMs: 50, lossPercent: 2 };
+  try {
+    const paths = labPaths(directory);
+    writeFileSync(paths.plan, JSON.stringify({ name: 'lab', machines: [machine], hostWords }));
+    writeFileSync(
+      paths.faults,
+      JSON.stringify({ cuts, slow: { n1: slow }, clocks: { n1: 7 }, full: ['n1'] }),
+    );
+    const plan = readLab(directory)!;
+    expect(plan).toMatchObject({ hostArgs: hostWords, machines: [{ roles: ['host', 'node'] }] });
+    expect(machineStates(plan)).toEqual([
+      { ...machine, power: 'off', cuts, slow, clockOffsetMs: 7, isDiskFull: true },
+    ]);
   } finally {
     rmSync(directory, { recursive: true });
   }

@@ -25,7 +25,7 @@ const OPTIONS = {
 
 test('gives each part its own machine and address', () => {
   const plan = labPlan(OPTIONS);
-  expect(plan.machines.map(({ name, parts, address }) => [name, parts, address])).toEqual([
+  expect(plan.machines.map(({ name, roles, address }) => [name, roles, address])).toEqual([
     ['n1', ['node'], '192.168.77.11'],
     ['n2', ['node'], '192.168.77.12'],
     ['n3', ['node'], '192.168.77.13'],
@@ -38,7 +38,7 @@ test('gives each part its own machine and address', () => {
 
 test('with shared machines, places hosts and nats-servers on nodes while there are enough', () => {
   const plan = labPlan({ ...OPTIONS, nodes: 2, hosts: 3, isShared: true });
-  expect(plan.machines.map(({ name, parts }) => [name, parts])).toEqual([
+  expect(plan.machines.map(({ name, roles }) => [name, roles])).toEqual([
     ['n1', ['nats', 'host', 'node']],
     ['n2', ['host', 'node']],
     ['h3', ['host']],
@@ -157,7 +157,7 @@ describe('network partitions', () => {
 
 test('prints a lab as a table', () => {
   const [machine] = labPlan(OPTIONS).machines;
-  expect(labTable([{ ...machine!, power: 'paused', cuts: [] }]).split('\n')).toEqual([
+  expect(labTable([{ ...machine!, parts: machine!.roles, power: 'paused', cuts: [] }]).split('\n')).toEqual([
     'MACHINE   RUNS   ADDRESS         POWER    FAULTS',
     'n1        node   192.168.77.11   paused   <none>',
   ]);
