@@ -7,6 +7,7 @@ import { nodeUsage } from '../pod/usage.ts';
 import { type ActorDefinition, defineKind, readModel } from '../resources/index.ts';
 import { nodeEffects } from './effects.ts';
 import { NodeEvent } from './events.ts';
+import { nodeFields } from './former-names.ts';
 import { isHolder } from './holder.ts';
 import { LIVENESS, Liveness, type LivenessLimits } from './liveness.ts';
 import { nodeMachine } from './machine.ts';
@@ -26,6 +27,7 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
       ...nodeEffects,
       claimCidr: (params, scope) => nodeEffects.claimCidr({ ...params, podNetwork }, scope),
     },
+    upgrades: [nodeFields],
     status: nodeStatus,
     usage: nodeUsage,
     reply: (event, _before, after) => (event.type === 'node.claim' ? answerClaim(event, after) : undefined),

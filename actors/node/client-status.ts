@@ -1,6 +1,5 @@
 // The part of a Node's status that clients write: extended resources, their own conditions, and any other field that
-// the node's agent does not report. For a Node without an agent, that is the whole status. The stored field `described`
-// holds the status that the agent last reported.
+// the node's agent does not report. For a Node without an agent, that is the whole status.
 
 import type { NodeStatus } from '../../schemas/node.ts';
 import type { NodeContext } from './context.ts';
@@ -8,10 +7,10 @@ import type { NodeContext } from './context.ts';
 const RESOURCES = ['capacity', 'allocatable'] as const;
 
 /** The status without the fields that the agent reports. */
-export function clientStatusOf({ object, described }: NodeContext): NodeStatus | undefined {
+export function clientStatusOf({ object, reportedStatus }: NodeContext): NodeStatus | undefined {
   const status = object.status;
-  if (!status || !described) return status;
-  const reported: NodeStatus = described;
+  if (!status || !reportedStatus) return status;
+  const reported: NodeStatus = reportedStatus;
   const conditions = status.conditions?.filter(
     ({ type }) => !reported.conditions?.some((one) => one.type === type),
   );
@@ -22,10 +21,10 @@ export function clientStatusOf({ object, described }: NodeContext): NodeStatus |
  * Merges the clients' status with the agent's report, which takes precedence. As with kubelet, an extended resource is
  * fully allocatable.
  */
-export function mergedNodeStatus({ described, clientStatus }: NodeContext): NodeStatus {
-  const reported: NodeStatus = described ?? {};
+export function mergedNodeStatus({ reportedStatus, clientStatus }: NodeContext): NodeStatus {
+  const reported: NodeStatus = reportedStatus ?? {};
   if (!clientStatus) return reported;
-  if (!described) return { allocatable: clientStatus.capacity, ...clientStatus };
+  if (!reportedStatus) return { allocatable: clientStatus.capacity, ...clientStatus };
   const { conditions = [] } = reported;
   const added = clientStatus.conditions?.filter(({ type }) => !conditions.some((one) => one.type === type));
   const merged = { ...clientStatus, ...reported, conditions: [...conditions, ...(added ?? [])] };

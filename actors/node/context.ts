@@ -6,7 +6,7 @@ import type { NodeReportNumber } from './events.ts';
 export interface NodeContext extends NodeNameGrant {
   readonly object: Node;
   /** The status that the agent last reported. */
-  readonly described?: Readonly<Record<string, unknown>>;
+  readonly reportedStatus?: Readonly<Record<string, unknown>>;
   /** The number of the last status report. */
   readonly report?: NodeReportNumber;
   readonly clientStatus?: NodeStatus;

@@ -1,7 +1,6 @@
 // Tracks which computer holds a node's name. There is one holder at a time, identified by an increasing epoch. Messages
 // from a computer with an older epoch are rejected, and it ignores requests for a newer one. Another computer is
-// refused the name until the holder's heartbeats stop. Pure. Stored names: `heldAt` is when the holder got the name,
-// and `contested` is the last request from another machine.
+// refused the name until the holder's heartbeats stop. Pure.
 import type { NodeNameGrant, NodeNameHolder } from '../../schemas/protocols/node-holder.ts';
 import type { EventDetails } from '../machines/index.ts';
 
@@ -17,22 +16,22 @@ export function isHolder({ holder }: NodeNameGrant, { machine, boot }: NodeNameH
 }
 
 /** Whether the holder's time to become ready has elapsed. */
-export function isIdle({ heldAt = 0 }: NodeNameGrant, at: number): boolean {
-  return at - heldAt > READY_WITHIN_MS;
+export function isIdle({ grantedAt = 0 }: NodeNameGrant, at: number): boolean {
+  return at - grantedAt > READY_WITHIN_MS;
 }
 
 /** Avoids a write for every retry of the same contender. */
 export function isNewContest(
-  { contested }: NodeNameGrant,
+  { contender }: NodeNameGrant,
   { machine, boot }: NodeNameHolder,
   at: number,
 ): boolean {
-  if (contested?.machine !== machine || contested.boot !== boot) return true;
-  return at - contested.at > NAME_CONFLICT_MS / 2;
+  if (contender?.machine !== machine || contender.boot !== boot) return true;
+  return at - contender.at > NAME_CONFLICT_MS / 2;
 }
 
-export function isContested({ contested }: NodeNameGrant, at: number): boolean {
-  return contested !== undefined && at - contested.at <= NAME_CONFLICT_MS;
+export function isContested({ contender }: NodeNameGrant, at: number): boolean {
+  return contender !== undefined && at - contender.at <= NAME_CONFLICT_MS;
 }
 
 /** The epoch is derived from the time, so it also increases when the Node object is deleted and recreated. */
@@ -41,10 +40,10 @@ export function grantNodeName(
   claim: NodeNameHolder,
   at: number,
 ): NodeNameGrant {
-  return { holder: holderOf(claim), epoch: Math.max(epoch + 1, at), heldAt: at, contested: undefined };
+  return { holder: holderOf(claim), epoch: Math.max(epoch + 1, at), grantedAt: at, contender: undefined };
 }
 
-export function contestedBy(claim: NodeNameHolder, at: number): NodeNameGrant['contested'] {
+export function contestedBy(claim: NodeNameHolder, at: number): NodeNameGrant['contender'] {
   return { ...holderOf(claim), at };
 }
 

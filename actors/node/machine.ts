@@ -1,10 +1,5 @@
 // The state machine of the Node actor: the agent reports the node's status, the node gets a pod CIDR, and it is ready
 // while its heartbeats arrive. It performs no I/O.
-//
-// Stored and sent names: the agent reports its status in `node.described`, which is kept as `described`. `node.claim`
-// requests the node name, and `contested` records a request from another computer. The state `claiming` allocates the
-// pod CIDR. The state `silent` follows a heartbeat timeout, until `node.heard`. `node.spare` stops eviction, and the
-// effects `note` and `noteReadiness` record Events.
 
 import { assign, setup } from 'xstate';
 import type { Node } from '../../schemas/node.ts';
@@ -31,7 +26,7 @@ import { withTopology } from './topology.ts';
 
 /** Updates the taints from the conditions that the node has in the state `value`. */
 const retaint = (value: string) => ({ type: 'retaint' as const, params: { value } });
-const described = ({ context, event }: { context: NodeContext; event: NodeEvent }): NodeContext => {
+const contextAfterReport = ({ context, event }: { context: NodeContext; event: NodeEvent }): NodeContext => {
   const {
     status,
     avoidCidrs = context.avoidCidrs,
@@ -41,7 +36,7 @@ const described = ({ context, event }: { context: NodeContext; event: NodeEvent 
     report,
   } = eventOf(event, 'node.described');
   const object = withTopology(withProvisioners(context.object, { provisioners, topologyKeys }), topology);
-  return { ...context, object, described: status, avoidCidrs, report };
+  return { ...context, object, reportedStatus: status, avoidCidrs, report };
 };
 
 /** A report that timed out can arrive after a newer one, and the agent sends a status only when it changes. */
@@ -100,10 +95,10 @@ export const nodeMachine = setup({
     announce: effect<{ fact: string }>(),
     noteReadiness: effect<{ reason: string }>(),
     note: effect<EventDetails>(),
-    describe: assign(described),
+    describe: assign(contextAfterReport),
     setClientStatus: assign({ clientStatus: ({ context }) => clientStatusOf(context) }),
     grantName: assign(({ context, event }) => grantNodeName(context, eventOf(event, 'node.claim'), event.at)),
-    contest: assign({ contested: ({ event }) => contestedBy(eventOf(event, 'node.claim'), event.at) }),
+    contest: assign({ contender: ({ event }) => contestedBy(eventOf(event, 'node.claim'), event.at) }),
     retaint: assign(({ context, event }, { value }: { value: string }) => {
       const conditions = conditionsIn(context, value);
       const isEvicting = context.isEvicting === true && readinessIn(conditions) !== 'True';

@@ -10,6 +10,7 @@ import type { PodContext } from './context.ts';
 import { evictPod } from './disruption/eviction.ts';
 import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';
+import { podFields } from './former-names.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
 import { podOutline } from './outline.ts';
@@ -30,7 +31,7 @@ export const Pod = defineKind({
   observe: observePod,
   effects: podEffects,
   // COMPAT(0.2.0): version 2 differs only in its packing and outline, which older hosts cannot read.
-  upgrades: [{ up: (record) => record, down: (record) => record }],
+  upgrades: [{ up: (record) => record, down: (record) => record }, podFields],
   packing: podPacking,
   outline: podOutline,
   status: podStatus,

@@ -1,8 +1,4 @@
 // Updates of a Pod actor's context for binding, unbinding and failed scheduling, and the scheduling backoff. Pure.
-//
-// Stored names: `unplaced` is the message of the last failed scheduling attempt, `asked` holds the refusals of nodes
-// that appeared feasible, and `helpedBy` holds the queueing hints. `counted` is the node that the report `counter`
-// belongs to, and `pinned` means that the user set `nodeName`.
 
 import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -23,13 +19,13 @@ export function contextAfterBinding(
   { node, at, decision }: Granted,
 ): Partial<PodContext> {
   const object = { ...context.object, spec: { ...context.object.spec!, nodeName: node } };
-  const counter = context.counted === node ? context.counter : 0;
-  const pinned = boundNodeName(context.object) !== '';
+  const counter = context.counterNode === node ? context.counter : 0;
+  const hasUserNodeName = boundNodeName(context.object) !== '';
   const scheduling = {
-    unplaced: undefined,
-    unplacedAt: undefined,
-    asked: undefined,
-    helpedBy: undefined,
+    schedulingFailure: undefined,
+    schedulingFailedAt: undefined,
+    nodeRefusals: undefined,
+    queueingHints: undefined,
     decision,
   };
   // The nomination applies again if the binding is undone before the pod starts.
@@ -41,16 +37,16 @@ export function contextAfterBinding(
     ...nomination,
     object,
     counter,
-    counted: node,
-    pinned,
+    counterNode: node,
+    hasUserNodeName,
   };
 }
 
 /** Unbinds the pod after its node refused to run it. A pod keeps a `nodeName` that the user set. */
 export function contextAfterRefusal(context: PodContext, { message, at }: Refused): Partial<PodContext> {
-  const object = context.pinned ? context.object : withoutNode(context.object);
+  const object = context.hasUserNodeName ? context.object : withoutNode(context.object);
   const attempts = context.attempts + 1;
-  return { object, ...UNBOUND, unplaced: message, unplacedAt: at, attempts };
+  return { object, ...UNBOUND, schedulingFailure: message, schedulingFailedAt: at, attempts };
 }
 
 /** Unbinds the pod after its node has removed it, so that it can be scheduled again. */
@@ -60,19 +56,27 @@ export function contextAfterConflict(context: PodContext): Partial<PodContext> {
 
 /** Records a failed scheduling attempt. */
 export function contextAfterUnschedulable(context: PodContext, event: Unschedulable): Partial<PodContext> {
-  const { message, at, asked, nominated, victims, helpedBy } = event;
-  const since = context.unplaced === message ? context.unplacedAt : at;
+  const { message, at, nodeRefusals, nominated, victims, queueingHints } = event;
+  const since = context.schedulingFailure === message ? context.schedulingFailedAt : at;
   const attempts = nominated && nominated !== context.nominated ? 1 : context.attempts + 1;
-  return { unplaced: message, unplacedAt: since, asked, nominated, victims, helpedBy, attempts };
+  return {
+    schedulingFailure: message,
+    schedulingFailedAt: since,
+    nodeRefusals,
+    nominated,
+    victims,
+    queueingHints,
+    attempts,
+  };
 }
 
 export function failedScheduling({ context }: { context: PodContext }): EventDetails {
-  return { type: 'Warning', reason: 'FailedScheduling', message: context.unplaced ?? '' };
+  return { type: 'Warning', reason: 'FailedScheduling', message: context.schedulingFailure ?? '' };
 }
 
 /** True if the view alone shows that no node fits. The scheduling queue rechecks such a pod without a write. */
-export function isParked({ helpedBy: hints, asked: refusals = {}, nominated }: Partial<PodContext>): boolean {
-  return hints !== undefined && nominated === undefined && Object.keys(refusals).length === 0;
+export function isParked({ queueingHints, nodeRefusals = {}, nominated }: Partial<PodContext>): boolean {
+  return queueingHints !== undefined && nominated === undefined && Object.keys(nodeRefusals).length === 0;
 }
 
 /** The stored retry delay. For a parked pod it is only a last resort, because each deadline costs two writes. */
@@ -86,10 +90,10 @@ export function schedulingRetryMs(context: PodContext): number {
  */
 export function schedulingBackOffMs({
   attempts,
-  asked: refusals = {},
+  nodeRefusals = {},
   nominated,
-}: Pick<PodContext, 'attempts' | 'asked' | 'nominated'>): number {
-  const maxMs = nominated !== undefined || Object.keys(refusals).length > 0 ? 10_000 : 300_000;
+}: Pick<PodContext, 'attempts' | 'nodeRefusals' | 'nominated'>): number {
+  const maxMs = nominated !== undefined || Object.keys(nodeRefusals).length > 0 ? 10_000 : 300_000;
   return backOff(Math.max(attempts - 1, 0), 1_000, maxMs);
 }
 

@@ -1,8 +1,5 @@
 // Computes a Pod actor's context after a node report, a user's status update or a change in node health. The Ready
 // condition depends on the containers, the readiness gates and the node. Pure.
-//
-// Stored names: `foreign` holds the conditions that external clients set. In a report, `gone` means that the node has
-// removed the pod, and `ending` that the node knows the pod is terminating.
 
 import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -47,22 +44,22 @@ function withTransitionTime(
 }
 
 export function contextAfterReport(
-  { object, reported, ready, foreign = [], node, clientPhase }: PodContext,
+  { object, reported, ready, clientConditions = [], node, clientPhase }: PodContext,
   { status: given, at }: Pick<NodeReportEvent, 'at'> & { readonly status: ReportedStatus },
 ): ReportedContext {
   const status = clientPhase === undefined ? given : { ...given, phase: clientPhase };
   const next = keepTransitionTimes(status, reported?.conditions ?? []);
-  const now = applyNodeReadiness(node, podReadyCondition(object, next, foreign));
+  const now = applyNodeReadiness(node, podReadyCondition(object, next, clientConditions));
   return { reported: next, ready: withTransitionTime(now, ready, now?.lastTransitionTime ?? timestamp(at)) };
 }
 
 export function contextAfterStatusUpdate(
-  { object, reported, ready, foreign = [], node }: PodContext,
+  { object, reported, ready, clientConditions = [], node }: PodContext,
   at: number,
 ) {
-  const next = externalConditions(object, foreign, at);
+  const next = externalConditions(object, clientConditions, at);
   const now = applyNodeReadiness(node, podReadyCondition(object, reported, next));
-  return { foreign: next, ready: withTransitionTime(now, ready, timestamp(at)) };
+  return { clientConditions: next, ready: withTransitionTime(now, ready, timestamp(at)) };
 }
 
 /** Takes over the terminal phase that a client wrote, and marks the pod as not ready. */
@@ -84,12 +81,12 @@ export function contextAfterClientPhase(context: PodContext, at: number) {
 }
 
 export function contextAfterNodeChange(
-  { object, reported, ready, foreign = [], node }: PodContext,
+  { object, reported, ready, clientConditions = [], node }: PodContext,
   state: CurrentNodeHealth,
   at: number,
 ) {
   const next = observedNodeOf(state, node, at, tolerationsOf(object));
-  const now = applyNodeReadiness(next, podReadyCondition(object, reported, foreign));
+  const now = applyNodeReadiness(next, podReadyCondition(object, reported, clientConditions));
   return { node: next, ready: withTransitionTime(now, ready, timestamp(at)) };
 }
 

@@ -30,10 +30,13 @@ export const PodUnschedulable = t.intersection(
   [
     t.type({ type: t.literal('pod.unplaced'), message: t.string }),
     t.partial({
-      asked: meta(t.record(t.string, t.array(t.string)), 'Rejections from nodes that appeared feasible.'),
+      nodeRefusals: meta(
+        t.record(t.string, t.array(t.string)),
+        'Rejections from nodes that appeared feasible.',
+      ),
       nominated: meta(t.string, 'The node nominated by preemption.'),
       victims: meta(t.array(t.type({ key: t.string, uid: t.string })), 'Preemption victims on that node.'),
-      helpedBy: meta(
+      queueingHints: meta(
         t.array(t.string),
         'Kinds of change that may help: node, room, pods, namespaces, volumes.',
       ),

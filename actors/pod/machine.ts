@@ -73,7 +73,7 @@ export const podMachine = podSetup.createMachine({
       entry: [
         {
           type: 'announce',
-          params: ({ context }) => ({ fact: 'unschedulable', message: context.unplaced }),
+          params: ({ context }) => ({ fact: 'unschedulable', message: context.schedulingFailure }),
         },
         { type: 'preempt', params: ({ context }) => ({ attempts: context.attempts }) },
       ],
@@ -87,7 +87,7 @@ export const podMachine = podSetup.createMachine({
         params: ({ context }) => ({
           node: boundNodeName(context.object),
           order: runRequestId(context),
-          isPinned: context.pinned === true,
+          isPinned: context.hasUserNodeName === true,
           attempts: context.attempts,
         }),
       },

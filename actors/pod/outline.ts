@@ -11,7 +11,7 @@ export function podOutline({ object, actor }: ActorRecord): ActorRecord | undefi
   if (value === 'unschedulable' || status?.nominatedNodeName !== undefined) return undefined;
   const { name, namespace, uid, labels, ownerReferences, finalizers, creationTimestamp, deletionTimestamp } =
     metadata;
-  const { asked, helpedBy, attempts } = context;
+  const { nodeRefusals, queueingHints, attempts } = context;
   const outline = {
     object: {
       metadata: {
@@ -27,7 +27,7 @@ export function podOutline({ object, actor }: ActorRecord): ActorRecord | undefi
       spec: specOutline(object as Pod),
       status: { phase: status?.phase, reason: status?.reason, startTime: status?.startTime },
     },
-    actor: { value, version, objectRevision, context: { asked, helpedBy, attempts } },
+    actor: { value, version, objectRevision, context: { nodeRefusals, queueingHints, attempts } },
   };
   return outline as never;
 }

@@ -1,8 +1,7 @@
 // The `why` verb, which explains a pod's placement. It reports each node's current filter result and score from this
 // host's view, and the decision made at binding. It is read-only and sends nothing to nodes.
 //
-// In the Pod's context, `unplaced` is the last scheduling failure and `asked` holds the nodes' refusals, which the
-// report shows as `answered`. The report's `couldMakeRoom` means that preemption could help on a node.
+// In the report, `answered` is a node's refusal, and `couldMakeRoom` means that preemption could help on a node.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { NodeVerdict, PlacementReport, SchedulingDecision } from '../../schemas/placement-report.ts';
@@ -12,6 +11,7 @@ import { timestamp } from '../../schemas/time.ts';
 import type { KindVerb } from '../resources/index.ts';
 import { type ActorRecord, decodeRecord, type View } from '../runtime/index.ts';
 import type { PodContext } from './context.ts';
+import { podFields } from './former-names.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
 import { disruptionBudgetsIn, PREEMPTION_DISABLED } from './preemption.ts';
 import { podInfoOf } from './scheduling/parse-pod.ts';
@@ -31,16 +31,16 @@ export const explainPlacement: KindVerb = async (id, _body, { bucket, view }): P
 
 function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
   const { name, namespace = '', uid = '' } = object.metadata;
-  const { pinned, ...context } = actor.context as Omit<PodContext, 'object'>;
+  const { hasUserNodeName, ...context } = podFields.current(actor.context);
   const table = nodeTableOf(view);
   const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
   // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.
   const { nodeName: bound, ...unbound } = podInfoOf(object);
   const podInfo: PodInfo =
-    pinned || context.scheduledAt === undefined ? { ...unbound, nodeName: bound } : unbound;
+    hasUserNodeName || context.scheduledAt === undefined ? { ...unbound, nodeName: bound } : unbound;
   const snapshot = withoutPods(table, self ? [self] : []);
   const ranking = rankNodes(podInfo, snapshot);
-  const nodeRefusals = actor.value === 'unschedulable' ? context.asked : undefined;
+  const nodeRefusals = actor.value === 'unschedulable' ? context.nodeRefusals : undefined;
   return {
     apiVersion: 'troupe.dev/v1',
     kind: 'PlacementReport',
@@ -49,7 +49,8 @@ function buildPlacementReport({ object, actor }: ActorRecord<Pod>, view: View): 
     state: String(actor.value),
     ...(bound && { nodeName: bound }),
     ...(context.nominated && !bound && { nominatedNodeName: context.nominated }),
-    message: schedulingHoldReason(object) ?? context.unplaced ?? availabilityMessage(object, ranking),
+    message:
+      schedulingHoldReason(object) ?? context.schedulingFailure ?? availabilityMessage(object, ranking),
     ...(context.scheduledAt !== undefined && { decided: storedDecision(context) }),
     nodes: verdicts(podInfo, snapshot, ranking, nodeRefusals).map((verdict) =>
       verdict.couldMakeRoom ? withVictims(verdict, podInfo, table, disruptionBudgetsIn(view)) : verdict,

@@ -1,8 +1,4 @@
 // Actions, guards and delays of the Pod machine. The statechart is in machine.ts.
-//
-// Stored names: `pod.unplaced` reports that no node fits, `pod.gaveWay` reports a binding conflict, and `order` is the
-// ID of a run request. The delays `replace`, `reorder` and `restop` retry scheduling, the run request and the stop
-// request. The action `leave` unbinds the pod after a conflict, and `restart` resets its attempts.
 
 import { assign, cancel, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
@@ -99,10 +95,11 @@ export const podSetup = setup({
     fail: enqueueActions(({ context, event, enqueue }) => {
       const { reason, message } = eventOf(event, 'pod.rejected');
       const reported = { phase: 'Failed', reason, message, qosClass: qosClassOf(context.object.spec!) };
-      enqueue.assign({ reported, unplaced: undefined, unplacedAt: undefined });
+      enqueue.assign({ reported, schedulingFailure: undefined, schedulingFailedAt: undefined });
       enqueue(kernelEffect({ type: 'note', params: { type: 'Warning', reason, message } }));
       enqueue(kernelEffect({ type: 'announce', params: { fact: 'failed' } }));
     }),
+    /** Unbinds the pod after a binding conflict. */
     leave: assign(({ context }) => contextAfterConflict(context)),
     storeSchedulingFailure: assign(({ context, event }) =>
       contextAfterUnschedulable(context, eventOf(event, 'pod.unplaced')),
@@ -203,8 +200,11 @@ export const podSetup = setup({
     isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status),
   },
   delays: {
+    /** Retries scheduling. */
     replace: ({ context }) => schedulingRetryMs(context),
+    /** Repeats the run request. */
     reorder: exponentialDelay(1_000, 15_000),
+    /** Repeats the stop request. */
     restop: exponentialDelay(1_000, 15_000),
   },
 });

@@ -1,8 +1,5 @@
 // Builds a pod's API status from the node's report and the Pod actor's scheduling state, and derives the fact to
 // announce for a status change. Pure.
-//
-// Stored names: `foreign` holds the conditions that external clients set, and `unplaced` and `unplacedAt` are the
-// message and time of the last scheduling failure.
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -21,12 +18,12 @@ export function podStatus(state: State<PodContext>): Record<string, unknown> {
     qosClass: qosClassOf(context.object.spec!),
   };
   const scheduled = scheduledCondition(context);
-  const { ready, foreign = [], disruption } = context;
+  const { ready, clientConditions = [], disruption } = context;
   const others = (reported.conditions ?? [])
     .filter(({ type }) => type !== 'PodScheduled' && type !== disruption?.type)
     .map((condition) => (condition.type === 'Ready' && ready ? ready : condition));
   const own = [scheduled, disruption].filter((condition) => condition !== undefined);
-  const conditions = [...others, ...own, ...foreign.filter(({ type }) => type !== scheduled?.type)];
+  const conditions = [...others, ...own, ...clientConditions.filter(({ type }) => type !== scheduled?.type)];
   const { nominated: nominatedNodeName } = context;
   const status: Record<string, unknown> = Object.assign({}, reported);
   if (nominatedNodeName !== undefined && context.scheduledAt === undefined)
@@ -39,8 +36,8 @@ export function podStatus(state: State<PodContext>): Record<string, unknown> {
 function scheduledCondition({
   object,
   scheduledAt,
-  unplaced,
-  unplacedAt,
+  schedulingFailure,
+  schedulingFailedAt,
 }: PodContext): Condition | undefined {
   if (scheduledAt !== undefined) {
     return { type: 'PodScheduled', status: 'True', lastTransitionTime: timestamp(scheduledAt) };
@@ -55,13 +52,13 @@ function scheduledCondition({
       lastTransitionTime,
     };
   }
-  if (unplaced === undefined) return undefined;
+  if (schedulingFailure === undefined) return undefined;
   return {
     type: 'PodScheduled',
     status: 'False',
     reason: 'Unschedulable',
-    message: unplaced,
-    lastTransitionTime: timestamp(unplacedAt ?? 0),
+    message: schedulingFailure,
+    lastTransitionTime: timestamp(schedulingFailedAt ?? 0),
   };
 }
 

@@ -90,6 +90,7 @@ export {
   upgradeRecord,
   versionOf,
 } from './store/record.ts';
+export { renameFields } from './store/rename-fields.ts';
 export {
   checkedRetention,
   clusterId,

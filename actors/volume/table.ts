@@ -1,7 +1,5 @@
 // A host's cache of volumes, claims, StorageClasses, the pods that use claims and the nodes that run provisioners. The
 // view updates it incrementally. It can lag slightly, so a volume's reply to a request is authoritative.
-//
-// In a claim's stored context, `asks` is the volume being bound and `order` is the provisioning plan.
 import { hashOf, idOfKey } from '../../messaging/identity.ts';
 import type { Node } from '../../schemas/node.ts';
 import { readinessIn, taintsIn } from '../../schemas/node-state.ts';
@@ -17,8 +15,8 @@ import { defaultStorageClassOf, type StorageClass } from '../../schemas/volume/s
 import { type ActorRecord, type Change, isChangeOf, type View } from '../runtime/index.ts';
 import { dataSourceKey } from './claim/data-source-key.ts';
 import type { PendingReason } from './claim/events.ts';
-import type { ClaimContext } from './claim/machine.ts';
 import { CsiTable } from './csi-table.ts';
+import { claimFields } from './former-names.ts';
 import { FreeVolumes } from './free-volumes.ts';
 import { GroupIndex } from './group-index.ts';
 import { type Attachments, lostNodes } from './persistent-volume/attachments.ts';
@@ -41,7 +39,7 @@ export interface CachedClaim {
   readonly object: VolumeClaim;
   readonly state: string;
   /** The stored reason why the claim is pending. */
-  readonly waits: PendingReason | undefined;
+  readonly pendingReason: PendingReason | undefined;
   /** The volume that the claim is binding. */
   readonly bindingVolume: string | undefined;
   /** The node that is provisioning the claim's volume. */
@@ -255,15 +253,15 @@ export class StorageTable {
     if (!record) this.claims.delete(key);
     else {
       const { value, context } = record.actor;
-      const { waits, asks, order, failedOn = [] } = context as Partial<ClaimContext>;
+      const { pendingReason, selectedVolume, provisionPlan, failedOn = [] } = claimFields.current(context);
       const object = record.object;
       this.claims.set(key, {
         key,
         object,
         state: String(value),
-        waits,
-        bindingVolume: asks,
-        provisioningNode: order?.node,
+        pendingReason,
+        bindingVolume: selectedVolume,
+        provisioningNode: provisionPlan?.node,
         failedOn,
       });
     }
@@ -321,7 +319,8 @@ export class StorageTable {
 export const NO_CLASS = ' ';
 
 export function toStorageNode({ object: node, actor }: ActorRecord<Node>): StorageNode {
-  const { heldAt: registeredAt }: NodeNameGrant = actor.context;
+  // COMPAT(0.3.0): version 1 of a Node's record has `heldAt`.
+  const { heldAt, grantedAt: registeredAt = heldAt }: NodeNameGrant & { heldAt?: number } = actor.context;
   const { name, labels = {}, annotations = {} } = node.metadata;
   const { conditions = [] } = node.status ?? {};
   return {

@@ -38,7 +38,7 @@ export interface NodeNameGrant {
   readonly holder?: NodeNameHolder;
   readonly epoch?: number;
   /** Epoch milliseconds of the grant. */
-  readonly heldAt?: number;
-  /** Another computer has requested the name, which shortens the holder's heartbeat timeout. */
-  readonly contested?: NodeNameHolder & { readonly at: number };
+  readonly grantedAt?: number;
+  /** The last request for the name from another computer. It shortens the holder's heartbeat timeout. */
+  readonly contender?: NodeNameHolder & { readonly at: number };
 }

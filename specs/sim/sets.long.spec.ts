@@ -18,8 +18,8 @@ test.each([
   for (const seed of seeds) expect([seed, await new FaultRun(seed).run()]).toEqual([seed, undefined]);
 });
 
-type Pods = readonly { readonly leaving: boolean }[];
-const withoutTerminating = (pods: Pods) => pods.filter(({ leaving }) => !leaving);
+type Pods = readonly { readonly isTerminating: boolean }[];
+const withoutTerminating = (pods: Pods) => pods.filter(({ isTerminating }) => !isTerminating);
 const markedReady = (pods: Pods) => pods.map((pod) => ({ ...pod, phase: 'Running', readySince: 1 }));
 
 test.each([

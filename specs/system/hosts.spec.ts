@@ -2,6 +2,7 @@
 // also paused, paused together with the NATS leader, partitioned and upgraded. Afterwards the cluster must converge:
 // each acknowledged pod exists and runs once, and no deleted pod remains.
 
+import { Pod } from '../../actors/pod/actor.ts';
 import { type ActorRecord, decodeRecord, versionOf } from '../../actors/runtime/index.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
@@ -182,13 +183,14 @@ async function storedVersions(): Promise<number[]> {
 /** The newer host has a new record version for pods, and writes it once all hosts can read it. */
 test('converges during a rolling upgrade of the hosts', async () => {
   await using work = churn('rolls');
+  const newer = 2 + Pod.upgrades!.length;
   for (const host of plane.hosts) {
-    // No host writes version 3 while any host cannot read it.
-    expect(await storedVersions()).not.toContain(3);
+    // No host writes that version while any host cannot read it.
+    expect(await storedVersions()).not.toContain(newer);
     await host.upgrade();
   }
   await until('pods are stored in the newer version', async () => {
-    return (await storedVersions()).includes(3) ? true : undefined;
+    return (await storedVersions()).includes(newer) ? true : undefined;
   });
   await work.stop();
   await expectConverged(work);

@@ -1,8 +1,5 @@
 // Disruption budget rules, following Kubernetes' disruption controller and Eviction API: how many pods must stay
 // healthy, how many may be evicted, and the reason given for a refused eviction. Pure.
-//
-// Stored names: `counted` is the latest count of the selected pods. Its `present` holds the pods that are not
-// terminating, and its `fault` is the error that prevented computing the expected number.
 import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-budget.ts';
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -18,11 +15,11 @@ interface EvictionGrant {
 export interface BudgetContext {
   readonly object: DisruptionBudget;
   /** The latest count of the selected pods. */
-  readonly counted?: BudgetPodCount;
+  readonly podCount?: BudgetPodCount;
   /** By name: pods whose eviction was granted but that the view does not show as terminating yet. */
   readonly disrupted: Readonly<Record<string, EvictionGrant>>;
   /** Time at which the DisruptionAllowed condition last changed, in epoch milliseconds. */
-  readonly turnedAt?: number;
+  readonly lastTransitionAt?: number;
 }
 
 /** A granted eviction expires if the pod has not started terminating within this time. */
@@ -44,17 +41,17 @@ export interface ControllerScale {
 export function expectedPodCount(
   { minAvailable, maxUnavailable }: BudgetSpec,
   pods: readonly { readonly name: string; readonly controller?: ControllerScale }[],
-): { readonly expected: number; readonly fault: string } {
+): { readonly expected: number; readonly error: string } {
   const isCount = maxUnavailable === undefined && typeof minAvailable !== 'string';
-  if (isCount) return { expected: pods.length, fault: '' };
+  if (isCount) return { expected: pods.length, error: '' };
   const scales = new Map<string, number>();
   for (const { name, controller } of pods) {
     if (controller?.replicas === undefined) {
-      return { expected: 0, fault: `found no controllers for pod "${name}"` };
+      return { expected: 0, error: `found no controllers for pod "${name}"` };
     }
     scales.set(controller.uid, controller.replicas);
   }
-  return { expected: [...scales.values()].reduce((sum, replicas) => sum + replicas, 0), fault: '' };
+  return { expected: [...scales.values()].reduce((sum, replicas) => sum + replicas, 0), error: '' };
 }
 
 export interface BudgetTotals {
@@ -64,10 +61,10 @@ export interface BudgetTotals {
   readonly disruptionsAllowed: number;
 }
 
-export function budgetTotals({ object, counted, disrupted }: BudgetContext): BudgetTotals {
-  const expectedPods = counted?.expected ?? 0;
+export function budgetTotals({ object, podCount, disrupted }: BudgetContext): BudgetTotals {
+  const expectedPods = podCount?.expected ?? 0;
   const desiredHealthy = desiredHealthyCount(object.spec ?? {}, expectedPods);
-  const currentHealthy = (counted?.healthy ?? []).filter((name) => !Object.hasOwn(disrupted, name)).length;
+  const currentHealthy = (podCount?.healthy ?? []).filter((name) => !Object.hasOwn(disrupted, name)).length;
   const allowed = expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0;
   return { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed: allowed };
 }
@@ -79,8 +76,8 @@ export function desiredHealthyCount({ minAvailable, maxUnavailable }: BudgetSpec
 }
 
 /** True when the pods were counted for the budget's current generation. */
-export function isCountCurrent({ object, counted }: BudgetContext): boolean {
-  return (counted?.generation ?? 0) >= (object.metadata.generation ?? 1);
+export function isCountCurrent({ object, podCount }: BudgetContext): boolean {
+  return (podCount?.generation ?? 0) >= (object.metadata.generation ?? 1);
 }
 
 /** Decides whether a pod may be evicted. */
@@ -116,25 +113,25 @@ export function decideEviction(
 /** Returns the unexpired grants of pods that have not started terminating. */
 export function stillDisrupted(
   disrupted: BudgetContext['disrupted'],
-  { present }: Pick<BudgetPodCount, 'present'>,
+  { activePods }: Pick<BudgetPodCount, 'activePods'>,
   at: number,
 ): BudgetContext['disrupted'] {
   const left = Object.entries(disrupted).filter(
-    ([name, { uid, at: since }]) => present[name] === uid && at - since < EVICTION_GRANT_TTL_MS,
+    ([name, { uid, at: since }]) => activePods[name] === uid && at - since < EVICTION_GRANT_TTL_MS,
   );
   return Object.fromEntries(left);
 }
 
 /** The grants in the `disruptedPods` that a client wrote. As in Kubernetes, they count against the budget. */
 export function writtenGrants(
-  { object, counted, disrupted }: BudgetContext,
+  { object, podCount, disrupted }: BudgetContext,
   at: number,
 ): BudgetContext['disrupted'] {
-  const { present = {} } = counted ?? {};
+  const { activePods = {} } = podCount ?? {};
   const grants = Object.entries(object.status?.disruptedPods ?? {})
-    .filter(([name]) => Object.hasOwn(present, name) || Object.hasOwn(disrupted, name))
+    .filter(([name]) => Object.hasOwn(activePods, name) || Object.hasOwn(disrupted, name))
     .map(([name, time]) => {
-      const written = { uid: present[name]!, at: Math.min(at, Date.parse(time) || at) };
+      const written = { uid: activePods[name]!, at: Math.min(at, Date.parse(time) || at) };
       return [name, Object.hasOwn(disrupted, name) ? disrupted[name]! : written] as const;
     });
   return Object.fromEntries(grants);
@@ -142,13 +139,13 @@ export function writtenGrants(
 
 export function budgetStatus(state: State<BudgetContext>): Record<string, unknown> {
   const context = state.context;
-  const { disrupted, counted, turnedAt = 0 } = context;
+  const { disrupted, podCount, lastTransitionAt = 0 } = context;
   const sums = budgetTotals(context);
   const isAllowed = sums.disruptionsAllowed > 0;
-  const observedGeneration = counted?.generation ?? 0;
+  const observedGeneration = podCount?.generation ?? 0;
   const since = Object.entries(disrupted).map(([name, { at }]) => [name, timestamp(at)]);
-  const fault = counted?.fault ?? '';
-  const failed = { reason: 'SyncFailed', message: fault };
+  const error = podCount?.error ?? '';
+  const failed = { reason: 'SyncFailed', message: error };
   const evaluated = { reason: isAllowed ? 'SufficientPods' : 'InsufficientPods', message: '' };
   return {
     ...sums,
@@ -158,9 +155,9 @@ export function budgetStatus(state: State<BudgetContext>): Record<string, unknow
       {
         type: 'DisruptionAllowed',
         status: isAllowed ? 'True' : 'False',
-        ...(fault === '' ? evaluated : failed),
+        ...(error === '' ? evaluated : failed),
         observedGeneration,
-        lastTransitionTime: timestamp(turnedAt),
+        lastTransitionTime: timestamp(lastTransitionAt),
       },
     ],
   };

@@ -10,18 +10,18 @@ export const BudgetPodCount = t.type(
     revision: t.number,
     expected: t.number,
     /** UIDs, by name, of the pods that are not terminating. */
-    present: t.record(t.string, t.string),
-    /** Names of the pods in `present` that are ready. */
+    activePods: t.record(t.string, t.string),
+    /** Names of the pods in `activePods` that are ready. */
     healthy: t.array(t.string),
     /** Why the expected number of pods could not be computed. Empty on success. */
-    fault: t.string,
+    error: t.string,
   },
   'BudgetPodCount',
 );
 export type BudgetPodCount = t.TypeOf<typeof BudgetPodCount>;
 
 export const BudgetCounted = t.type(
-  { type: t.literal('budget.counted'), counted: BudgetPodCount },
+  { type: t.literal('budget.counted'), podCount: BudgetPodCount },
   'BudgetCounted',
 );
 

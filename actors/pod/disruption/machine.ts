@@ -1,9 +1,5 @@
 // State machine of a PodDisruptionBudget. It stores pod counts and grants evictions one at a time. Each grant is a
 // separate commit, so two concurrent requests never both get the last allowed disruption. Pure.
-//
-// Stored names: `budget.claim` requests an eviction, `counted` is the latest pod count, and its `fault` is the error
-// that prevented counting. `turnedAt` is the last transition time of the DisruptionAllowed condition. The `note` effect
-// records an Event.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { sameJson } from '../../../schemas/json.ts';
@@ -28,7 +24,9 @@ function withTransitionTime(
 ): Partial<BudgetContext> {
   const wasAllowed = budgetTotals(before).disruptionsAllowed > 0;
   const isAllowed = budgetTotals({ ...before, ...change }).disruptionsAllowed > 0;
-  return wasAllowed === isAllowed && before.turnedAt !== undefined ? change : { ...change, turnedAt: at };
+  return wasAllowed === isAllowed && before.lastTransitionAt !== undefined
+    ? change
+    : { ...change, lastTransitionAt: at };
 }
 
 export const budgetMachine = setup({
@@ -36,16 +34,16 @@ export const budgetMachine = setup({
   actions: {
     note: effect<{ type: string; reason: string; message: string }>(),
     warnCountFailed: enqueueActions(({ context, event, enqueue }) => {
-      const { fault } = eventOf(event, 'budget.counted').counted;
-      if (fault === '' || fault === context.counted?.fault) return;
-      const message = `Failed to calculate the number of expected pods: ${fault}`;
+      const { error } = eventOf(event, 'budget.counted').podCount;
+      if (error === '' || error === context.podCount?.error) return;
+      const message = `Failed to calculate the number of expected pods: ${error}`;
       const reason = 'CalculateExpectedPodCountFailed';
       enqueue(kernelEffect({ type: 'note', params: { type: 'Warning', reason, message } }));
     }),
     count: assign(({ context, event }) => {
-      const { counted } = eventOf(event, 'budget.counted');
-      const disrupted = stillDisrupted(context.disrupted, counted, event.at);
-      return withTransitionTime(context, { counted, disrupted }, event.at);
+      const { podCount } = eventOf(event, 'budget.counted');
+      const disrupted = stillDisrupted(context.disrupted, podCount, event.at);
+      return withTransitionTime(context, { podCount, disrupted }, event.at);
     }),
     grant: assign(({ context, event }) => {
       const { pod, uid } = eventOf(event, 'budget.claim');
@@ -65,7 +63,7 @@ export const budgetMachine = setup({
     }),
     expire: enqueueActions(({ context, event, enqueue }) => {
       const { namespace, name } = context.object.metadata;
-      const left = stillDisrupted(context.disrupted, context.counted ?? { present: {} }, event.at);
+      const left = stillDisrupted(context.disrupted, context.podCount ?? { activePods: {} }, event.at);
       for (const pod of Object.keys(context.disrupted)) {
         if (Object.hasOwn(left, pod)) continue;
         const message = `Pod ${pod} was expected by PDB ${namespace}/${name} to be deleted but it wasn't`;
@@ -77,9 +75,9 @@ export const budgetMachine = setup({
   guards: {
     /** Ignores unchanged counts, and counts from an older view revision, which may still include deleted pods. */
     isNewerCount: ({ context, event }) => {
-      const { counted } = eventOf(event, 'budget.counted');
-      const { revision = -1, ...before } = context.counted ?? {};
-      const { revision: newer, ...now } = counted;
+      const { podCount } = eventOf(event, 'budget.counted');
+      const { revision = -1, ...before } = context.podCount ?? {};
+      const { revision: newer, ...now } = podCount;
       return newer > revision && !sameJson(now, before);
     },
     isGranted: ({ context, event }) => {

@@ -72,14 +72,14 @@ export function observePods({
     name,
     controller: controller && scaleOf(view, self.namespace, controller),
   }));
-  const counted: BudgetPodCount = {
+  const podCount: BudgetPodCount = {
     generation: object.metadata.generation ?? 1,
     revision: view.revision,
     ...expectedPodCount(object.spec ?? {}, controlled),
-    present: Object.fromEntries(active.map(({ name, uid }) => [name, uid])),
+    activePods: Object.fromEntries(active.map(({ name, uid }) => [name, uid])),
     healthy: healthy.sort(),
   };
-  return { type: 'budget.counted', counted };
+  return { type: 'budget.counted', podCount };
 }
 
 /**

@@ -1,8 +1,5 @@
 // The decisions of one scheduling attempt: which nodes are offered the pod, and which result the Pod's machine gets.
 // They read the node table and the view, change neither, and do no I/O. The `place` effect sends the offers.
-//
-// The result `pod.unplaced` means that no node fits. Its `asked` holds the nodes' rejections, and `helpedBy` the
-// queueing hints.
 import type { View } from '../../runtime/index.ts';
 import type { SchedulingDecision } from '../events.ts';
 import type { NodeTable } from '../node-table.ts';
@@ -69,8 +66,8 @@ export function unschedulableResult(
   return {
     type: 'pod.unplaced' as const,
     message: unschedulableMessage(refusals, plan),
-    asked: Object.fromEntries(rejections),
-    helpedBy: queueingHintsFor(refusals.values()),
+    nodeRefusals: Object.fromEntries(rejections),
+    queueingHints: queueingHintsFor(refusals.values()),
     ...(nominated && { nominated }),
     ...(victims && { victims }),
   };

@@ -2,6 +2,7 @@
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../resources/index.ts';
+import { claimFields } from '../former-names.ts';
 import { admitClaimResize, admitDefaultStorageClass } from './admission.ts';
 import { claimEffects } from './effects.ts';
 import { ClaimEvent } from './events.ts';
@@ -15,6 +16,7 @@ export const PersistentVolumeClaim = defineKind({
   machine: claimMachine,
   events: ClaimEvent,
   ...claimReconciliation,
+  upgrades: [claimFields],
   effects: claimEffects,
   status: claimStatus,
   statusOwnership: {

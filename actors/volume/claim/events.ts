@@ -13,7 +13,7 @@ export const PendingReason = t.type(
     reason: t.string,
     message: t.string,
   },
-  'Waits',
+  'PendingReason',
 );
 export type PendingReason = t.TypeOf<typeof PendingReason>;
 
@@ -30,23 +30,23 @@ export const ProvisionPlan = t.intersection(
     t.partial({
       mountOptions: t.array(t.string),
       from: meta(ContentSource, 'The source of the initial data.'),
-      isChosen: meta(t.boolean, 'A pod that uses the claim is on that node.'),
-      place: meta(
+      isPodNode: meta(t.boolean, 'A pod that uses the claim is on that node.'),
+      topology: meta(
         t.string,
         'Only nodes in this topology can see the provisioned volume; absent: all that run the provisioner.',
       ),
     }),
   ],
-  'Order',
+  'ProvisionPlan',
 );
 export type ProvisionPlan = t.TypeOf<typeof ProvisionPlan>;
 
 /** This volume appears to match, so the claim requests to bind it. */
 export const ClaimMatch = t.type({ type: t.literal('claim.match'), volume: t.string }, 'ClaimMatch');
 
-/** No volume matches, so one must be provisioned. `order` is the plan for it. */
+/** No volume matches, so one must be provisioned. */
 export const ClaimProvision = t.type(
-  { type: t.literal('claim.provision'), order: ProvisionPlan },
+  { type: t.literal('claim.provision'), provisionPlan: ProvisionPlan },
   'ClaimProvision',
 );
 
@@ -60,7 +60,10 @@ export const ClaimDelegate = t.intersection(
 );
 
 /** The claim can be neither bound nor provisioned now. */
-export const ClaimPending = t.type({ type: t.literal('claim.waits'), waits: PendingReason }, 'ClaimPending');
+export const ClaimPending = t.type(
+  { type: t.literal('claim.waits'), pendingReason: PendingReason },
+  'ClaimPending',
+);
 
 /** Assigns the default StorageClass to a claim that names none. */
 export const ClaimClassAssigned = t.type(

@@ -1,14 +1,5 @@
 // State machine of a PersistentVolumeClaim. It binds a matching volume or provisions one, and a deleted claim stays
 // until no pod uses it. `next-event.ts` chooses the volume; a claim without a match stays pending indefinitely. Pure.
-//
-// Stored names: `order` is the provisioning plan, `asks` is the volume being bound, `waits` is the reason why the claim
-// is pending, and `repeats` counts retries. The delay `again` retries an effect, and `later` is the backoff after
-// failed provisioning.
-//
-// Events: `claim.classed` assigns the default class, and `claim.look` checks whether the claim is still in use.
-// `claim.passedOn` hands provisioning over to another node, and `claim.unmade` reports that the provisioning node was
-// deleted. `claim.unprovisioned` and `claim.unexpanded` report failures, and `claim.expandsLater` a pending file system
-// resize.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { EventDetails } from '../../machines/index.ts';
@@ -34,8 +25,8 @@ const nameOf = ({ object: { metadata } }: ClaimContext) => `"${metadata.namespac
 const volumeOf = ({ object: { spec } }: ClaimContext) => spec!.volumeName ?? '';
 
 const provisioningFailed = <Event>(why: (event: Event) => string) =>
-  recordEvent('Warning', 'ProvisioningFailed', (event: Event, { order }) => {
-    return `failed to provision volume with StorageClass "${order?.storageClass}": ${why(event)}`;
+  recordEvent('Warning', 'ProvisioningFailed', (event: Event, { provisionPlan }) => {
+    return `failed to provision volume with StorageClass "${provisionPlan?.storageClass}": ${why(event)}`;
   });
 
 /** Transition of a bound claim that has lost its volume. */
@@ -56,7 +47,7 @@ const REBIND = { target: 'binding', actions: 'selectVolume' } as const;
 
 export const claimMachine = claimSetup.createMachine({
   id: 'persistentvolumeclaim',
-  context: { object: { metadata: {} } as KubeObject, attempts: 0, repeats: 0 },
+  context: { object: { metadata: {} } as KubeObject, attempts: 0, retries: 0 },
   initial: 'pending',
   on: {
     // Removing the finalizer forces the deletion, even if pods use the claim.
@@ -86,14 +77,14 @@ export const claimMachine = claimSetup.createMachine({
         ],
         'claim.waits': {
           guard: 'hasReasonChanged',
-          actions: [{ type: 'note', params: ({ event }) => event.waits }, 'storePendingReason'],
+          actions: [{ type: 'note', params: ({ event }) => event.pendingReason }, 'storePendingReason'],
         },
         'claim.classed': { actions: 'assignClass' },
       },
     },
     // Only the volume decides the binding, since another claim may have requested it first.
     binding: {
-      entry: { type: 'bind', params: ({ context }) => ({ volume: context.asks ?? '' }) },
+      entry: { type: 'bind', params: ({ context }) => ({ volume: context.selectedVolume ?? '' }) },
       after: { 5000: { target: 'binding', reenter: true } },
       on: {
         'claim.bound': {
@@ -116,8 +107,8 @@ export const claimMachine = claimSetup.createMachine({
     provisioning: {
       entry: {
         type: 'provision',
-        params: ({ context: { order, repeats }, event }) => {
-          return { order: order!, repeats, isFirst: event.type === 'claim.provision' };
+        params: ({ context: { provisionPlan, retries }, event }) => {
+          return { provisionPlan: provisionPlan!, retries, isFirst: event.type === 'claim.provision' };
         },
       },
       after: { again: { target: 'provisioning', reenter: true, actions: 'countRetry' } },

@@ -3,8 +3,7 @@
 // large enough, then dynamic provisioning. Otherwise the claim stays pending, indefinitely if necessary. Pure.
 //
 // Events: `claim.waits` gives the reason why the claim is pending, `claim.classed` assigns the default class, and
-// `claim.look` checks whether the claim is still in use. In `claim.provision`, `order` is the provisioning plan,
-// `place` is the node's topology, and `isChosen` means that the claim's pod is on that node.
+// `claim.look` checks whether the claim is still in use.
 
 import { sameJson } from '../../../schemas/json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
@@ -56,8 +55,8 @@ export function nextClaimEvent(
   }
 }
 
-function pendingEvent({ waits }: CachedClaim, next: PendingReason): NextEvent | undefined {
-  return sameJson(waits, next) ? undefined : { type: 'claim.waits', waits: next };
+function pendingEvent({ pendingReason }: CachedClaim, next: PendingReason): NextEvent | undefined {
+  return sameJson(pendingReason, next) ? undefined : { type: 'claim.waits', pendingReason: next };
 }
 
 const wait = (type: PendingReason['type'], reason: string, message: string): PendingReason => ({
@@ -177,15 +176,15 @@ function planProvisioning(
       'correctly registered.';
     return wait('Normal', 'ExternalProvisioning', message);
   }
-  const isChosen = node === chosen?.name;
-  const place = table.node(node)?.topologies[provisioner];
+  const isPodNode = node === chosen?.name;
+  const topology = table.node(node)?.topologies[provisioner];
   const more = {
     ...(mountOptions && { mountOptions }),
-    ...(isChosen && { isChosen }),
-    ...(place !== undefined && { place }),
+    ...(isPodNode && { isPodNode }),
+    ...(topology !== undefined && { topology }),
     ...(from && { from }),
   };
-  const order: ProvisionPlan = {
+  const provisionPlan: ProvisionPlan = {
     node,
     storageClass: metadata.name,
     provisioner,
@@ -193,7 +192,7 @@ function planProvisioning(
     reclaimPolicy,
     ...more,
   };
-  return { type: 'claim.provision', order };
+  return { type: 'claim.provision', provisionPlan };
 }
 
 /** Returns the volume's data source, or a message that explains why the volume cannot be provisioned now. */

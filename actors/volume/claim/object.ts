@@ -1,7 +1,5 @@
 // Updates a claim's spec and Kubernetes annotations during binding and provisioning, and builds the PersistentVolume
 // for a provisioned claim. Pure.
-//
-// In a provisioning plan, `isChosen` means that a pod that uses the claim is on the plan's node.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';
@@ -39,9 +37,9 @@ export function withBoundVolume(claim: VolumeClaim, volumeName: string): KubeObj
 
 export function withProvisioner(
   claim: VolumeClaim,
-  { provisioner, node, isChosen }: ProvisionPlan,
+  { provisioner, node, isPodNode }: ProvisionPlan,
 ): KubeObject {
-  return annotated(claim, { [PROVISIONER]: provisioner, ...(isChosen && { [SELECTED_NODE]: node }) });
+  return annotated(claim, { [PROVISIONER]: provisioner, ...(isPodNode && { [SELECTED_NODE]: node }) });
 }
 
 /** The annotations that ask an external provisioner for a volume. */

@@ -2,9 +2,8 @@
 // have created the volume. Only an error that certainly left nothing behind ends the attempt. If the driver has left
 // the node, another node in the same topology takes over, and its driver recognizes an existing volume by its name.
 //
-// `order` is the provisioning plan, and its `place` is the node's topology. Results: `claim.unprovisioned` reports a
-// failure, `claim.passedOn` hands over to another node, and `claim.unmade` reports that the node was deleted and no
-// other can take over.
+// Results: `claim.unprovisioned` reports a failure, `claim.passedOn` hands over to another node, and `claim.unmade`
+// reports that the node was deleted and no other can take over.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
@@ -24,29 +23,29 @@ import { buildProvisionedVolume, volumeNameFor } from './object.ts';
 const WARN_AFTER_RETRIES = 2;
 
 interface ProvisionParams {
-  readonly order: ProvisionPlan;
+  readonly provisionPlan: ProvisionPlan;
   /** Number of retries so far. */
-  readonly repeats: number;
+  readonly retries: number;
   /** True when no request has been sent yet, not even by a host that has since crashed. */
   readonly isFirst: boolean;
 }
 
 export const provision: PerformEffect<VolumeClaim> = async (
-  { order, repeats, isFirst }: ProvisionParams,
+  { provisionPlan, retries, isFirst }: ProvisionParams,
   scope,
 ) => {
   const { object } = scope;
   const name = volumeNameFor(object);
-  const { node } = order;
+  const { node } = provisionPlan;
   const failure = (error: unknown) => {
     return { type: 'claim.unprovisioned', message: asTroupeError(error).message, node };
   };
   let body: Provision;
   try {
-    body = await buildProvisionRequest(order, scope);
+    body = await buildProvisionRequest(provisionPlan, scope);
   } catch (error) {
     if (isFirst) return failure(error);
-    warnProvisioningFailed(order, error, scope);
+    warnProvisioningFailed(provisionPlan, error, scope);
     return undefined;
   }
   let result: ProvisionAnswer;
@@ -59,17 +58,22 @@ export const provision: PerformEffect<VolumeClaim> = async (
     const isUnserved = hasCode(error, 'UNSERVED');
     const isUndelivered = isUnserved || (isServiceProvisioner(node) && hasCode(error, 'UNAVAILABLE'));
     if ((isFirst && isUndelivered) || hasCode(error, ...FINAL_ERRORS)) return failure(error);
-    if (repeats >= WARN_AFTER_RETRIES) warnProvisioningFailed(order, error, scope);
-    return isServiceProvisioner(node) ? undefined : failOver(order, isUnserved, scope);
+    if (retries >= WARN_AFTER_RETRIES) warnProvisioningFailed(provisionPlan, error, scope);
+    return isServiceProvisioner(node) ? undefined : failOver(provisionPlan, isUnserved, scope);
   }
   if (!result.done) return undefined;
-  const volume = buildProvisionedVolume(object, order, result, storageTableOf(scope.view).node(node)?.labels);
+  const volume = buildProvisionedVolume(
+    object,
+    provisionPlan,
+    result,
+    storageTableOf(scope.view).node(node)?.labels,
+  );
   try {
     const id = { plural: 'persistentvolumes', namespace: '', name };
     await scope.ask(id, { type: 'object.create', body: volume });
   } catch (error) {
     // The provisioner described a volume that is invalid and cannot be used.
-    if (hasCode(error, 'INVALID')) warnProvisioningFailed(order, error, scope);
+    if (hasCode(error, 'INVALID')) warnProvisioningFailed(provisionPlan, error, scope);
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
   }
   return { type: 'claim.provisioned', volume: name };
@@ -80,7 +84,7 @@ export const provision: PerformEffect<VolumeClaim> = async (
  * existing volumes.
  */
 function failOver(
-  { node, provisioner, storageClass, place }: ProvisionPlan,
+  { node, provisioner, storageClass, topology }: ProvisionPlan,
   isUnserved: boolean,
   { view, uid }: EffectScope<VolumeClaim>,
 ): AnyEventObject | undefined {
@@ -91,11 +95,11 @@ function failOver(
   const isAllowed = (one: StorageNode) =>
     one.name !== node &&
     !one.isOutOfService &&
-    one.topologies[provisioner] === place &&
+    one.topologies[provisioner] === topology &&
     (!classObject || isInAllowedTopology(classObject, one));
   const other = table.selectProvisioner(provisioner, uid, undefined, isAllowed);
   if (other !== undefined) return { type: 'claim.passedOn', from: node, node: other };
-  return known || place === undefined ? undefined : { type: 'claim.unmade', node };
+  return known || topology === undefined ? undefined : { type: 'claim.unmade', node };
 }
 
 /** Builds the provisioning request, including the data of the Secret that the class names. */

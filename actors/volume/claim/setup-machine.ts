@@ -1,8 +1,4 @@
 // Actions, guards and delays of the PersistentVolumeClaim machine. The statechart is in machine.ts.
-//
-// Events: `claim.classed` assigns the default class, `claim.passedOn` hands provisioning over to another node, and
-// `claim.unmade` reports that the provisioning node was deleted. `claim.unprovisioned` and `claim.unexpanded` report
-// failures. The delay `again` retries an effect, and `later` is the backoff after failed provisioning.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -31,43 +27,43 @@ import { type ResizerStatus, resizerStatusOf } from './resizer.ts';
 export interface ClaimContext {
   readonly object: VolumeClaim;
   /** Why the claim is pending. */
-  readonly waits?: PendingReason;
+  readonly pendingReason?: PendingReason;
   /** The volume that the claim is binding. */
-  readonly asks?: string;
+  readonly selectedVolume?: string;
   /** The provisioning that is in progress. */
-  readonly order?: ProvisionPlan;
+  readonly provisionPlan?: ProvisionPlan;
   /** Nodes on which provisioning failed recently. The scheduler places the claim's pods elsewhere. */
   readonly failedOn?: readonly string[];
   /** Capacity and access modes of the bound volume. Undefined before binding. */
-  readonly has?: {
+  readonly boundVolume?: {
     readonly capacity: Readonly<Record<string, string>>;
     readonly accessModes: readonly string[];
   };
   /** Time since which a file system resize has been waiting for pods to release the volume, in epoch milliseconds. */
-  readonly waitsForRoomSince?: number;
+  readonly resizePendingSince?: number;
   /** The claim was annotated for an external provisioner, with this selected node. */
   readonly delegation?: { readonly node?: string };
   /** The progress that an external resizer reported. */
   readonly resizer?: ResizerStatus;
   /** The last expansion error. */
-  readonly trouble?: string;
+  readonly expansionError?: string;
   /** True when the claim has lost its volume. */
   readonly isLost?: boolean;
   /** Consecutive failed attempts to provision a volume. */
   readonly attempts: number;
   /** Number of times that the current state has repeated its effect. */
-  readonly repeats: number;
-  /** The value of `repeats` at which provisioning was last handed over to another node. */
-  readonly passedOnAt?: number;
-  /** The provisioning node's Node has been missing from `since` until retry number `repeats`, without interruption. */
-  readonly missing?: { readonly since: number; readonly repeats: number };
+  readonly retries: number;
+  /** The value of `retries` at which provisioning was last handed over to another node. */
+  readonly handoverRetry?: number;
+  /** The provisioning node's Node has been missing from `since` until retry number `retries`, without interruption. */
+  readonly missingNode?: { readonly since: number; readonly retries: number };
 }
 
 export const claimSetup = setup({
   types: { context: {} as ClaimContext, events: {} as ClaimEvent, tags: {} as 'settled' },
   actions: {
     bind: effect<{ volume: string }>(),
-    provision: effect<{ order: ProvisionPlan; repeats: number; isFirst: boolean }>(),
+    provision: effect<{ provisionPlan: ProvisionPlan; retries: number; isFirst: boolean }>(),
     expand: effect<{ volume: string; resizeStatus?: string }>(),
     checkUses: effect(),
     note: effect<EventDetails>(),
@@ -78,27 +74,27 @@ export const claimSetup = setup({
     }),
     /** Also clears `failedOn`: no pod was scheduled to another node, so all nodes are eligible again. */
     storePendingReason: assign({
-      waits: ({ event }) => eventOf(event, 'claim.waits').waits,
+      pendingReason: ({ event }) => eventOf(event, 'claim.waits').pendingReason,
       failedOn: undefined,
     }),
     assignClass: assign({
       object: ({ context, event }) => withClass(context.object, eventOf(event, 'claim.classed').name),
     }),
     selectVolume: assign({
-      asks: ({ event }) => eventOf(event, 'claim.match', 'claim.provisioned').volume,
-      order: undefined,
+      selectedVolume: ({ event }) => eventOf(event, 'claim.match', 'claim.provisioned').volume,
+      provisionPlan: undefined,
       attempts: 0,
     }),
     storePlan: assign(({ context, event }) => {
-      const { order } = eventOf(event, 'claim.provision');
-      const failedOn = context.failedOn?.filter((node) => node !== order.node);
+      const { provisionPlan } = eventOf(event, 'claim.provision');
+      const failedOn = context.failedOn?.filter((node) => node !== provisionPlan.node);
       return {
-        order,
-        object: withProvisioner(context.object, order),
+        provisionPlan,
+        object: withProvisioner(context.object, provisionPlan),
         failedOn,
-        repeats: 0,
-        missing: undefined,
-        passedOnAt: undefined,
+        retries: 0,
+        missingNode: undefined,
+        handoverRetry: undefined,
       };
     }),
     delegate: assign({
@@ -109,78 +105,100 @@ export const claimSetup = setup({
       object: withoutSelectedNode(object),
       ...(delegation?.node && { failedOn: [...failedOn, delegation.node] }),
       delegation: undefined,
-      waits: undefined,
+      pendingReason: undefined,
       attempts: attempts + 1,
     })),
-    storeResizerStatus: assign({ resizer: ({ context }) => resizerStatusOf(context.object), repeats: 0 }),
+    storeResizerStatus: assign({ resizer: ({ context }) => resizerStatusOf(context.object), retries: 0 }),
     storeBinding: assign(({ context, event }) => {
       const { volume, capacity, accessModes } = eventOf(event, 'claim.bound');
       const object = withBoundVolume(context.object, volume);
-      const done = { asks: undefined, waits: undefined, failedOn: undefined, isLost: undefined };
-      return { object, has: { capacity, accessModes }, ...done, attempts: 0, repeats: 0 };
+      const done = {
+        selectedVolume: undefined,
+        pendingReason: undefined,
+        failedOn: undefined,
+        isLost: undefined,
+      };
+      return { object, boundVolume: { capacity, accessModes }, ...done, attempts: 0, retries: 0 };
     }),
     storeCapacity: assign(({ context, event }) => {
       const { storage } = eventOf(event, 'claim.expanded');
-      const has = { ...context.has!, capacity: { ...context.has!.capacity, storage } };
-      return { has, repeats: 0, waitsForRoomSince: undefined, trouble: undefined, resizer: undefined };
+      const boundVolume = {
+        ...context.boundVolume!,
+        capacity: { ...context.boundVolume!.capacity, storage },
+      };
+      return {
+        boundVolume,
+        retries: 0,
+        resizePendingSince: undefined,
+        expansionError: undefined,
+        resizer: undefined,
+      };
     }),
-    markResizePending: assign({ waitsForRoomSince: ({ event }) => event.at }),
-    recordExpansionError: assign({ trouble: ({ event }) => eventOf(event, 'claim.unexpanded').message }),
+    markResizePending: assign({ resizePendingSince: ({ event }) => event.at }),
+    recordExpansionError: assign({
+      expansionError: ({ event }) => eventOf(event, 'claim.unexpanded').message,
+    }),
     markLost: assign({ isLost: true }),
-    clearSelection: assign({ asks: undefined, order: undefined }),
-    recordFailure: assign(({ context: { object, order, failedOn = [], attempts } }) => ({
+    clearSelection: assign({ selectedVolume: undefined, provisionPlan: undefined }),
+    recordFailure: assign(({ context: { object, provisionPlan, failedOn = [], attempts } }) => ({
       object: withoutSelectedNode(object),
-      ...(order && { failedOn: [...failedOn, order.node] }),
-      order: undefined,
-      waits: undefined,
+      ...(provisionPlan && { failedOn: [...failedOn, provisionPlan.node] }),
+      provisionPlan: undefined,
+      pendingReason: undefined,
       attempts: attempts + 1,
     })),
     handOver: assign(({ context, event }) => {
       const { node } = eventOf(event, 'claim.passedOn');
-      return { order: { ...context.order!, node, isChosen: false }, passedOnAt: context.repeats };
+      return {
+        provisionPlan: { ...context.provisionPlan!, node, isPodNode: false },
+        handoverRetry: context.retries,
+      };
     }),
-    markNodeMissing: assign(({ context: { missing, repeats }, event }) => {
-      const isStillMissing = missing !== undefined && missing.repeats >= repeats - 1;
-      return { missing: { since: isStillMissing ? missing.since : event.at, repeats } };
+    markNodeMissing: assign(({ context: { missingNode, retries }, event }) => {
+      const isStillMissing = missingNode !== undefined && missingNode.retries >= retries - 1;
+      return { missingNode: { since: isStillMissing ? missingNode.since : event.at, retries } };
     }),
-    countRetry: assign({ repeats: ({ context }) => context.repeats + 1 }),
+    countRetry: assign({ retries: ({ context }) => context.retries + 1 }),
   },
   guards: {
     hasReasonChanged: ({ context, event }) => {
-      const { reason, message } = eventOf(event, 'claim.waits').waits;
-      return reason !== context.waits?.reason || message !== context.waits.message;
+      const { reason, message } = eventOf(event, 'claim.waits').pendingReason;
+      return reason !== context.pendingReason?.reason || message !== context.pendingReason.message;
     },
     /** Ignores a late reply from a volume that the claim is no longer binding. */
     isSelectedVolume: ({ context, event }) =>
-      eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
+      eventOf(event, 'claim.bound', 'claim.refused').volume === context.selectedVolume,
     /** The refusal is for the current volume, and the claim was bound before. */
     isRebindRefused: ({ context, event }) =>
-      context.has !== undefined && eventOf(event, 'claim.refused').volume === context.asks,
+      context.boundVolume !== undefined && eventOf(event, 'claim.refused').volume === context.selectedVolume,
     /** Ignores a late reply from a node that is no longer the provisioner. */
     isFromProvisioner: ({ context, event }) => {
       const { node } = eventOf(event, 'claim.unprovisioned', 'claim.unmade');
-      return node === context.order?.node;
+      return node === context.provisionPlan?.node;
     },
-    isFirstHandover: ({ context: { order, repeats, passedOnAt }, event }) =>
-      eventOf(event, 'claim.passedOn').from === order?.node && passedOnAt !== repeats,
-    isCurrentHandover: ({ context, event }) => eventOf(event, 'claim.passedOn').from === context.order?.node,
+    isFirstHandover: ({ context: { provisionPlan, retries, handoverRetry }, event }) =>
+      eventOf(event, 'claim.passedOn').from === provisionPlan?.node && handoverRetry !== retries,
+    isCurrentHandover: ({ context, event }) =>
+      eventOf(event, 'claim.passedOn').from === context.provisionPlan?.node,
     /** Waits, because the agent of a running computer recreates its deleted Node once its pods have terminated. */
-    hasNodeTimedOut: ({ context: { order, missing, repeats }, event }) =>
-      eventOf(event, 'claim.unmade').node === order?.node &&
-      missing?.repeats === repeats - 1 &&
-      event.at - missing.since >= FORCE_DETACH_MS,
+    hasNodeTimedOut: ({ context: { provisionPlan, missingNode, retries }, event }) =>
+      eventOf(event, 'claim.unmade').node === provisionPlan?.node &&
+      missingNode?.retries === retries - 1 &&
+      event.at - missingNode.since >= FORCE_DETACH_MS,
     isTerminating: ({ context }) => isBeingDeleted(context.object),
     isForced: ({ context }) =>
       isBeingDeleted(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
     isDelegated: ({ context }) => context.delegation !== undefined,
-    isFirstWait: ({ context }) => context.waitsForRoomSince === undefined,
+    isFirstWait: ({ context }) => context.resizePendingSince === undefined,
     isNewExpansionError: ({ context, event }) =>
-      eventOf(event, 'claim.unexpanded').message !== context.trouble,
+      eventOf(event, 'claim.unexpanded').message !== context.expansionError,
     /** The claim requests more than its current capacity. */
-    isTooSmall: ({ context }) => requestsMoreThan(context.object.spec!, context.has?.capacity),
+    isTooSmall: ({ context }) => requestsMoreThan(context.object.spec!, context.boundVolume?.capacity),
   },
   delays: {
-    again: ({ context }) => backOff(context.repeats, 1_000, 60_000),
+    /** The backoff before an effect is repeated. */
+    again: ({ context }) => backOff(context.retries, 1_000, 60_000),
+    /** The backoff after failed provisioning. */
     later: ({ context }) => backOff(context.attempts, 1_000, 300_000),
   },
 });

@@ -1,20 +1,17 @@
 // Builds the Kubernetes status of a PersistentVolumeClaim from its actor's state. Pure.
-//
-// Stored names: `has` holds the capacity and access modes of the bound volume, and `waitsForRoomSince` is the time
-// since which a file system resize has been pending.
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../machines/index.ts';
 import type { ClaimContext } from './machine.ts';
 
 export function claimStatus({ value, context }: State<ClaimContext>): Record<string, unknown> {
-  const { has, isLost, waitsForRoomSince: since, resizer } = context;
-  if (!has) return { phase: 'Pending' };
+  const { boundVolume, isLost, resizePendingSince: since, resizer } = context;
+  if (!boundVolume) return { phase: 'Pending' };
   const conditions = [
     since === undefined ? { type: 'Resizing', status: 'True' } : resizePendingCondition(since),
   ];
   return {
     phase: isLost ? 'Lost' : 'Bound',
-    ...has,
+    ...boundVolume,
     ...(value === 'expanding' && (resizer ?? { conditions })),
   };
 }

@@ -2,6 +2,7 @@
 
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
 import { defineKind } from '../../resources/index.ts';
+import { volumeFields } from '../former-names.ts';
 import { preserveClaimRef } from './admission.ts';
 import { volumeEffects } from './effects.ts';
 import { VolumeEvent } from './events.ts';
@@ -14,6 +15,7 @@ export const PersistentVolume = defineKind({
   machine: volumeMachine,
   events: VolumeEvent,
   ...volumeReconciliation,
+  upgrades: [volumeFields],
   effects: volumeEffects,
   status: volumeStatus,
   statusOwnership: { clientFields: ['message', 'reason'] },

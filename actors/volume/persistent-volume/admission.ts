@@ -2,8 +2,8 @@
 // volume, so that no other claim can bind it. Kubernetes also rebinds such a volume to its claim.
 import type { AdmissionHost, AdmissionRequest } from '../../resources/index.ts';
 import { readPlainRecord } from '../../runtime/index.ts';
-import type { ClaimContext } from '../claim/machine.ts';
 import { volumeNameFor } from '../claim/object.ts';
+import { claimFields } from '../former-names.ts';
 import { claimKey } from '../pod-claims.ts';
 import { volumeSpecOf } from './object.ts';
 
@@ -18,9 +18,10 @@ export async function preserveClaimRef(
   const claim = (await readPlainRecord(bucket, { plural: 'persistentvolumeclaims', namespace, name }))
     ?.record;
   if (claim?.object.metadata.uid !== oldRef.uid) return;
-  const { has, asks, order } = claim.actor.context as Partial<ClaimContext>;
+  const { boundVolume, selectedVolume, provisionPlan } = claimFields.current(claim.actor.context);
   const { spec } = claim.object;
-  // The volume that the claim is binding (`asks`), is bound to (`has`), or is provisioning (`order`).
-  const volumeName = asks ?? (has ? spec?.volumeName : order && volumeNameFor(claim.object));
+  // The volume that the claim is binding, is bound to, or is provisioning.
+  const volumeName =
+    selectedVolume ?? (boundVolume ? spec?.volumeName : provisionPlan && volumeNameFor(claim.object));
   if (volumeName === after.metadata.name) after.spec = { ...after.spec, claimRef: oldRef };
 }

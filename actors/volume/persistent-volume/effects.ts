@@ -2,8 +2,7 @@
 // storage. All are idempotent, and the machine makes the decisions.
 //
 // Results: `volume.kept` means that the claim still exists, `volume.unwanted` that the claim never used this volume,
-// and `volume.stuck` that the deletion failed. `lostMachines` holds the CSI node IDs of force-detached machines. `note`
-// records an Event.
+// and `volume.stuck` that the deletion failed.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
@@ -47,7 +46,10 @@ async function lastClaimVersion(
   return objects.findLast(({ metadata }) => metadata.uid === uid);
 }
 
-const remove: PerformEffect = async (params: { lostMachines: readonly string[] } | undefined, scope) => {
+const remove: PerformEffect = async (
+  params: { forceDetachedNodeIds: readonly string[] } | undefined,
+  scope,
+) => {
   const { name, annotations = {} } = scope.object.metadata;
   const { local, hostPath, nfs, csi, nodeAffinity } = volumeSpecOf(scope.object);
   const provisioner = annotations[PROVISIONED_BY];
@@ -68,10 +70,10 @@ const remove: PerformEffect = async (params: { lostMachines: readonly string[] }
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi })) as VolumeSource;
   try {
     const secrets = await readDriverSecrets(deletionSecret(scope.object), scope);
-    const { lostMachines = [] } = params ?? {};
-    const isLost = lostMachines.length > 0;
+    const { forceDetachedNodeIds = [] } = params ?? {};
+    const isLost = forceDetachedNodeIds.length > 0;
     const attach = isLost ? await readDriverSecrets(csi?.controllerPublishSecretRef, scope) : {};
-    const lost = isLost && { lostMachines, attachSecrets: attach.secrets };
+    const lost = isLost && { lostMachines: forceDetachedNodeIds, attachSecrets: attach.secrets };
     const body = { name, provisioner, source, ...secrets, ...lost };
     const request = { target, verb: 'unprovision', body, replyCodec: UnprovisionAnswer } as const;
     return (await callProvisioner(request, scope)).done ? { type: 'volume.removed' } : undefined;

@@ -39,11 +39,11 @@ export interface VolumeContext extends AttacherContext {
   /** An external provisioner deletes the backing storage. */
   readonly isDelegated?: boolean;
   /** CSI node IDs of force-detached nodes, on which the driver may still consider the volume attached. */
-  readonly lostMachines?: readonly string[];
+  readonly forceDetachedNodeIds?: readonly string[];
   /** Consecutive failed attempts to delete the backing storage. */
   readonly attempts: number;
   /** The last deletion error. */
-  readonly trouble?: string;
+  readonly deletionError?: string;
 }
 
 type Event<Type extends VolumeEvent['type']> = Extract<VolumeEvent, { type: Type }>;
@@ -68,9 +68,9 @@ const isProvisioned = ({ metadata }: KubeObject) => metadata.annotations?.[PROVI
 /** Removes the selected attachments. A node that still has the volume for another pod does not count as lost. */
 function forceDetach(context: VolumeContext, isSelected: (one: Attachment) => boolean) {
   const attachments = withoutAttachments(context.attachments, (_pod, one) => isSelected(one));
-  const machines = [...(context.lostMachines ?? []), ...csiNodeIdsOf(context.attachments)];
+  const machines = [...(context.forceDetachedNodeIds ?? []), ...csiNodeIdsOf(context.attachments)];
   const left = csiNodeIdsOf(attachments);
-  return { attachments, lostMachines: [...new Set(machines)].filter((one) => !left.includes(one)) };
+  return { attachments, forceDetachedNodeIds: [...new Set(machines)].filter((one) => !left.includes(one)) };
 }
 
 const deleteFailedEvent = ({ event }: { event: VolumeEvent }): EventDetails => {
@@ -98,13 +98,13 @@ export const volumeMachine = setup({
   types: { context: {} as VolumeContext, events: {} as VolumeEvent, tags: {} as 'settled' },
   actions: {
     verify: effect(),
-    remove: effect<{ lostMachines: readonly string[] }>(),
+    remove: effect<{ forceDetachedNodeIds: readonly string[] }>(),
     syncAttachments: effect<AttacherWork>(),
     storeAttacherStates: assign({
       attacherStates: ({ context, event }) =>
         nextAttacherStates(context, eventOf(event, 'volume.attachmentsObserved').observed),
     }),
-    markDelegated: assign({ isDelegated: true, trouble: undefined }),
+    markDelegated: assign({ isDelegated: true, deletionError: undefined }),
     note: effect<EventDetails>(),
     announce: effect<{ fact: string }>(),
     protect: assign({ object: ({ context }) => withProtection(VOLUME_PROTECTION, context.object) }),
@@ -118,9 +118,9 @@ export const volumeMachine = setup({
     attach: assign({
       attachments: ({ context, event }) =>
         withAttachment(context.attachments, eventOf(event, 'volume.attach'), event.at),
-      lostMachines: ({ context: { lostMachines = [] }, event }) => {
+      forceDetachedNodeIds: ({ context: { forceDetachedNodeIds = [] }, event }) => {
         const { machine, takenFrom = [] } = eventOf(event, 'volume.attach');
-        return lostMachines.filter((one) => one !== machine && !takenFrom.includes(one));
+        return forceDetachedNodeIds.filter((one) => one !== machine && !takenFrom.includes(one));
       },
     }),
     detach: assign({
@@ -160,11 +160,11 @@ export const volumeMachine = setup({
       },
     }),
     recordError: assign({
-      trouble: ({ event }) => eventOf(event, 'volume.stuck').message,
+      deletionError: ({ event }) => eventOf(event, 'volume.stuck').message,
       isDelegated: undefined,
     }),
     countAttempt: assign({ attempts: ({ context }) => context.attempts + 1 }),
-    resetAttempts: assign({ attempts: 0, trouble: undefined }),
+    resetAttempts: assign({ attempts: 0, deletionError: undefined }),
   },
   guards: {
     hasLostNodes: ({ context }) => lostNodes(context.attachments).length > 0,
@@ -192,11 +192,11 @@ export const volumeMachine = setup({
     isDeletedWithRetain: ({ context: { object } }) =>
       isBeingDeleted(object) && volumeSpecOf(object).persistentVolumeReclaimPolicy !== 'Delete',
     /** The user deleted a statically provisioned volume, whose backing storage no provisioner can delete. */
-    isUndeletableStatic: ({ context: { object, trouble } }) =>
-      isBeingDeleted(object) && trouble !== undefined && !isProvisioned(object),
+    isUndeletableStatic: ({ context: { object, deletionError } }) =>
+      isBeingDeleted(object) && deletionError !== undefined && !isProvisioned(object),
     isForced: ({ context }) =>
       isBeingDeleted(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
-    isNewError: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.trouble,
+    isNewError: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.deletionError,
   },
   delays: { again: ({ context }) => backOff(context.attempts, 1_000, 300_000) },
 }).createMachine({
@@ -276,7 +276,7 @@ export const volumeMachine = setup({
     removing: {
       entry: {
         type: 'remove',
-        params: ({ context: { lostMachines = [] } }) => ({ lostMachines }),
+        params: ({ context: { forceDetachedNodeIds = [] } }) => ({ forceDetachedNodeIds }),
       },
       always: [
         { guard: 'shouldRetain', target: 'released', actions: 'resetAttempts' },

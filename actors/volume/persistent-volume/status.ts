@@ -1,7 +1,4 @@
 // Builds the status of a PersistentVolume, and its replies to bind and attach requests. Pure.
-//
-// Stored names: `trouble` is the last deletion error, and `lostMachines` holds the CSI node IDs of force-detached
-// machines.
 
 import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
@@ -20,8 +17,8 @@ const PHASES: Readonly<Record<string, string>> = {
 };
 
 export function volumeStatus({ value, context }: State<VolumeContext>): Record<string, unknown> {
-  const { trouble } = context;
-  if (value === 'removing' && trouble !== undefined) return { phase: 'Failed', message: trouble };
+  const { deletionError } = context;
+  if (value === 'removing' && deletionError !== undefined) return { phase: 'Failed', message: deletionError };
   return { phase: PHASES[String(value)] ?? 'Released' };
 }
 
@@ -54,8 +51,11 @@ function claimAnswer(
 function attachAnswer(event: VolumeAttach, before: VolumeContext, after: VolumeContext): AttachAnswer {
   if (after.attachments[event.pod.uid]?.node === event.node) {
     if (event.needsAttacher) return { granted: true, ...attacherAnswer(after, event.node) };
-    const { lostMachines = [] } = after;
-    return { granted: true, ...(lostMachines.length > 0 && { lostMachines: [...lostMachines] }) };
+    const { forceDetachedNodeIds = [] } = after;
+    return {
+      granted: true,
+      ...(forceDetachedNodeIds.length > 0 && { lostMachines: [...forceDetachedNodeIds] }),
+    };
   }
   const reason =
     attachRefusal(volumeSpecOf(before.object), before.attachments, event) ?? 'volume is not bound to a claim';

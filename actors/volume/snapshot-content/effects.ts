@@ -2,8 +2,7 @@
 // reads its VolumeSnapshot from the store. All are idempotent, and the machine makes the decisions.
 //
 // Results: `content.refused` is a final failure, and `content.stuck` an unknown outcome or a failed deletion.
-// `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not. `repeats` counts
-// retries, and `note` records an Event.
+// `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -31,14 +30,14 @@ function pickSnapshotter({ object, view, uid }: EffectScope<SnapshotContent>): s
 
 const noDriverMessage = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
-const take: PerformEffect<SnapshotContent> = async ({ repeats }: { repeats: number }, scope) => {
+const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: number }, scope) => {
   const { object } = scope;
   const { driver, source } = contentSpecOf(object);
   if (hasSidecars(driver, storageTableOf(scope.view))) return { type: 'content.delegated' };
   const target = pickSnapshotter(scope);
   // On a retry the failure is not final, since an earlier request may have created the snapshot.
   const failed = (message: string) => ({
-    type: repeats === 0 ? 'content.refused' : 'content.stuck',
+    type: retries === 0 ? 'content.refused' : 'content.stuck',
     message,
   });
   if (target === undefined) return failed(noDriverMessage({ driver }));
@@ -57,12 +56,12 @@ const take: PerformEffect<SnapshotContent> = async ({ repeats }: { repeats: numb
       ...secrets,
     };
     const request = { target, verb: 'snapshot', body, replyCodec: SnapshotAnswer } as const;
-    const { done, ...taken } = await callProvisioner(request, scope);
-    return done ? { type: 'content.taken', ...taken } : undefined;
+    const { done, ...driverStatus } = await callProvisioner(request, scope);
+    return done ? { type: 'content.taken', ...driverStatus } : undefined;
   } catch (error) {
     const { message } = asTroupeError(error);
     if (hasCode(error, ...FINAL_ERRORS)) return { type: 'content.refused', message };
-    return repeats >= WARN_AFTER_RETRIES ? { type: 'content.stuck', message } : undefined;
+    return retries >= WARN_AFTER_RETRIES ? { type: 'content.stuck', message } : undefined;
   }
 };
 

@@ -26,7 +26,7 @@ type Event<Type extends ContentEvent['type']> = Extract<ContentEvent, { type: Ty
 export interface ContentContext {
   readonly object: SnapshotContent;
   /** The snapshot's status, as reported by the driver. */
-  readonly taken?: Omit<Event<'content.taken'>, 'type' | 'at'>;
+  readonly driverStatus?: Omit<Event<'content.taken'>, 'type' | 'at'>;
   /** The most recent error. */
   readonly error?: { readonly message: string; readonly time: string };
   /** A sidecar writes the status. */
@@ -34,7 +34,7 @@ export interface ContentContext {
   /** Consecutive rejected attempts. */
   readonly attempts: number;
   /** Number of times that the current state has repeated its effect. */
-  readonly repeats: number;
+  readonly retries: number;
 }
 
 export const contentSpecOf = ({ spec }: SnapshotContent) => spec!;
@@ -42,9 +42,9 @@ export const contentSpecOf = ({ spec }: SnapshotContent) => spec!;
 /** Returns the driver's snapshot handle, or undefined if none is known yet. */
 export function snapshotHandleOf({
   object,
-  taken,
-}: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
-  return taken?.handle ?? contentSpecOf(object).source.snapshotHandle;
+  driverStatus,
+}: Pick<ContentContext, 'object' | 'driverStatus'>): string | undefined {
+  return driverStatus?.handle ?? contentSpecOf(object).source.snapshotHandle;
 }
 
 /** Returns why the VolumeSnapshot cannot bind the content, or undefined if it can or is already bound. */
@@ -80,7 +80,7 @@ const CREATION_STILL_FAILING = { guard: 'isNewError', actions: CREATION_FAILED }
 export const contentMachine = setup({
   types: { context: {} as ContentContext, events: {} as ContentEvent, tags: {} as 'settled' },
   actions: {
-    take: effect<{ repeats: number }>(),
+    take: effect<{ retries: number }>(),
     verify: effect(),
     remove: effect<{ handle?: string }>(),
     note: effect<EventDetails>(),
@@ -96,8 +96,8 @@ export const contentMachine = setup({
       },
     }),
     storeDriverStatus: assign(({ event }) => {
-      const { type: _type, at: _at, ...taken } = eventOf(event, 'content.taken');
-      return { taken, error: undefined, attempts: 0 };
+      const { type: _type, at: _at, ...driverStatus } = eventOf(event, 'content.taken');
+      return { driverStatus, error: undefined, attempts: 0 };
     }),
     recordError: assign({
       error: ({ event }) => ({
@@ -115,8 +115,8 @@ export const contentMachine = setup({
       isDelegated: true,
     }),
     countFailure: assign({ attempts: ({ context }) => context.attempts + 1 }),
-    countRetry: assign({ repeats: ({ context }) => context.repeats + 1 }),
-    resetRetries: assign({ repeats: 0 }),
+    countRetry: assign({ retries: ({ context }) => context.retries + 1 }),
+    resetRetries: assign({ retries: 0 }),
   },
   guards: {
     isTerminating: ({ context }) => isBeingDeleted(context.object),
@@ -125,13 +125,13 @@ export const contentMachine = setup({
     hasNothingToDelete: ({ context }) =>
       isBeingDeleted(context.object) && snapshotHandleOf(context) === undefined,
     /** The sidecar can write the first status before the content has learned that there is one. */
-    isFromSidecar: ({ context: { isDelegated, taken, object } }) =>
-      isDelegated === true || (taken === undefined && object.status?.snapshotHandle !== undefined),
-    hasSnapshot: ({ context }) => context.isDelegated === true && context.taken !== undefined,
+    isFromSidecar: ({ context: { isDelegated, driverStatus, object } }) =>
+      isDelegated === true || (driverStatus === undefined && object.status?.snapshotHandle !== undefined),
+    hasSnapshot: ({ context }) => context.isDelegated === true && context.driverStatus !== undefined,
     isTerminatingWithSnapshot: ({ context }) =>
-      context.isDelegated === true && context.taken !== undefined && isBeingDeleted(context.object),
-    isReadyBySidecar: ({ context }) => context.isDelegated === true && context.taken?.isReady === true,
-    isUnready: ({ context }) => context.taken?.isReady !== true,
+      context.isDelegated === true && context.driverStatus !== undefined && isBeingDeleted(context.object),
+    isReadyBySidecar: ({ context }) => context.isDelegated === true && context.driverStatus?.isReady === true,
+    isUnready: ({ context }) => context.driverStatus?.isReady !== true,
     reportsReady: ({ event }) => eventOf(event, 'content.taken').isReady,
     canBind: ({ context, event }) =>
       contentBindRefusal(context.object, eventOf(event, 'content.claim')) === undefined,
@@ -141,12 +141,12 @@ export const contentMachine = setup({
       eventOf(event, 'content.refused', 'content.stuck').message !== context.error?.message,
   },
   delays: {
-    again: ({ context }) => backOff(context.repeats, 1_000, 60_000),
+    again: ({ context }) => backOff(context.retries, 1_000, 60_000),
     later: ({ context }) => backOff(context.attempts, 1_000, 300_000),
   },
 }).createMachine({
   id: 'volumesnapshotcontent',
-  context: { object: { metadata: {} } as SnapshotContent, attempts: 0, repeats: 0 },
+  context: { object: { metadata: {} } as SnapshotContent, attempts: 0, retries: 0 },
   initial: 'taking',
   on: {
     // Removing the finalizer forces the deletion, even if the snapshot remains in the storage backend.
@@ -159,7 +159,7 @@ export const contentMachine = setup({
     // Retries the driver until it reports an outcome, even if the object is deleted meanwhile. A snapshot that was
     // created is then deleted.
     taking: {
-      entry: { type: 'take', params: ({ context }) => ({ repeats: context.repeats }) },
+      entry: { type: 'take', params: ({ context }) => ({ retries: context.retries }) },
       after: { again: { target: 'taking', reenter: true, actions: 'countRetry' } },
       always: [
         { guard: 'isTerminatingWithSnapshot', target: 'verifying' },
@@ -192,7 +192,7 @@ export const contentMachine = setup({
       on: { 'object.deleted': 'verifying', 'content.look': 'verifying' },
     },
     preparing: {
-      entry: { type: 'take', params: ({ context }) => ({ repeats: context.repeats }) },
+      entry: { type: 'take', params: ({ context }) => ({ retries: context.retries }) },
       after: { again: { target: 'preparing', reenter: true, actions: 'countRetry' } },
       always: { guard: 'isReadyBySidecar', target: 'ready' },
       on: {

@@ -13,7 +13,7 @@ export function reportedBySidecar(content: SnapshotContent) {
     restoreSize: sizeBytes,
     error,
   } = observedContentOf(content);
-  return { taken: handle === undefined ? undefined : { handle, isReady, takenAt, sizeBytes }, error };
+  return { driverStatus: handle === undefined ? undefined : { handle, isReady, takenAt, sizeBytes }, error };
 }
 
 /** Asks the sidecar to delete the snapshot and remove the content's finalizer. */

@@ -1,6 +1,4 @@
 // Builds the status of a VolumeSnapshotContent, and its reply to a bind request. Pure.
-//
-// `taken` is the stored snapshot status that the driver reported.
 
 import type { MachineRecord, State } from '../../machines/index.ts';
 import type { MachineEvent, Unstamped } from '../../resources/index.ts';
@@ -10,8 +8,8 @@ import { type ContentContext, contentBindRefusal, contentSpecOf } from './machin
 const NANOS_PER_MS = 1e6;
 
 export function contentStatus({ context }: State<ContentContext>): Record<string, unknown> {
-  const { taken, error } = context;
-  const { handle, isReady = false, sizeBytes, takenAt } = taken ?? {};
+  const { driverStatus, error } = context;
+  const { handle, isReady = false, sizeBytes, takenAt } = driverStatus ?? {};
   return {
     readyToUse: isReady,
     ...(handle !== undefined && { snapshotHandle: handle }),

@@ -1,8 +1,5 @@
 // Effects of the VolumeSnapshot actor: creates its content or binds the content that it names, and deletes the content
 // on deletion. All are idempotent, and the machine makes the decisions.
-//
-// Stored names: `asks` is the content to bind, and its `order` is the plan for creating it. The `drop` effect deletes
-// the content, and returns `snapshot.free` when none remains to delete. `report` records its `notes` as Events.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
@@ -20,13 +17,13 @@ import { buildSnapshotContent, contentNameFor } from './object.ts';
 const contentId = (name: string) => ({ plural: 'volumesnapshotcontents', namespace: '', name }) as const;
 
 const bind: PerformEffect<VolumeSnapshot> = async (
-  { content, order }: NonNullable<SnapshotContext['asks']>,
+  { content, plan }: NonNullable<SnapshotContext['contentToBind']>,
   scope,
 ) => {
   const refused = (message: string) => ({ type: 'snapshot.refused', message });
   try {
-    if (order) {
-      const body = buildSnapshotContent(scope.object, order);
+    if (plan) {
+      const body = buildSnapshotContent(scope.object, plan);
       await scope.ask(contentId(content), { type: 'object.create', body });
     } else {
       const { namespace, name } = scope.self;
@@ -43,6 +40,7 @@ const bind: PerformEffect<VolumeSnapshot> = async (
   return { type: 'snapshot.bound', content };
 };
 
+/** Deletes the content, and returns `snapshot.free` once none remains to delete. */
 const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   await catchUp(scope);
   if (storageTableOf(scope.view).isSource(keyOf(scope.self))) return undefined;

@@ -29,13 +29,13 @@ export const ObservedContent = t.partial(
     restoreSize: meta(t.number, 'Bytes.'),
     error: t.type({ message: t.string, time: t.string }),
   },
-  'Seen',
+  'ObservedContent',
 );
 export type ObservedContent = t.TypeOf<typeof ObservedContent>;
 
 /** The snapshot can be neither created nor bound now. */
 export const SnapshotPending = t.type(
-  { type: t.literal('snapshot.waits'), waits: PendingReason },
+  { type: t.literal('snapshot.waits'), pendingReason: PendingReason },
   'SnapshotPending',
 );
 
@@ -45,8 +45,8 @@ export const SnapshotClassAssigned = t.type(
   'SnapshotClassAssigned',
 );
 
-/** The source volume is available, so the snapshot can be created. `order` is the plan for it. */
-export const SnapshotTake = t.type({ type: t.literal('snapshot.take'), order: SnapshotPlan }, 'SnapshotTake');
+/** The source volume is available, so the snapshot can be created. */
+export const SnapshotTake = t.type({ type: t.literal('snapshot.take'), plan: SnapshotPlan }, 'SnapshotTake');
 
 /** The named content is reserved for this snapshot, so the snapshot requests to bind it. */
 export const SnapshotMatch = t.type(
@@ -68,7 +68,7 @@ export const SnapshotRefused = t.type(
 
 /** The content's status changed. */
 export const SnapshotContentChanged = t.type(
-  { type: t.literal('snapshot.seen'), seen: ObservedContent },
+  { type: t.literal('snapshot.seen'), contentStatus: ObservedContent },
   'SnapshotContentChanged',
 );
 

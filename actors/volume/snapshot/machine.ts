@@ -1,10 +1,5 @@
 // State machine of a VolumeSnapshot. It creates a content or binds the one that it names, mirrors the content's status,
 // and deletes the content on deletion if the deletion policy is Delete. `next-event.ts` computes its events. Pure.
-//
-// Stored names: `order` is the plan for a new content, and `seen` is the content's last observed status.
-// `snapshot.classed` assigns the default class, `snapshot.look` checks whether the deletion can finish, and
-// `snapshot.free` confirms it. The effect `drop` deletes the content, and `report` records its `notes` as Events. The
-// delay `again` is the retry backoff.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -27,17 +22,17 @@ import { creatingSnapshotEvents, statusChangeEvents } from './progress-events.ts
 export interface SnapshotContext {
   readonly object: VolumeSnapshot;
   /** Why the snapshot is pending. */
-  readonly waits?: PendingReason;
-  /** Time at which `waits` was last set, in RFC 3339. */
-  readonly since?: string;
+  readonly pendingReason?: PendingReason;
+  /** Time at which `pendingReason` was last set, in RFC 3339. */
+  readonly pendingSince?: string;
   /** The content that the snapshot is binding or creating. */
-  readonly asks?: { readonly content: string; readonly order?: SnapshotPlan };
+  readonly contentToBind?: { readonly content: string; readonly plan?: SnapshotPlan };
   /** Name of the bound content. */
   readonly content?: string;
   /** The last observed status of the content. */
-  readonly seen?: ObservedContent;
+  readonly contentStatus?: ObservedContent;
   /** Number of times that the current state has repeated its effect. */
-  readonly repeats: number;
+  readonly retries: number;
 }
 
 type Event<Type extends SnapshotEvent['type']> = Extract<SnapshotEvent, { type: Type }>;
@@ -51,8 +46,10 @@ const bindFailedEvent = ({ message }: Event<'snapshot.refused'>): PendingReason 
 export const snapshotMachine = setup({
   types: { context: {} as SnapshotContext, events: {} as SnapshotEvent, tags: {} as 'settled' },
   actions: {
-    bind: effect<NonNullable<SnapshotContext['asks']>>(),
+    bind: effect<NonNullable<SnapshotContext['contentToBind']>>(),
+    /** Deletes the content. */
     drop: effect(),
+    /** Records the notes as Events. */
     report: effect<{ notes: readonly PendingReason[] }>(),
     protect: assign({ object: ({ context }) => withProtection(SNAPSHOT_PROTECTION, context.object) }),
     unprotect: assign({
@@ -65,41 +62,54 @@ export const snapshotMachine = setup({
       },
     }),
     storePendingReason: assign(({ event }) => {
-      const { waits, at } = eventOf(event, 'snapshot.waits');
-      return { waits, since: timestamp(at) };
+      const { pendingReason, at } = eventOf(event, 'snapshot.waits');
+      return { pendingReason, pendingSince: timestamp(at) };
     }),
     planContent: assign(({ context, event }) => {
-      const { order } = eventOf(event, 'snapshot.take');
-      return { asks: { content: contentNameFor(context.object), order } };
+      const { plan } = eventOf(event, 'snapshot.take');
+      return { contentToBind: { content: contentNameFor(context.object), plan } };
     }),
     selectContent: assign(({ event }) => {
       const { content } = eventOf(event, 'snapshot.match');
-      return { asks: { content } };
+      return { contentToBind: { content } };
     }),
     storeBinding: assign(({ event }) => {
       const { content } = eventOf(event, 'snapshot.bound');
-      return { content, asks: undefined, waits: undefined, since: undefined, repeats: 0 };
+      return {
+        content,
+        contentToBind: undefined,
+        pendingReason: undefined,
+        pendingSince: undefined,
+        retries: 0,
+      };
     }),
     recordFailure: assign(({ context, event }) => {
-      const waits = bindFailedEvent(eventOf(event, 'snapshot.refused'));
-      return { waits, since: timestamp(event.at), asks: undefined, repeats: context.repeats + 1 };
+      const pendingReason = bindFailedEvent(eventOf(event, 'snapshot.refused'));
+      return {
+        pendingReason,
+        pendingSince: timestamp(event.at),
+        contentToBind: undefined,
+        retries: context.retries + 1,
+      };
     }),
-    storeContentStatus: assign({ seen: ({ event }) => eventOf(event, 'snapshot.seen').seen }),
-    countRetry: assign({ repeats: ({ context }) => context.repeats + 1 }),
+    storeContentStatus: assign({
+      contentStatus: ({ event }) => eventOf(event, 'snapshot.seen').contentStatus,
+    }),
+    countRetry: assign({ retries: ({ context }) => context.retries + 1 }),
   },
   guards: {
     hasReasonChanged: ({ context, event }) => {
-      const { reason, message } = eventOf(event, 'snapshot.waits').waits;
-      return reason !== context.waits?.reason || message !== context.waits.message;
+      const { reason, message } = eventOf(event, 'snapshot.waits').pendingReason;
+      return reason !== context.pendingReason?.reason || message !== context.pendingReason.message;
     },
     isTerminating: ({ context }) => isBeingDeleted(context.object),
     isForced: ({ context }) =>
       isBeingDeleted(context.object) && !isProtectedBy(SNAPSHOT_PROTECTION, context.object),
   },
-  delays: { again: ({ context }) => backOff(context.repeats, 1_000, 60_000) },
+  delays: { again: ({ context }) => backOff(context.retries, 1_000, 60_000) },
 }).createMachine({
   id: 'volumesnapshot',
-  context: { object: { metadata: {} } as VolumeSnapshot, repeats: 0 },
+  context: { object: { metadata: {} } as VolumeSnapshot, retries: 0 },
   initial: 'pending',
   on: {
     // Removing the finalizer forces the deletion, even if a volume is being restored from the snapshot.
@@ -108,7 +118,10 @@ export const snapshotMachine = setup({
     'object.deleted': '.terminating',
     'snapshot.waits': {
       guard: 'hasReasonChanged',
-      actions: [{ type: 'report', params: ({ event }) => ({ notes: [event.waits] }) }, 'storePendingReason'],
+      actions: [
+        { type: 'report', params: ({ event }) => ({ notes: [event.pendingReason] }) },
+        'storePendingReason',
+      ],
     },
   },
   states: {
@@ -128,7 +141,7 @@ export const snapshotMachine = setup({
     },
     // If the snapshot is deleted meanwhile, the content detects that and cleans itself up.
     binding: {
-      entry: { type: 'bind', params: ({ context }) => context.asks! },
+      entry: { type: 'bind', params: ({ context }) => context.contentToBind! },
       after: { again: { target: 'binding', reenter: true, actions: 'countRetry' } },
       on: {
         'snapshot.bound': { target: 'bound', actions: 'storeBinding' },
@@ -150,7 +163,7 @@ export const snapshotMachine = setup({
             {
               type: 'report',
               params: ({ context, event }) => ({
-                notes: statusChangeEvents(context.object, context.seen, event.seen),
+                notes: statusChangeEvents(context.object, context.contentStatus, event.contentStatus),
               }),
             },
             'storeContentStatus',

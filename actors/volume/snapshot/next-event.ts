@@ -2,8 +2,8 @@
 // following Kubernetes' rules and messages. Pure.
 //
 // Events: `snapshot.waits` gives the reason why the snapshot is pending, `snapshot.classed` assigns the default class,
-// and `snapshot.seen` carries the content's status. `order` is the plan for a new content. `snapshot.look` and
-// `content.look` make the actor check whether it can be deleted.
+// and `snapshot.seen` carries the content's status. `snapshot.look` and `content.look` make the actor check whether it
+// can be deleted.
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -41,11 +41,11 @@ export function nextSnapshotEvent(snapshot: CachedSnapshot, table: StorageTable)
 }
 
 function toEvent(
-  { waits }: CachedSnapshot,
+  { pendingReason }: CachedSnapshot,
   next: NextEvent | PendingReason | undefined,
 ): NextEvent | undefined {
   if (!next || !('reason' in next)) return next;
-  return sameJson(waits, next) ? undefined : { type: 'snapshot.waits', waits: next };
+  return sameJson(pendingReason, next) ? undefined : { type: 'snapshot.waits', pendingReason: next };
 }
 
 function forPending(snapshot: CachedSnapshot, table: StorageTable): NextEvent | PendingReason {
@@ -75,19 +75,19 @@ function forPending(snapshot: CachedSnapshot, table: StorageTable): NextEvent | 
   const node = required && table.selectProvisioner(driver, '', required);
   if (required && !node) return cannot(`no ready node with access to the volume runs ${driver}`);
   const { volumeHandle } = csi;
-  const order = { driver, volumeHandle, volumeMode, className, deletionPolicy, parameters };
-  return takeEvent(snapshot, { ...order, ...(node && { node }) }, cannot);
+  const plan = { driver, volumeHandle, volumeMode, className, deletionPolicy, parameters };
+  return takeEvent(snapshot, { ...plan, ...(node && { node }) }, cannot);
 }
 
 /** Validates the class's Secret reference before the snapshot is started. */
 function takeEvent(
   { object }: CachedSnapshot,
-  order: SnapshotPlan,
+  plan: SnapshotPlan,
   cannot: (why: string) => PendingReason,
 ): NextEvent | PendingReason {
   try {
-    buildSnapshotContent(object, order);
-    return { type: 'snapshot.take', order };
+    buildSnapshotContent(object, plan);
+    return { type: 'snapshot.take', plan };
   } catch (error) {
     if (error instanceof TroupeError) return cannot(error.message);
     throw error;
@@ -142,8 +142,10 @@ function contentOf({ object }: CachedSnapshot, table: StorageTable): CachedConte
 
 function contentStatusEvent(snapshot: CachedSnapshot, table: StorageTable): NextEvent | undefined {
   const content = contentOf(snapshot, table)?.object;
-  const seen = content ? observedContentOf(content) : { error: { message: MISSING, time: '' } };
-  return sameJson(snapshot.seen, seen) ? undefined : { type: 'snapshot.seen', seen };
+  const contentStatus = content ? observedContentOf(content) : { error: { message: MISSING, time: '' } };
+  return sameJson(snapshot.contentStatus, contentStatus)
+    ? undefined
+    : { type: 'snapshot.seen', contentStatus };
 }
 
 function forTerminating(

@@ -7,10 +7,10 @@ import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import { type ActorRecord, type Change, isChangeOf, type View } from '../../runtime/index.ts';
 import type { PendingReason } from '../claim/events.ts';
+import { snapshotFields } from '../former-names.ts';
 import { GroupIndex } from '../group-index.ts';
 import { claimKey } from '../pod-claims.ts';
 import type { ObservedContent } from './events.ts';
-import type { SnapshotContext } from './machine.ts';
 
 export const SNAPSHOT_PLURALS = [
   'volumesnapshotclasses',
@@ -23,9 +23,9 @@ export interface CachedSnapshot {
   readonly object: VolumeSnapshot;
   readonly state: string;
   /** The stored reason why the snapshot is pending. */
-  readonly waits: PendingReason | undefined;
+  readonly pendingReason: PendingReason | undefined;
   /** The content's status at the snapshot's last reconcile. */
-  readonly seen: ObservedContent | undefined;
+  readonly contentStatus: ObservedContent | undefined;
 }
 
 export interface CachedContent {
@@ -72,8 +72,11 @@ export class SnapshotTable {
   /** True while a driver is taking a snapshot of the claim's volume. */
   isBeingSnapshotted(claim: string): boolean {
     return [...this.bySourceClaim.of(claim)].some((key) => {
-      const { state, seen } = this.snapshots.get(key)!;
-      const isFinished = seen?.readyToUse || seen?.creationTime !== undefined || seen?.error !== undefined;
+      const { state, contentStatus } = this.snapshots.get(key)!;
+      const isFinished =
+        contentStatus?.readyToUse ||
+        contentStatus?.creationTime !== undefined ||
+        contentStatus?.error !== undefined;
       return state === 'binding' || (state === 'bound' && !isFinished);
     });
   }
@@ -104,8 +107,14 @@ export class SnapshotTable {
     const object = record?.object;
     if (!record || !object) this.snapshots.delete(key);
     else {
-      const { waits, seen } = record.actor.context as Partial<SnapshotContext>;
-      this.snapshots.set(key, { key, object, state: String(record.actor.value), waits, seen });
+      const { pendingReason, contentStatus } = snapshotFields.current(record.actor.context);
+      this.snapshots.set(key, {
+        key,
+        object,
+        state: String(record.actor.value),
+        pendingReason,
+        contentStatus,
+      });
     }
     const { persistentVolumeClaimName: claim, volumeSnapshotContentName: content } =
       object?.spec?.source ?? {};

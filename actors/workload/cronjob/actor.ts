@@ -1,6 +1,4 @@
 // Defines the CronJob kind from its machine, events, effects and status.
-//
-// `madeFor` is the stored scheduled time of the most recent Job.
 
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';
 import { renameStates } from '../../machines/index.ts';
@@ -8,6 +6,7 @@ import { defineKind } from '../../resources/index.ts';
 import { limitReplicas, timestamp } from '../toolkit.ts';
 import { cronJobEffects } from './effects.ts';
 import { CronMessage } from './events.ts';
+import { cronJobFields, withCurrentNames } from './former-names.ts';
 import { cronJobMachine, stateFor } from './machine.ts';
 import { jobKind, jobSummary, observeJobs } from './observe.ts';
 import type { CronContext } from './plan.ts';
@@ -21,9 +20,10 @@ export const CronJob = defineKind({
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
-      up: { working: 'syncing', resting: stateFor },
+      up: { working: 'syncing', resting: (context: object) => stateFor(withCurrentNames(context)) },
       down: { syncing: 'working', waiting: 'resting', active: 'resting', suspended: 'resting' },
     }),
+    cronJobFields,
   ],
   effects: cronJobEffects,
   status: cronJobStatus,
@@ -31,12 +31,12 @@ export const CronJob = defineKind({
 });
 
 function cronJobStatus({ context }: { readonly context: CronContext }): CronJobStatus {
-  const { object, active, madeFor, succeededAt } = context;
+  const { object, active, lastScheduledAt, succeededAt } = context;
   const { namespace } = object.metadata;
   const references = active.map((job) => ({ apiVersion: 'batch/v1', kind: 'Job', namespace, ...job }));
   return {
     ...(references.length > 0 && { active: references }),
-    ...(madeFor !== undefined && { lastScheduleTime: timestamp(madeFor) }),
+    ...(lastScheduledAt !== undefined && { lastScheduleTime: timestamp(lastScheduledAt) }),
     ...(succeededAt !== undefined && { lastSuccessfulTime: timestamp(succeededAt) }),
   };
 }

@@ -1,8 +1,5 @@
 // Effects of the CronJob actor: creates Jobs and deletes old ones. Both are idempotent, and the machine makes the
 // decisions.
-//
-// Stored names: `making` is the name of the Job to create, `madeFor` is its scheduled time, and `ending` holds the Jobs
-// to delete. `cronjob.unmade` means that the Job's name is or was taken.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { CronJob } from '../../../schemas/workload/cron-job.ts';
@@ -18,11 +15,11 @@ const jobId = ({ self }: EffectScope<CronJob>, name: string) => ({
 });
 
 const createJob: PerformEffect<CronJob> = async (
-  { making: name, madeFor = 0 }: Pick<CronContext, 'making' | 'madeFor'>,
+  { jobToCreate: name, lastScheduledAt = 0 }: Pick<CronContext, 'jobToCreate' | 'lastScheduledAt'>,
   scope,
 ) => {
   if (name === undefined) return undefined;
-  const body = jobFor(scope.object, name, madeFor);
+  const body = jobFor(scope.object, name, lastScheduledAt);
   // The request ID prevents a second creation, even if the Job was deleted in between.
   const options = { id: `${scope.uid}/${name}` };
   const creation = await tryCreate(scope, () =>
@@ -38,7 +35,7 @@ const createJob: PerformEffect<CronJob> = async (
   return { type: 'cronjob.refused', name };
 };
 
-const deleteJobs: PerformEffect<CronJob> = async ({ jobs }: { jobs: CronContext['ending'] }, scope) => {
+const deleteJobs: PerformEffect<CronJob> = async ({ jobs }: { jobs: CronContext['jobsToDelete'] }, scope) => {
   await Promise.all(
     Object.entries(jobs).map(async ([name, uid]) => {
       try {

@@ -1,13 +1,11 @@
 // Events of the CronJob actor, in addition to the kernel's. Each codec defines both the wire format and the machine
 // event.
-//
-// A Job with `leaving` is being deleted.
 import * as t from 'io-ts';
 import { meta } from '../toolkit.ts';
 
 const ObservedCronRun = t.intersection(
   [
-    t.type({ name: t.string, uid: t.string, createdAt: t.number, leaving: t.boolean }),
+    t.type({ name: t.string, uid: t.string, createdAt: t.number, isTerminating: t.boolean }),
     t.partial({
       end: meta(t.keyof({ Complete: null, Failed: null }), 'The outcome of the Job.'),
       endedAt: t.number,

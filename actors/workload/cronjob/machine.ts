@@ -1,9 +1,4 @@
 // State machine of a CronJob. It creates a Job for each scheduled time, and deletes Jobs beyond the history limits.
-//
-// Stored names: `making` is the name of the Job to create, `madeFor` is its scheduled time, and `ending` holds the Jobs
-// to delete. `wokenAt` is the time at which the schedule timer last fired, and `seenAt` is the view revision of the
-// last reconcile. `cronjob.seen` carries the observed Jobs, and `cronjob.unmade` means that the Job's name is or was
-// taken.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { neverFires } from '../../../schemas/workload/schedule.ts';
@@ -13,8 +8,8 @@ import { derivedStates, pendingWrites, recordRefusal, setDeadline } from '../too
 import type { CronEvent } from './events.ts';
 import { type CronContext, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';
 
-function hasPendingWrites({ making, ending }: CronContext): boolean {
-  return making !== undefined || Object.keys(ending).length > 0;
+function hasPendingWrites({ jobToCreate, jobsToDelete }: CronContext): boolean {
+  return jobToCreate !== undefined || Object.keys(jobsToDelete).length > 0;
 }
 
 const states = derivedStates<CronContext>()([
@@ -27,16 +22,16 @@ const states = derivedStates<CronContext>()([
 export const { stateFor } = states;
 
 const writes = pendingWrites(states, 'syncing', {
-  createJob: ({ making, madeFor }) => ({ making, madeFor }),
-  deleteJobs: ({ ending }) => ({ jobs: ending }),
+  createJob: ({ jobToCreate, lastScheduledAt }) => ({ jobToCreate, lastScheduledAt }),
+  deleteJobs: ({ jobsToDelete }) => ({ jobs: jobsToDelete }),
 });
 
 export const cronJobMachine = setup({
   types: machineTypes<CronContext, CronEvent>(),
   actions: {
     ...kernelEffects,
-    createJob: effect<Pick<CronContext, 'making' | 'madeFor'>>(),
-    deleteJobs: effect<{ jobs: CronContext['ending'] }>(),
+    createJob: effect<Pick<CronContext, 'jobToCreate' | 'lastScheduledAt'>>(),
+    deleteJobs: effect<{ jobs: CronContext['jobsToDelete'] }>(),
     setTimer: enqueueActions(({ context, event: { at }, enqueue }) => {
       setDeadline(enqueue, 'cronjob.due', nextScheduleTime(context, at), at);
     }),
@@ -44,7 +39,14 @@ export const cronJobMachine = setup({
   guards: states.guards,
 }).createMachine({
   id: 'cronjob',
-  context: ({ input }) => ({ ...input, ending: {}, active: [], wokenAt: 0, seenAt: 0, generation: 0 }),
+  context: ({ input }) => ({
+    ...input,
+    jobsToDelete: {},
+    active: [],
+    timerFiredAt: 0,
+    viewRevision: 0,
+    generation: 0,
+  }),
   initial: 'waiting',
   on: {
     'cronjob.seen': {
@@ -52,19 +54,19 @@ export const cronJobMachine = setup({
       target: '.syncing',
       actions: enqueueActions(({ context, event, enqueue }) => {
         const after = planCronJob(context, event, event.at);
-        enqueue.assign({ making: undefined, refusal: undefined, ...after });
+        enqueue.assign({ jobToCreate: undefined, refusal: undefined, ...after });
         enqueue('setTimer');
         const { spec } = context.object;
         if (after.generation !== context.generation && neverFires(spec!.schedule)) {
           const message = `schedule "${spec!.schedule}" matches no date, so no Job will be created`;
           enqueue({ type: 'note', params: { type: 'Warning', reason: 'InvalidSchedule', message } });
         }
-        if (after.madeFor !== context.madeFor)
-          enqueue({ type: 'announce', params: { fact: 'scheduled', job: after.making } });
+        if (after.lastScheduledAt !== context.lastScheduledAt)
+          enqueue({ type: 'announce', params: { fact: 'scheduled', job: after.jobToCreate } });
       }),
     },
     // The commit causes a reconcile, which creates the Job that is due.
-    'cronjob.due': { actions: [assign({ wokenAt: ({ event }) => event.at }), 'setTimer'] },
+    'cronjob.due': { actions: [assign({ timerFiredAt: ({ event }) => event.at }), 'setTimer'] },
     'object.deleted': '.gone',
   },
   states: {
@@ -72,13 +74,13 @@ export const cronJobMachine = setup({
       ...writes.stateConfig,
       on: {
         'cronjob.unmade': {
-          guard: ({ context, event }) => event.name === context.making,
-          actions: assign({ making: undefined, refusal: undefined }),
+          guard: ({ context, event }) => event.name === context.jobToCreate,
+          actions: assign({ jobToCreate: undefined, refusal: undefined }),
         },
         'cronjob.refused': {
-          guard: ({ context, event }) => event.name === context.making,
+          guard: ({ context, event }) => event.name === context.jobToCreate,
           actions: assign(({ context, event }) => ({
-            making: undefined,
+            jobToCreate: undefined,
             refusal: recordRefusal(context.refusal, event.at),
           })),
         },

@@ -1,6 +1,4 @@
 // Summarises the Jobs of a CronJob for its machine.
-//
-// In the `cronjob.seen` event, a Job with `leaving` is being deleted, and `end` is its outcome.
 import type { Kinds } from '../../../client/kind-types.ts';
 import { INSTANTIATE } from '../../../schemas/workload/well-known-keys.ts';
 import type { ObserveScope, ViewEntry } from '../toolkit.ts';
@@ -32,7 +30,7 @@ function summarizeJob({ record }: ViewEntry<Kinds['jobs']>): ObservedCronRun {
     name,
     uid,
     createdAt: Date.parse(creationTimestamp) || 0,
-    leaving: deletionTimestamp !== undefined,
+    isTerminating: deletionTimestamp !== undefined,
     ...(end && {
       end: end.type as ObservedCronRun['end'],
       endedAt: Date.parse(end.lastTransitionTime ?? '') || 0,

@@ -3,8 +3,6 @@
 // A Job is named after its scheduled minute, and that time is committed before the Job is requested. Each scheduled
 // time therefore gets one Job, whichever host owns the CronJob, and earlier times get none. If several times were
 // missed, only the latest one runs.
-//
-// An observed Job with `leaving` is being deleted, and `end` is its outcome.
 
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
@@ -14,41 +12,43 @@ import type { CronJobsObserved, ObservedCronRun } from './events.ts';
 export interface CronContext {
   readonly object: CronJob;
   /** The scheduled time of the most recent Job. */
-  readonly madeFor?: number;
+  readonly lastScheduledAt?: number;
   /** Name of the Job that was requested but that the view has not shown yet. */
-  readonly making?: string;
-  /** Set while the API refuses the Job for `madeFor`. */
+  readonly jobToCreate?: string;
+  /** Set while the API refuses the Job for `lastScheduledAt`. */
   readonly refusal?: CreateBackoff;
   /** UIDs, by name, of the Jobs to delete. */
-  readonly ending: Readonly<Record<string, string>>;
+  readonly jobsToDelete: Readonly<Record<string, string>>;
   /** The running Jobs. */
   readonly active: readonly { readonly name: string; readonly uid: string }[];
   readonly succeededAt?: number;
   /** Time at which the schedule timer last fired. */
-  readonly wokenAt: number;
+  readonly timerFiredAt: number;
   /** View revision and generation at the last reconcile. */
-  readonly seenAt: number;
+  readonly viewRevision: number;
   readonly generation: number;
 }
 
 const MINUTE_MS = 60_000;
 
 export function planCronJob(before: CronContext, observed: CronJobsObserved, at: number): CronContext {
-  const { object, madeFor, succeededAt = 0, wokenAt } = before;
+  const { object, lastScheduledAt, succeededAt = 0, timerFiredAt } = before;
   const { metadata, spec } = object;
   const { jobs } = observed;
   const nameFor = (time: number) => `${metadata.name}-${Math.floor(time / MINUTE_MS)}`;
-  const active = jobs.filter(({ end, leaving, manual }) => !end && !leaving && !manual);
-  const requested = jobs.some(({ name }) => name === before.making) ? undefined : before.making;
+  const active = jobs.filter(({ end, isTerminating, manual }) => !end && !isTerminating && !manual);
+  const requested = jobs.some(({ name }) => name === before.jobToCreate) ? undefined : before.jobToCreate;
   const isBusy = active.length > 0 || requested !== undefined;
   // The timer may have fired on a host whose clock is ahead of this one.
-  const now = Math.max(at, wokenAt);
+  const now = Math.max(at, timerFiredAt);
   const due = isBusy && spec!.concurrencyPolicy === 'Forbid' ? undefined : dueTime(before, now);
-  const refusal = jobs.some(({ name }) => name === nameFor(madeFor ?? 0)) ? undefined : before.refusal;
-  const retried = refusal && isRetryDue(before, refusal, observed, at) ? madeFor : undefined;
+  const refusal = jobs.some(({ name }) => name === nameFor(lastScheduledAt ?? 0))
+    ? undefined
+    : before.refusal;
+  const retried = refusal && isRetryDue(before, refusal, observed, at) ? lastScheduledAt : undefined;
   const time = due ?? retried;
-  const making = time === undefined ? requested : nameFor(time);
-  const newest = due ?? madeFor;
+  const jobToCreate = time === undefined ? requested : nameFor(time);
+  const newest = due ?? lastScheduledAt;
   const replaced =
     spec!.concurrencyPolicy === 'Replace' ? active.filter(({ name }) => name !== nameFor(newest ?? 0)) : [];
   const lastSuccess = Math.max(
@@ -57,29 +57,29 @@ export function planCronJob(before: CronContext, observed: CronJobsObserved, at:
   );
   return {
     object,
-    ...(newest !== undefined && { madeFor: newest }),
-    ...(making !== undefined && { making }),
+    ...(newest !== undefined && { lastScheduledAt: newest }),
+    ...(jobToCreate !== undefined && { jobToCreate }),
     ...(refusal && { refusal }),
-    ending: Object.fromEntries(
+    jobsToDelete: Object.fromEntries(
       [...jobsBeyondHistoryLimit(jobs, spec!), ...replaced].map(({ name, uid }) => [name, uid]),
     ),
     active: active.map(({ name, uid }) => ({ name, uid })),
     ...(lastSuccess > 0 && { succeededAt: lastSuccess }),
-    wokenAt,
-    seenAt: observed.revision,
+    timerFiredAt,
+    viewRevision: observed.revision,
     generation: observed.generation,
   };
 }
 
 /** A refused Job is retried after the backoff or a spec change, but not past its starting deadline. */
 function isRetryDue(
-  { object, madeFor = 0, generation }: CronContext,
+  { object, lastScheduledAt = 0, generation }: CronContext,
   refusal: CreateBackoff,
   observed: CronJobsObserved,
   at: number,
 ): boolean {
   const { suspend, startingDeadlineSeconds = Number.POSITIVE_INFINITY } = object.spec!;
-  if (suspend || at > madeFor + startingDeadlineSeconds * 1_000) return false;
+  if (suspend || at > lastScheduledAt + startingDeadlineSeconds * 1_000) return false;
   return at >= retryAt(refusal) || observed.generation !== generation;
 }
 
@@ -93,8 +93,8 @@ function dueTime(context: CronContext, at: number): number | undefined {
 }
 
 /** The last scheduled time, or the creation time. */
-function scheduleOrigin({ object, madeFor = 0 }: CronContext): number {
-  return Math.max(madeFor, Date.parse(object.metadata.creationTimestamp ?? '') || 0);
+function scheduleOrigin({ object, lastScheduledAt = 0 }: CronContext): number {
+  return Math.max(lastScheduledAt, Date.parse(object.metadata.creationTimestamp ?? '') || 0);
 }
 
 /** Returns the next scheduled time, or undefined if there is none or the CronJob is suspended. */
@@ -107,7 +107,7 @@ export function nextScheduleTime(context: CronContext, at: number): number | und
 function jobsBeyondHistoryLimit(jobs: readonly ObservedCronRun[], spec: CronJobSpec): ObservedCronRun[] {
   const { successfulJobsHistoryLimit = 3, failedJobsHistoryLimit = 1 } = spec;
   const beyond = (end: ObservedCronRun['end'], kept: number) => {
-    const ended = jobs.filter((job) => job.end === end && !job.leaving);
+    const ended = jobs.filter((job) => job.end === end && !job.isTerminating);
     ended.sort((left, right) => right.createdAt - left.createdAt);
     return ended.slice(kept);
   };
@@ -117,7 +117,10 @@ function jobsBeyondHistoryLimit(jobs: readonly ObservedCronRun[], spec: CronJobS
 /** True when the observation is current for this CronJob's UID and generation, and changes its context. */
 export function needsCronUpdate(context: CronContext, observed: CronJobsObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.viewRevision)
     return false;
-  return !sameJson({ ...planCronJob(context, observed, at), seenAt: 0 }, { ...context, seenAt: 0 });
+  return !sameJson(
+    { ...planCronJob(context, observed, at), viewRevision: 0 },
+    { ...context, viewRevision: 0 },
+  );
 }

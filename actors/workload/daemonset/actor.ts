@@ -7,7 +7,7 @@ import type { PerformEffect, State } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import { ControllerMessage } from '../revisioned-set/events.ts';
-import { controllerMachine, controllerUpgrade } from '../revisioned-set/machine.ts';
+import { controllerMachine, controllerUpgrades } from '../revisioned-set/machine.ts';
 import { adoption, OWNS } from '../revisioned-set/observe.ts';
 import { nodeChanges, observePods } from './observe.ts';
 import { strategy } from './plan.ts';
@@ -31,8 +31,7 @@ export const DaemonSet = defineKind({
   owns: OWNS,
   watches: [adoption.orphans, nodeChanges],
   observe: observePods,
-  // COMPAT(0.1.0): converts the state names of stored records.
-  upgrades: [controllerUpgrade(strategy)],
+  upgrades: controllerUpgrades(strategy),
   effects: { createPods: createDaemonPods, deletePods: deleteWorkloadPods },
   status: (state: State) => daemonStatus(state),
 });

@@ -1,6 +1,4 @@
 // Observes a DaemonSet's pods, and the nodes that should run one, for its machine.
-//
-// The fit `bars` means that a node must not have a pod of the DaemonSet.
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
 import { nodeTableOf } from '../../pod/node-table.ts';
@@ -25,6 +23,6 @@ export function observePods(scope: ObserveScope<DaemonContext>): Observed {
   const nodes: Record<string, NodeFit> = {};
   for (const node of nodeTableOf(scope.view).nodes) nodes[node.name] = daemonNodeFit(podInfo, node);
   // A Pending pod for a deleted node would wait forever. A running one is removed by its own actor.
-  for (const { node, phase } of pods) if (phase === 'Pending' && node) nodes[node] ??= 'bars';
+  for (const { node, phase } of pods) if (phase === 'Pending' && node) nodes[node] ??= 'forbidden';
   return adoption.observe(scope, owned) ?? podsAndHistory(scope, strategy, { pods, nodes });
 }

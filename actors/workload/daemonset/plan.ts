@@ -3,9 +3,6 @@
 //
 // A node gets a new pod only after its previous pod is gone, unless `maxSurge` allows both to run together. Outdated
 // pods that are unavailable serve no traffic, so they are replaced first and without limit.
-//
-// Stored names: `tally` holds the status counts, and `making` the pending creations. A node's `fit` is `runs` if it
-// should run a pod, and `bars` if it must not have one.
 
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
@@ -34,7 +31,7 @@ export interface DaemonCounts {
 export interface DaemonContext extends ControllerContext<string> {
   readonly object: DaemonSet;
   /** The node counts that the status reports. */
-  readonly tally: DaemonCounts;
+  readonly counts: DaemonCounts;
 }
 
 const NO_NODES: DaemonCounts = {
@@ -45,7 +42,7 @@ const NO_NODES: DaemonCounts = {
   available: 0,
   updated: 0,
 };
-export const INITIAL_DAEMON_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, tally: NO_NODES };
+export const INITIAL_DAEMON_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, counts: NO_NODES };
 
 interface NodePods {
   readonly node: string;
@@ -61,9 +58,9 @@ export const strategy: ControllerStrategy<DaemonContext> = {
   id: 'daemonset',
   initial: INITIAL_DAEMON_CONTEXT,
   plan: planDaemonSet,
-  isComplete({ object, tally }) {
+  isComplete({ object, counts }) {
     const { type } = object.spec!.updateStrategy ?? {};
-    return tally.available === tally.desired && (type === 'OnDelete' || tally.updated === tally.desired);
+    return counts.available === counts.desired && (type === 'OnDelete' || counts.updated === counts.desired);
   },
 };
 
@@ -89,11 +86,11 @@ export function planDaemonSet(
     const nameOf = (number: number) => generatedName(`${metadata.name}-`, `${metadata.uid}/${number}`);
     planner.createPod(nameOf, () => node);
   }
-  const tally = countNodes(allNodes, planner);
-  return { context: { object: before.object, ...planner.context, tally }, ...planner.dueAt };
+  const counts = countNodes(allNodes, planner);
+  return { context: { object: before.object, ...planner.context, counts }, ...planner.dueAt };
 }
 
-const shouldRun = ({ fit }: NodePods) => fit === 'runs';
+const shouldRun = ({ fit }: NodePods) => fit === 'required';
 
 interface UpdateLimits {
   readonly isRolling: boolean;
@@ -115,7 +112,7 @@ function groupByNode(
 ): NodePods[] {
   const podsByNode = new Map<string, ObservedPod[]>();
   for (const pod of pods) podsByNode.set(pod.node, [...(podsByNode.get(pod.node) ?? []), pod]);
-  const requested = new Set(Object.values(planner.making));
+  const requested = new Set(Object.values(planner.podsToCreate));
   const byAge = (left: ObservedPod, right: ObservedPod) =>
     left.createdAt - right.createdAt || (left.uid < right.uid ? -1 : 1);
   return Object.entries(nodes).map(([node, fit]) => {
@@ -137,7 +134,7 @@ function excessPodsOn(
   { surge }: UpdateLimits,
   planner: PodPlanner<string>,
 ): readonly ObservedPod[] {
-  if (fit === 'bars') return [...oldPods, ...newPods];
+  if (fit === 'forbidden') return [...oldPods, ...newPods];
   const duplicates = [...oldPods.slice(1), ...newPods.slice(1)];
   const [oldPod, newPod] = [oldPods[0], newPods[0]];
   if (!oldPod || !newPod) return duplicates;

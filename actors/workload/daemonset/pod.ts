@@ -60,8 +60,8 @@ export function daemonPodInfo({ metadata, spec }: DaemonSet): PodInfo {
  */
 export function daemonNodeFit(podInfo: PodInfo, node: Candidate): NodeFit {
   const { nodeName = node.name, tolerations } = podInfo;
-  if (nodeName !== node.name || !matchesNodeAffinity(podInfo, node)) return 'bars';
-  if (!untolerated(tolerations, node.taints)) return 'runs';
+  if (nodeName !== node.name || !matchesNodeAffinity(podInfo, node)) return 'forbidden';
+  if (!untolerated(tolerations, node.taints)) return 'required';
   const noExecute = node.taints.filter(({ effect }) => effect === 'NoExecute');
-  return untolerated(tolerations, noExecute) ? 'bars' : 'keeps';
+  return untolerated(tolerations, noExecute) ? 'forbidden' : 'tolerated';
 }

@@ -1,24 +1,22 @@
 // Builds the Kubernetes status of a DaemonSet. Pure.
-//
-// `tally` holds the stored node counts.
 import type { DaemonSetStatus } from '../../../schemas/workload/daemon-set.ts';
 import type { State } from '../../machines/index.ts';
 import type { DaemonContext } from './plan.ts';
 
 export function daemonStatus({ context }: State<DaemonContext>): DaemonSetStatus {
-  const { tally, generation } = context;
-  const counts = {
+  const { counts, generation } = context;
+  const optional = {
     observedGeneration: generation,
-    updatedNumberScheduled: tally.updated,
-    numberAvailable: tally.available,
-    numberUnavailable: tally.desired - tally.available,
+    updatedNumberScheduled: counts.updated,
+    numberAvailable: counts.available,
+    numberUnavailable: counts.desired - counts.available,
   };
   return {
-    currentNumberScheduled: tally.current,
-    desiredNumberScheduled: tally.desired,
-    numberMisscheduled: tally.misscheduled,
-    numberReady: tally.ready,
+    currentNumberScheduled: counts.current,
+    desiredNumberScheduled: counts.desired,
+    numberMisscheduled: counts.misscheduled,
+    numberReady: counts.ready,
     // As in Kubernetes, these fields are omitted when they are zero.
-    ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
+    ...Object.fromEntries(Object.entries(optional).filter(([, count]) => count > 0)),
   };
 }

@@ -4,6 +4,7 @@ import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { renameStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
+import { deploymentFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
 import { deploymentEffects } from './effects.ts';
 import { DeploymentMessage } from './events.ts';
@@ -21,7 +22,7 @@ export const Deployment = defineKind({
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
-      up: { working: 'scaling', resting: stateFor },
+      up: { working: 'scaling', resting: deploymentFields.reading(stateFor) },
       down: {
         scaling: 'working',
         progressing: 'resting',
@@ -31,6 +32,7 @@ export const Deployment = defineKind({
       },
       added: ['completedGeneration'],
     }),
+    deploymentFields,
   ],
   effects: deploymentEffects,
   status: deploymentStatus,

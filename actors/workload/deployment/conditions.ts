@@ -23,7 +23,7 @@ export interface ReplicaTotals {
   readonly available: number;
   readonly terminating: number;
   /** The desired replicas of all ReplicaSets. */
-  readonly wanted: number;
+  readonly specReplicas: number;
 }
 
 export const ZERO_TOTALS: ReplicaTotals = {
@@ -32,7 +32,7 @@ export const ZERO_TOTALS: ReplicaTotals = {
   ready: 0,
   available: 0,
   terminating: 0,
-  wanted: 0,
+  specReplicas: 0,
 };
 
 export interface ConditionInputs {

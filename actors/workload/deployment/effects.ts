@@ -1,9 +1,5 @@
 // Effects of the Deployment actor: creates, scales and deletes ReplicaSets. All are idempotent, and the machine makes
 // the decisions.
-//
-// Stored names: `making` is the ReplicaSet to create, and `orders` holds the pending scale requests, which are sent as
-// `replicaset.ordered`. In a request, `number` is its sequence number and `allowed` is the Deployment's maximum
-// replicas.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
@@ -35,10 +31,13 @@ const setId = ({ self }: EffectScope<Deployment>, name: string) => ({
   name,
 });
 
-const createSet: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentContext, 'making'>, scope) => {
-  if (!making) return undefined;
+const createSet: PerformEffect<Deployment> = async (
+  { setToCreate }: Pick<DeploymentContext, 'setToCreate'>,
+  scope,
+) => {
+  if (!setToCreate) return undefined;
   const deployment = scope.object;
-  const body = buildReplicaSet(deployment, making.hash, making.revision);
+  const body = buildReplicaSet(deployment, setToCreate.hash, setToCreate.revision);
   const { name } = body.metadata;
   const creation = await tryCreate(scope, () =>
     scope.ask(setId(scope, name), { type: 'object.create', body }),
@@ -69,13 +68,13 @@ async function isOwnReplicaSet(
 }
 
 const scaleSets: PerformEffect<Deployment> = async (
-  { orders }: { orders: Readonly<Record<string, ScaleRequest>> },
+  { scaleRequests }: { scaleRequests: Readonly<Record<string, ScaleRequest>> },
   scope,
 ) => {
   const { spec } = scope.object;
   await Promise.all(
-    Object.entries(orders).map(async ([name, one]) => {
-      const { uid, number, replicas, from, revision, desired, allowed } = one;
+    Object.entries(scaleRequests).map(async ([name, one]) => {
+      const { uid, sequence, replicas, from, revision, desired, maxReplicas } = one;
       const newest = revision !== undefined && {
         ...userAnnotationsOf(scope.object),
         [REVISION]: String(revision),
@@ -84,9 +83,9 @@ const scaleSets: PerformEffect<Deployment> = async (
         type: 'replicaset.ordered',
         uid,
         by: scope.uid,
-        number,
+        number: sequence,
         replicas,
-        annotations: { ...newest, ...replicaAnnotations(desired, allowed) },
+        annotations: { ...newest, ...replicaAnnotations(desired, maxReplicas) },
         ...(newest && { minReadySeconds: spec!.minReadySeconds ?? 0 }),
       };
       try {

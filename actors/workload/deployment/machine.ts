@@ -1,10 +1,5 @@
 // State machine of a Deployment. It creates the ReplicaSet for the current template, scales each ReplicaSet, and
 // deletes those beyond the revision history limit.
-//
-// Stored names: `making` is the ReplicaSet to create, `orders` holds the pending scale requests, and `number` is the
-// sequence number of the latest one. `ending` holds the ReplicaSets to delete, `sums` the pod counts, and `seenAt` the
-// view revision of the last reconcile. `deployment.seen` carries the observed ReplicaSets, and `deployment.overdue` is
-// the progress deadline.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
@@ -25,17 +20,17 @@ import {
 import type { DeploymentEvent } from './events.ts';
 import { type DeploymentContext, needsDeploymentUpdate, planRollout } from './plan.ts';
 
-function hasPendingWrites({ making, orders, ending }: DeploymentContext): boolean {
-  return !!making || Object.keys(orders).length + Object.keys(ending).length > 0;
+function hasPendingWrites({ setToCreate, scaleRequests, setsToDelete }: DeploymentContext): boolean {
+  return !!setToCreate || Object.keys(scaleRequests).length + Object.keys(setsToDelete).length > 0;
 }
 
 function isPastDeadline({ conditions }: DeploymentContext): boolean {
   return conditions.some(({ reason }) => reason === PROGRESS_DEADLINE_EXCEEDED);
 }
 
-function isRolledOut({ object, sums, generation }: DeploymentContext): boolean {
+function isRolledOut({ object, totals, generation }: DeploymentContext): boolean {
   const { replicas = 1 } = object.spec!;
-  const isComplete = [sums.replicas, sums.updated, sums.available].every((count) => count === replicas);
+  const isComplete = [totals.replicas, totals.updated, totals.available].every((count) => count === replicas);
   return isComplete && generation === object.metadata.generation;
 }
 
@@ -50,22 +45,22 @@ const states = derivedStates<DeploymentContext>()([
 export const { stateFor } = states;
 
 const writes = pendingWrites(states, 'scaling', {
-  createSet: ({ making }) => ({ making }),
-  scaleSets: ({ orders }) => ({ orders }),
-  deleteSets: ({ ending }) => ({ sets: ending }),
+  createSet: ({ setToCreate }) => ({ setToCreate }),
+  scaleSets: ({ scaleRequests }) => ({ scaleRequests }),
+  deleteSets: ({ setsToDelete }) => ({ sets: setsToDelete }),
 });
 
-function isBeingCreated({ object, making }: DeploymentContext, name: string): boolean {
-  return `${object.metadata.name}-${making?.hash}` === name;
+function isBeingCreated({ object, setToCreate }: DeploymentContext, name: string): boolean {
+  return `${object.metadata.name}-${setToCreate?.hash}` === name;
 }
 
 export const deploymentMachine = setup({
   types: machineTypes<DeploymentContext, DeploymentEvent>(),
   actions: {
     ...kernelEffects,
-    createSet: effect<Pick<DeploymentContext, 'making'>>(),
-    scaleSets: effect<Pick<DeploymentContext, 'orders'>>(),
-    deleteSets: effect<{ sets: DeploymentContext['ending'] }>(),
+    createSet: effect<Pick<DeploymentContext, 'setToCreate'>>(),
+    scaleSets: effect<Pick<DeploymentContext, 'scaleRequests'>>(),
+    deleteSets: effect<{ sets: DeploymentContext['setsToDelete'] }>(),
     setProgressDeadline: enqueueActions(({ context, event: { at }, enqueue }) => {
       setDeadline(
         enqueue,
@@ -74,13 +69,13 @@ export const deploymentMachine = setup({
         at,
       );
     }),
-    checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
+    checkProgress: assign(({ context: { object, conditions, totals, newest, refusal }, event }) => {
       const failure = findCondition(conditions, 'ReplicaFailure')?.message;
       const inputs = {
         set: newest,
         isCreated: false,
-        previousTotals: sums,
-        totals: sums,
+        previousTotals: totals,
+        totals,
         failure,
         refusal: refusal?.message,
         at: event.at,
@@ -93,13 +88,13 @@ export const deploymentMachine = setup({
   id: 'deployment',
   context: ({ input }) => ({
     ...input,
-    number: 0,
-    orders: {},
-    ending: {},
+    lastSequence: 0,
+    scaleRequests: {},
+    setsToDelete: {},
     collisions: 0,
-    sums: ZERO_TOTALS,
+    totals: ZERO_TOTALS,
     conditions: [],
-    seenAt: 0,
+    viewRevision: 0,
     generation: 0,
   }),
   initial: 'progressing',
@@ -107,14 +102,14 @@ export const deploymentMachine = setup({
     'deployment.seen': {
       guard: ({ context, event }) => needsDeploymentUpdate(context, event, event.at),
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const { context: after, orders } = planRollout(context, event, event.at);
-        enqueue.assign({ making: undefined, newest: undefined, refusal: undefined, ...after });
+        const { context: after, scaleRequests } = planRollout(context, event, event.at);
+        enqueue.assign({ setToCreate: undefined, newest: undefined, refusal: undefined, ...after });
         enqueue('setProgressDeadline');
-        const { making } = after;
-        const sets = addedEntries(context.ending, after.ending);
+        const { setToCreate } = after;
+        const sets = addedEntries(context.setsToDelete, after.setsToDelete);
         const added = writes.added(context, {
-          createSet: !!making && !sameJson(making, context.making) && { making },
-          scaleSets: Object.keys(orders).length > 0 && { orders },
+          createSet: !!setToCreate && !sameJson(setToCreate, context.setToCreate) && { setToCreate },
+          scaleSets: Object.keys(scaleRequests).length > 0 && { scaleRequests },
           deleteSets: Object.keys(sets).length > 0 && { sets },
         });
         for (const write of added) enqueue(write);
@@ -130,12 +125,12 @@ export const deploymentMachine = setup({
       on: {
         'deployment.collided': {
           guard: ({ context, event }) => isBeingCreated(context, event.name),
-          actions: assign(({ context }) => ({ collisions: context.collisions + 1, making: undefined })),
+          actions: assign(({ context }) => ({ collisions: context.collisions + 1, setToCreate: undefined })),
         },
         'deployment.refused': {
           guard: ({ context, event }) => isBeingCreated(context, event.name),
           actions: assign(({ context, event: { message, at } }) => ({
-            making: undefined,
+            setToCreate: undefined,
             refusal: { ...recordRefusal(context.refusal, at), message },
           })),
         },

@@ -1,8 +1,4 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
-//
-// In a ReplicaSet's context, `tally` holds its pod counts, `making` its pending creations, and `order` the last scale
-// request that it applied. In the event, `wanted` is its desired replicas, `most` is the most pods that it can have
-// now, and `allowed` is the Deployment's maximum replicas when it was last scaled.
 
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import {
@@ -11,11 +7,11 @@ import {
   REVISION,
   userAnnotationsOf,
 } from '../../../schemas/workload/well-known-keys.ts';
-import { stateOf } from '../../machines/index.ts';
 import { type DependentsOutdated, type ObserveScope, summarize } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
+import { replicaSetFields } from '../former-names.ts';
 import type { SetContext } from '../replicaset/plan.ts';
 import type { DeploymentObserved, ObservedReplicaSet } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
@@ -23,8 +19,8 @@ import { compareRevisions, parseRevision } from './revision.ts';
 import { canonicalTemplate } from './template.ts';
 
 interface ReplicaSetSummary extends Adoptable {
-  readonly observed: Omit<ObservedReplicaSet, 'isNew' | 'isSynced' | 'order'>;
-  readonly order: SetContext['order'];
+  readonly observed: Omit<ObservedReplicaSet, 'isNew' | 'isSynced' | 'appliedSequence'>;
+  readonly lastScaleRequest: SetContext['lastScaleRequest'];
   readonly template: string;
   readonly annotations: Readonly<Record<string, string>>;
   readonly minReadySeconds: number;
@@ -67,7 +63,7 @@ function toObservedEvent(
     isSynced:
       set.minReadySeconds === (spec!.minReadySeconds ?? 0) &&
       inherited.every(([name, value]) => set.annotations[name] === value),
-    order: set.order?.by === uid ? set.order.number : 0,
+    appliedSequence: set.lastScaleRequest?.deploymentUid === uid ? set.lastScaleRequest.sequence : 0,
   }));
   return { type: 'deployment.seen', uid, generation, revision: view.revision, sets };
 }
@@ -75,11 +71,11 @@ function toObservedEvent(
 function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSummary {
   const { metadata, spec } = record.object;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
-  const { tally, making, order, failure } = stateOf(record).context as SetContext;
+  const { counts, podsToCreate, lastScaleRequest, failure } = replicaSetFields.current(record.actor.context);
   const numberIn = (annotation: string) => Number.parseInt(annotations[annotation] ?? '', 10);
-  const [desired, allowed] = [numberIn(DESIRED_REPLICAS_ANNOTATION), numberIn(MAX_REPLICAS_ANNOTATION)];
-  const { replicas: wanted = 1, template, minReadySeconds = 0 } = spec!;
-  const { replicas, ready, available, terminating } = tally;
+  const [desired, maxReplicas] = [numberIn(DESIRED_REPLICAS_ANNOTATION), numberIn(MAX_REPLICAS_ANNOTATION)];
+  const { replicas: specReplicas = 1, template, minReadySeconds = 0 } = spec!;
+  const { replicas, ready, available, terminating } = counts;
   return {
     labels,
     isInactive: metadata.deletionTimestamp !== undefined,
@@ -88,17 +84,17 @@ function summarizeReplicaSet({ record }: ViewEntry<ReplicaSet>): ReplicaSetSumma
       uid,
       createdAt: Date.parse(creationTimestamp) || 0,
       revision: parseRevision(annotations[REVISION]),
-      wanted,
-      most: Math.max(wanted, replicas + making.length),
+      specReplicas,
+      maxPods: Math.max(specReplicas, replicas + podsToCreate.length),
       replicas,
       ready,
       available,
       terminating,
       ...(Number.isNaN(desired) ? {} : { desired }),
-      ...(Number.isNaN(allowed) ? {} : { allowed }),
+      ...(Number.isNaN(maxReplicas) ? {} : { maxReplicas }),
       ...(failure && { failure: failure.message }),
     },
-    order,
+    lastScaleRequest,
     template: canonicalTemplate(template),
     annotations,
     minReadySeconds,

@@ -14,15 +14,15 @@ export interface ReplicaSetSize {
   readonly isNew: boolean;
   readonly createdAt: number;
   /** The most recently requested size. */
-  readonly wanted: number;
+  readonly specReplicas: number;
   /** The most pods that it can have until the next request. */
-  readonly most: number;
+  readonly maxPods: number;
   /** Available pods that remain, whichever pending request is applied. */
   readonly available: number;
   readonly terminating: number;
   /** The Deployment's desired and maximum replicas when this size was requested. */
   readonly desired?: number;
-  readonly allowed?: number;
+  readonly maxReplicas?: number;
 }
 
 export interface RolloutBounds {
@@ -54,8 +54,8 @@ const byAge = (left: ReplicaSetSize, right: ReplicaSetSize) =>
 
 export function nextReplicaSetSizes(sets: readonly ReplicaSetSize[], spec: Spec): Sizes {
   const bounds = rolloutBounds(spec);
-  const sizes: Sizes = new Map(sets.map(({ name, wanted }) => [name, wanted]));
-  const active = sets.filter(({ wanted }) => wanted > 0);
+  const sizes: Sizes = new Map(sets.map(({ name, specReplicas }) => [name, specReplicas]));
+  const active = sets.filter(({ specReplicas }) => specReplicas > 0);
   const isScaled = active.some(({ desired }) => desired !== undefined && desired !== bounds.replicas);
   const newSet = sets.find(({ isNew }) => isNew);
   if (spec.paused || isScaled) {
@@ -65,21 +65,24 @@ export function nextReplicaSetSizes(sets: readonly ReplicaSetSize[], spec: Spec)
   } else if (spec.strategy?.type === 'Recreate') {
     const old = sets.filter((set) => set !== newSet);
     for (const { name } of old) sizes.set(name, 0);
-    const areOldPodsGone = old.every(({ most, terminating }) => most + terminating === 0);
+    const areOldPodsGone = old.every(({ maxPods, terminating }) => maxPods + terminating === 0);
     if (newSet)
-      sizes.set(newSet.name, areOldPodsGone ? bounds.replicas : Math.min(newSet.wanted, bounds.replicas));
+      sizes.set(
+        newSet.name,
+        areOldPodsGone ? bounds.replicas : Math.min(newSet.specReplicas, bounds.replicas),
+      );
   } else if (newSet) rollingUpdate(sizes, sets, newSet, bounds);
   return sizes;
 }
 
 /** Scales a ReplicaSet up to the desired replicas, as far as `maxSurge` allows. */
 function scaledUpSize(
-  { wanted }: ReplicaSetSize,
+  { specReplicas }: ReplicaSetSize,
   sets: readonly ReplicaSetSize[],
   { replicas, surge }: RolloutBounds,
 ): number {
-  const headroom = Math.max(0, replicas + surge - sum(sets, ({ most }) => most));
-  return Math.min(replicas, wanted + headroom);
+  const headroom = Math.max(0, replicas + surge - sum(sets, ({ maxPods }) => maxPods));
+  return Math.min(replicas, specReplicas + headroom);
 }
 
 function rollingUpdate(
@@ -97,8 +100,9 @@ function rollingUpdate(
     return cut;
   };
   // Remove unavailable pods first. Otherwise old pods that never become available would block the rollout.
-  let spare = sum(sets, ({ wanted }) => wanted) - minAvailable - (newSet.wanted - newSet.available);
-  for (const set of old) spare -= shrink(set, Math.min(spare, set.wanted - set.available));
+  let spare =
+    sum(sets, ({ specReplicas }) => specReplicas) - minAvailable - (newSet.specReplicas - newSet.available);
+  for (const set of old) spare -= shrink(set, Math.min(spare, set.specReplicas - set.available));
   let free = sum(sets, ({ available }) => available) - minAvailable;
   for (const set of old) free -= shrink(set, free);
 }
@@ -109,18 +113,24 @@ function scaleProportionally(
   sets: readonly ReplicaSetSize[],
   { replicas, surge, unavailable }: RolloutBounds,
 ): void {
-  const active = sets.filter(({ wanted }) => wanted > 0);
-  const allowed = replicas > 0 ? replicas + surge : 0;
-  const total = sum(active, ({ wanted }) => wanted);
-  const isGrowing = allowed > total;
-  const change = isGrowing ? Math.max(0, allowed - sum(sets, ({ most }) => most)) : allowed - total;
+  const active = sets.filter(({ specReplicas }) => specReplicas > 0);
+  const maxReplicas = replicas > 0 ? replicas + surge : 0;
+  const total = sum(active, ({ specReplicas }) => specReplicas);
+  const isGrowing = maxReplicas > total;
+  const change = isGrowing
+    ? Math.max(0, maxReplicas - sum(sets, ({ maxPods }) => maxPods))
+    : maxReplicas - total;
   const sign = isGrowing ? -1 : 1;
-  const sorted = [...active].sort((left, right) => right.wanted - left.wanted || sign * byAge(left, right));
+  const sorted = [...active].sort(
+    (left, right) => right.specReplicas - left.specReplicas || sign * byAge(left, right),
+  );
   let left = change;
-  for (const { name, wanted, allowed: before = total } of sorted) {
-    const part = Math.round((wanted * allowed) / Math.max(1, before)) - wanted;
-    const taken = isGrowing ? Math.max(0, Math.min(part, left)) : Math.min(0, Math.max(part, left, -wanted));
-    sizes.set(name, wanted + taken);
+  for (const { name, specReplicas, maxReplicas: before = total } of sorted) {
+    const part = Math.round((specReplicas * maxReplicas) / Math.max(1, before)) - specReplicas;
+    const taken = isGrowing
+      ? Math.max(0, Math.min(part, left))
+      : Math.min(0, Math.max(part, left, -specReplicas));
+    sizes.set(name, specReplicas + taken);
     left -= taken;
   }
   const [largest] = sorted;

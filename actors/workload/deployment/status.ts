@@ -1,21 +1,19 @@
 // Builds the Kubernetes status of a Deployment. Pure.
-//
-// `sums` holds the stored pod counts over all ReplicaSets, and its `wanted` is their desired replicas.
 import { timestamp } from '../../../schemas/time.ts';
 import type { DeploymentStatus } from '../../../schemas/workload/deployment.ts';
 import type { State } from '../../machines/index.ts';
 import type { DeploymentContext } from './plan.ts';
 
 export function deploymentStatus({ context }: State<DeploymentContext>): DeploymentStatus {
-  const { sums, conditions, collisions, generation } = context;
+  const { totals, conditions, collisions, generation } = context;
   const counts = {
     observedGeneration: generation,
-    replicas: sums.replicas,
-    updatedReplicas: sums.updated,
-    readyReplicas: sums.ready,
-    availableReplicas: sums.available,
-    unavailableReplicas: Math.max(0, sums.wanted - sums.available),
-    terminatingReplicas: sums.terminating,
+    replicas: totals.replicas,
+    updatedReplicas: totals.updated,
+    readyReplicas: totals.ready,
+    availableReplicas: totals.available,
+    unavailableReplicas: Math.max(0, totals.specReplicas - totals.available),
+    terminatingReplicas: totals.terminating,
     collisionCount: collisions,
   };
   const shown = conditions.map(({ changedAt, updatedAt, ...condition }) => ({

@@ -48,8 +48,8 @@ export function podTemplateHash(template: PodTemplate, salt = ''): string {
 }
 
 /** Returns the ReplicaSet annotations for the Deployment's desired and maximum replicas. */
-export function replicaAnnotations(desired: number, allowed: number): Record<string, string> {
-  return { [DESIRED_REPLICAS_ANNOTATION]: String(desired), [MAX_REPLICAS_ANNOTATION]: String(allowed) };
+export function replicaAnnotations(desired: number, maxReplicas: number): Record<string, string> {
+  return { [DESIRED_REPLICAS_ANNOTATION]: String(desired), [MAX_REPLICAS_ANNOTATION]: String(maxReplicas) };
 }
 
 /** Builds the ReplicaSet for the current template, with zero replicas. Scale requests set its size later. */

@@ -4,6 +4,7 @@ import { podKind } from '../../../schemas/pod/kind.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
 import { renameStates } from '../../machines/index.ts';
 import { defineKind } from '../../resources/index.ts';
+import { jobFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
 import { jobEffects } from './effects.ts';
 import { JobMessage } from './events.ts';
@@ -21,7 +22,7 @@ export const Job = defineKind({
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
-      up: { working: 'scaling', resting: stateFor },
+      up: { working: 'scaling', resting: jobFields.reading(stateFor) },
       down: {
         scaling: 'working',
         running: 'resting',
@@ -30,6 +31,7 @@ export const Job = defineKind({
         failed: 'resting',
       },
     }),
+    jobFields,
   ],
   effects: jobEffects,
   status: jobStatus,

@@ -78,7 +78,7 @@ function isMet(
 }
 
 interface JobProgress {
-  readonly target: JobOutcome | undefined;
+  readonly outcome: JobOutcome | undefined;
   readonly isFinished: boolean;
   readonly suspend: boolean | undefined;
   readonly at: number;
@@ -86,7 +86,7 @@ interface JobProgress {
 
 export function jobConditions(
   before: readonly Condition[],
-  { target, isFinished, suspend, at }: JobProgress,
+  { outcome, isFinished, suspend, at }: JobProgress,
 ): readonly Condition[] {
   const all = new Map(before.map((condition) => [condition.type, condition]));
   const setCondition = (
@@ -97,8 +97,8 @@ export function jobConditions(
   ) => {
     if (all.get(type)?.status !== status) all.set(type, { type, status, reason, message, changedAt: at });
   };
-  if (target) {
-    const { type, reason, message } = target;
+  if (outcome) {
+    const { type, reason, message } = outcome;
     setCondition(type, 'True', reason, message);
     if (isFinished) setCondition(type === 'FailureTarget' ? 'Failed' : 'Complete', 'True', reason, message);
   } else if (suspend) setCondition('Suspended', 'True', 'JobSuspended', 'Job suspended');

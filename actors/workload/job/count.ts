@@ -1,7 +1,4 @@
 // Counts each finished pod of a Job exactly once. Pure.
-//
-// An observed pod with `leaving` is being deleted, and one with `held` still has the tracking finalizer. `action` and
-// `why` come from the matching podFailurePolicy rule. `target` is the outcome of a Job that is finishing.
 
 import { countBelow, type IndexRanges, withIndex } from '../../../schemas/workload/index-ranges.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
@@ -21,7 +18,7 @@ export interface TrackedPod {
   /** Earlier failures of that index, in a Job with `backoffLimitPerIndex`. */
   readonly indexFailures?: number;
   /** True when the Job itself deleted the pod. */
-  readonly isTold?: true;
+  readonly isDeletedByJob?: true;
 }
 
 export interface JobCounts {
@@ -40,33 +37,33 @@ export interface JobCounts {
 interface CountResult {
   readonly counts: JobCounts;
   /** UIDs, by name, of the pods whose tracking finalizer must be removed. */
-  readonly releasing: Readonly<Record<string, string>>;
+  readonly podsToRelease: Readonly<Record<string, string>>;
   /** Set when a failure matches a FailJob rule of the podFailurePolicy. */
   readonly verdict?: JobOutcome;
 }
 
 /** If several pods finished since the last count, the successful ones are treated as having finished first. */
 export function countFinishedPods(
-  before: JobCounts & { readonly target?: JobOutcome },
+  before: JobCounts & { readonly outcome?: JobOutcome },
   observed: readonly ObservedJobPod[],
   { completionMode, completions = 0, podReplacementPolicy, backoffLimitPerIndex: limit }: JobSpec,
   at: number,
 ): CountResult {
-  const isFinished = ({ state, leaving }: ObservedJobPod) =>
-    state !== 'running' || (leaving && podReplacementPolicy !== 'Failed');
+  const isFinished = ({ state, isTerminating }: ObservedJobPod) =>
+    state !== 'running' || (isTerminating && podReplacementPolicy !== 'Failed');
   const finished = observed.filter((pod) => Object.hasOwn(before.pods, pod.name) && isFinished(pod));
   const finishedNames = new Set(finished.map(({ name }) => name));
   const pods = Object.fromEntries(Object.entries(before.pods).filter(([name]) => !finishedNames.has(name)));
-  const wasDeletedByJob = ({ name }: ObservedJobPod) => before.pods[name]!.isTold === true;
+  const wasDeletedByJob = ({ name }: ObservedJobPod) => before.pods[name]!.isDeletedByJob === true;
   const successful = finished.filter(
-    (pod) => pod.state === 'succeeded' && !(wasDeletedByJob(pod) && pod.leaving),
+    (pod) => pod.state === 'succeeded' && !(wasDeletedByJob(pod) && pod.isTerminating),
   );
   // A pod that the Job deleted counts as failed only if the Job is already finishing.
   const failed = finished.filter(
     (pod) =>
       !successful.includes(pod) &&
       pod.action !== 'Ignore' &&
-      (!wasDeletedByJob(pod) || before.target !== undefined),
+      (!wasDeletedByJob(pod) || before.outcome !== undefined),
   );
   const isIndexed = completionMode === 'Indexed';
   const completed = isIndexed
@@ -74,11 +71,13 @@ export function countFinishedPods(
     : before.completed;
   const fatal = failed.find(({ action }) => action === 'FailJob');
   // The pods that a finishing Job deletes do not fail their indexes.
-  const indexFailures = (before.target ? [] : failed).map(({ name, action }) => ({
+  const indexFailures = (before.outcome ? [] : failed).map(({ name, action }) => ({
     index: before.pods[name]!.index!,
     isFatal: action === 'FailIndex',
   }));
-  const held = observed.filter(({ name, held }) => held && !Object.hasOwn(pods, name));
+  const hasFinalizer = observed.filter(
+    ({ name, hasFinalizer }) => hasFinalizer && !Object.hasOwn(pods, name),
+  );
   return {
     counts: {
       pods,
@@ -90,7 +89,7 @@ export function countFinishedPods(
         indexRetries: updateIndexRetries(before.indexRetries, indexFailures, { limit, completed, at }),
       }),
     },
-    releasing: Object.fromEntries(held.map(({ name, uid }) => [name, uid])),
+    podsToRelease: Object.fromEntries(hasFinalizer.map(({ name, uid }) => [name, uid])),
     ...(fatal && {
       verdict: { type: 'FailureTarget', reason: 'PodFailurePolicy', message: fatal.why ?? '' },
     }),

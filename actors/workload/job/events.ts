@@ -13,9 +13,9 @@ const ObservedJobPod = t.intersection(
       name: t.string,
       uid: t.string,
       state: meta(state, 'Running: the pod has not terminated.'),
-      leaving: meta(t.boolean, 'The pod is being deleted.'),
+      isTerminating: meta(t.boolean, 'The pod is being deleted.'),
       ready: t.boolean,
-      held: meta(t.boolean, 'The pod is retained until the Job has counted it.'),
+      hasFinalizer: meta(t.boolean, 'The pod is retained until the Job has counted it.'),
       restarts: meta(t.number, 'Total over all containers.'),
     }),
     t.partial({

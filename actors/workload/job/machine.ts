@@ -1,12 +1,4 @@
 // State machine of a Job. It counts its finished pods, creates missing pods and deletes excess ones.
-//
-// Stored names: `making`, `ending` and `releasing` hold the pods to create, to delete, and to remove the tracking
-// finalizer from. `drawn` counts the generated names, `tally` holds the pod counts, and `seenAt` is the view revision
-// of the last reconcile. `heldUntil` is the end of the creation backoff, and `target` is the outcome of a Job that is
-// finishing.
-//
-// Events: `job.seen` carries the observed pods, and `job.unmade` lists those that could not be created. The timer
-// `job.again` ends the backoff.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { withGeneratedSelector } from '../../../schemas/workload/job.ts';
@@ -26,8 +18,8 @@ import { type JobContext, needsJobUpdate, planJob } from './plan.ts';
 
 type Uids = Readonly<Record<string, string>>;
 
-function hasPendingWrites({ making, ending, releasing }: JobContext): boolean {
-  return making.length + Object.keys(ending).length + Object.keys(releasing).length > 0;
+function hasPendingWrites({ podsToCreate, podsToDelete, podsToRelease }: JobContext): boolean {
+  return podsToCreate.length + Object.keys(podsToDelete).length + Object.keys(podsToRelease).length > 0;
 }
 
 const states = derivedStates<JobContext>()([
@@ -45,9 +37,9 @@ const states = derivedStates<JobContext>()([
 export const { stateFor } = states;
 
 const writes = pendingWrites(states, 'scaling', {
-  createPods: (context) => ({ pods: trackedPodsNamed(context, context.making) }),
-  deletePods: ({ ending }) => ({ pods: ending }),
-  releasePods: ({ releasing }) => ({ pods: releasing }),
+  createPods: (context) => ({ pods: trackedPodsNamed(context, context.podsToCreate) }),
+  deletePods: ({ podsToDelete }) => ({ pods: podsToDelete }),
+  releasePods: ({ podsToRelease }) => ({ pods: podsToRelease }),
 });
 
 export const jobMachine = setup({
@@ -68,19 +60,19 @@ export const jobMachine = setup({
   id: 'job',
   context: ({ input }) => ({
     ...input,
-    drawn: 0,
+    generatedNames: 0,
     pods: {},
-    making: [],
-    ending: {},
-    releasing: {},
+    podsToCreate: [],
+    podsToDelete: {},
+    podsToRelease: {},
     succeeded: 0,
     failed: 0,
     completed: [],
     failures: 0,
     refusals: 0,
-    tally: { active: 0, ready: 0, terminating: 0 },
+    podCounts: { active: 0, ready: 0, terminating: 0 },
     conditions: [],
-    seenAt: 0,
+    viewRevision: 0,
     generation: 0,
   }),
   initial: 'running',
@@ -94,25 +86,25 @@ export const jobMachine = setup({
       guard: ({ context, event }) => needsJobUpdate(context, event, event.at),
       actions: enqueueActions(({ context, event, enqueue }) => {
         const after = planJob(context, event, event.at);
-        enqueue.assign({ heldUntil: undefined, ...after });
+        enqueue.assign({ backoffUntil: undefined, ...after });
         enqueue('setTimers');
         for (const params of conditionEvents(context.conditions, after.conditions))
           enqueue({ type: 'note', params });
         const end = !finishedCondition(context.conditions) && finishedCondition(after.conditions);
         if (end) enqueue({ type: 'announce', params: { fact: end.type.toLowerCase(), reason: end.reason } });
-        const making = after.making.filter((name) => !context.making.includes(name));
+        const podsToCreate = after.podsToCreate.filter((name) => !context.podsToCreate.includes(name));
         const added = writes.added(context, {
-          createPods: { pods: trackedPodsNamed(after, making) },
-          deletePods: { pods: addedEntries(context.ending, after.ending) },
-          releasePods: { pods: addedEntries(context.releasing, after.releasing) },
+          createPods: { pods: trackedPodsNamed(after, podsToCreate) },
+          deletePods: { pods: addedEntries(context.podsToDelete, after.podsToDelete) },
+          releasePods: { pods: addedEntries(context.podsToRelease, after.podsToRelease) },
         });
         for (const write of added) enqueue(write);
       }),
     },
-    'job.again': { actions: assign({ heldUntil: undefined }) },
+    'job.again': { actions: assign({ backoffUntil: undefined }) },
     'job.overdue': {
-      guard: ({ context }) => !context.target,
-      actions: assign({ target: DEADLINE_EXCEEDED }),
+      guard: ({ context }) => !context.outcome,
+      actions: assign({ outcome: DEADLINE_EXCEEDED }),
     },
     'job.expired': '.expiring',
   },
@@ -122,13 +114,13 @@ export const jobMachine = setup({
       on: {
         'job.unmade': {
           actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
-            const { refusals, heldUntil = 0 } = context;
+            const { refusals, backoffUntil = 0 } = context;
             const pods = Object.entries(context.pods).filter(([name]) => !names.includes(name));
-            const making = context.making.filter((name) => !names.includes(name));
-            enqueue.assign({ pods: Object.fromEntries(pods), making });
+            const podsToCreate = context.podsToCreate.filter((name) => !names.includes(name));
+            enqueue.assign({ pods: Object.fromEntries(pods), podsToCreate });
             if (message === undefined) return;
             const until = at + retryDelayMs(refusals + 1);
-            enqueue.assign({ refusals: refusals + 1, heldUntil: Math.max(heldUntil, until) });
+            enqueue.assign({ refusals: refusals + 1, backoffUntil: Math.max(backoffUntil, until) });
             enqueue('setTimers');
           }),
         },
@@ -149,13 +141,13 @@ function trackedPodsNamed({ pods }: JobContext, names: readonly string[]): Recor
 }
 
 /** Returns the deadline of each timer, or undefined for a timer that is not needed. */
-function deadlinesOf({ object, target, conditions, startedAt, heldUntil, indexRetries }: JobContext) {
+function deadlinesOf({ object, outcome, conditions, startedAt, backoffUntil, indexRetries }: JobContext) {
   const { activeDeadlineSeconds, suspend, ttlSecondsAfterFinished } = object.spec!;
   const end = finishedCondition(conditions);
-  const isTimed = startedAt !== undefined && activeDeadlineSeconds !== undefined && !target && !suspend;
+  const isTimed = startedAt !== undefined && activeDeadlineSeconds !== undefined && !outcome && !suspend;
   const hasTtl = end && ttlSecondsAfterFinished !== undefined;
   return {
-    'job.again': target ? undefined : (heldUntil ?? nextIndexRetry(indexRetries)),
+    'job.again': outcome ? undefined : (backoffUntil ?? nextIndexRetry(indexRetries)),
     'job.overdue': isTimed ? startedAt + activeDeadlineSeconds * 1_000 : undefined,
     'job.expired': hasTtl ? end.changedAt + ttlSecondsAfterFinished * 1_000 : undefined,
   };

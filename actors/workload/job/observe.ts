@@ -1,6 +1,4 @@
 // Summarises the pods of a Job for its machine.
-//
-// In the `job.seen` event, a pod with `leaving` is being deleted, and one with `held` still has the tracking finalizer.
 import { keyOf } from '../../../messaging/identity.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
@@ -26,7 +24,7 @@ export const adoption = new Adoption(podKind, podSummary, JOB_TRACKING);
 export function observePods(scope: ObserveScope<JobContext>): JobObserved | DependentsOutdated {
   const owned = scope.owned(podKind);
   return (
-    adoption.observe(scope, owned, () => !scope.context.target) ?? countPods(scope, owned.map(podSummary))
+    adoption.observe(scope, owned, () => !scope.context.outcome) ?? countPods(scope, owned.map(podSummary))
   );
 }
 
@@ -42,7 +40,8 @@ function countPods(scope: ObserveScope<JobContext>, all: readonly JobPodSummary[
   const { uid = '', generation = 1, namespace } = metadata;
   const policy = spec!.podFailurePolicy;
   const unreleased = all.filter(
-    ({ observed: { name, state, held } }) => held || state === 'running' || Object.hasOwn(pods, name),
+    ({ observed: { name, state, hasFinalizer } }) =>
+      hasFinalizer || state === 'running' || Object.hasOwn(pods, name),
   );
   const observed = unreleased.map(
     ({ failure, observed: pod }): ObservedJobPod => ({
@@ -72,12 +71,12 @@ function summarizePod({ record }: ViewEntry<Pod>): JobPodSummary {
     name,
     uid,
     state,
-    leaving: deletionTimestamp !== undefined,
+    isTerminating: deletionTimestamp !== undefined,
     ready: isConditionTrue(conditions, 'Ready'),
-    held: finalizers.includes(JOB_TRACKING),
+    hasFinalizer: finalizers.includes(JOB_TRACKING),
     restarts: restarts.reduce((sum, count) => sum + count, 0),
     ...(/^\d{1,10}$/.test(index) && { index: Number(index) }),
   };
-  const isInactive = observed.leaving || state !== 'running';
+  const isInactive = observed.isTerminating || state !== 'running';
   return { labels, isInactive, observed, ...(state === 'failed' && { failure: failureOf(pod) }) };
 }

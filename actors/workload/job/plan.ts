@@ -8,8 +8,6 @@
 //
 // A pod that the view does not show is requested again. The Pod actor detects duplicate requests, so the pod is created
 // only once and is not recreated after its deletion.
-//
-// An observed pod with `leaving` is being deleted. A tracked pod with `isTold` was deleted by the Job itself.
 
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -26,32 +24,32 @@ import { jobPodName } from './pod.ts';
 export interface JobContext extends JobCounts {
   readonly object: Job;
   /** Number of pod names generated so far. */
-  readonly drawn: number;
+  readonly generatedNames: number;
   /** Names of pods that were requested but that the view has not shown yet. */
-  readonly making: readonly string[];
+  readonly podsToCreate: readonly string[];
   /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
-  readonly ending: Readonly<Record<string, string>>;
+  readonly podsToDelete: Readonly<Record<string, string>>;
   /** UIDs, by name, of counted pods that still have the tracking finalizer. */
-  readonly releasing: Readonly<Record<string, string>>;
-  /** Counts of the existing pods. */
-  readonly tally: { readonly active: number; readonly ready: number; readonly terminating: number };
+  readonly podsToRelease: Readonly<Record<string, string>>;
+  /** Of the existing pods. */
+  readonly podCounts: { readonly active: number; readonly ready: number; readonly terminating: number };
   /** Consecutive refused pod creations. */
   readonly refusals: number;
   /** End of the backoff after failures, in epoch milliseconds. No pod is created before then. */
-  readonly heldUntil?: number;
+  readonly backoffUntil?: number;
   readonly startedAt?: number;
   /** The outcome that the Job will have once all of its pods have terminated. */
-  readonly target?: JobOutcome;
+  readonly outcome?: JobOutcome;
   readonly conditions: readonly Condition[];
   /** View revision and generation at the last reconcile. */
-  readonly seenAt: number;
+  readonly viewRevision: number;
   readonly generation: number;
 }
 
 export function planJob(before: JobContext, observed: JobObserved, at: number): JobContext {
   const { object } = before;
   const spec = object.spec!;
-  const { counts, releasing, verdict } = countFinishedPods(
+  const { counts, podsToRelease, verdict } = countFinishedPods(
     { ...before, pods: trackedPods(before, observed) },
     observed.pods,
     spec,
@@ -59,48 +57,50 @@ export function planJob(before: JobContext, observed: JobObserved, at: number): 
   );
   const isTracked = ({ name }: ObservedJobPod) => Object.hasOwn(counts.pods, name);
   const running = observed.pods.filter(({ state }) => state === 'running');
-  const activePods = running.filter((pod) => !pod.leaving && isTracked(pod));
-  const terminatingPods = running.filter((pod) => pod.leaving);
+  const activePods = running.filter((pod) => !pod.isTerminating && isTracked(pod));
+  const terminatingPods = running.filter((pod) => pod.isTerminating);
   const shown = new Set(observed.pods.map(({ name }) => name));
-  const making = Object.keys(counts.pods).filter((name) => !shown.has(name));
-  const active = activePods.length + making.length;
+  const podsToCreate = Object.keys(counts.pods).filter((name) => !shown.has(name));
+  const active = activePods.length + podsToCreate.length;
   const restarts = activePods.reduce((sum, pod) => sum + pod.restarts, 0);
-  const target = before.target ?? verdict ?? jobOutcomeOf(spec, counts, { active, restarts });
-  const isFinished = target !== undefined && Object.keys(counts.pods).length + terminatingPods.length === 0;
-  const wanted = target || spec.suspend ? 0 : desiredActivePods(spec, counts, active);
+  const outcome = before.outcome ?? verdict ?? jobOutcomeOf(spec, counts, { active, restarts });
+  const isFinished = outcome !== undefined && Object.keys(counts.pods).length + terminatingPods.length === 0;
+  const wanted = outcome || spec.suspend ? 0 : desiredActivePods(spec, counts, active);
   const deletions = selectPodsToDelete(activePods, counts.pods, active - wanted, spec);
-  const heldUntil = backoffDeadline(before, counts, at);
+  const backoffUntil = backoffDeadline(before, counts, at);
   // With `podReplacementPolicy: Failed`, a terminating pod is not replaced until it has terminated.
   const occupied = active + terminatingPods.filter(isTracked).length;
   const refusals =
-    before.making.length > 0 && making.length === 0 && heldUntil === undefined ? 0 : before.refusals;
-  const missing =
-    heldUntil !== undefined
+    before.podsToCreate.length > 0 && podsToCreate.length === 0 && backoffUntil === undefined
       ? 0
-      : Math.min(wanted - occupied, remainingCreations(making.length, refusals > 0));
+      : before.refusals;
+  const missing =
+    backoffUntil !== undefined
+      ? 0
+      : Math.min(wanted - occupied, remainingCreations(podsToCreate.length, refusals > 0));
   const created = generatePodNames({ ...before, ...counts }, missing, spec);
-  const conditions = jobConditions(before.conditions, { target, isFinished, suspend: spec.suspend, at });
+  const conditions = jobConditions(before.conditions, { outcome, isFinished, suspend: spec.suspend, at });
   const isResumed = isSuspended(before.conditions) && !isSuspended(conditions);
   const startedAt = spec.suspend || (before.startedAt !== undefined && !isResumed) ? before.startedAt : at;
   return {
     object,
     ...counts,
     pods: { ...counts.pods, ...deletions.pods, ...created },
-    drawn: before.drawn + Object.keys(created).length,
-    making: [...making, ...Object.keys(created)],
-    ending: deletions.uids,
-    releasing,
-    tally: {
+    generatedNames: before.generatedNames + Object.keys(created).length,
+    podsToCreate: [...podsToCreate, ...Object.keys(created)],
+    podsToDelete: deletions.uids,
+    podsToRelease,
+    podCounts: {
       active: activePods.length,
       ready: activePods.filter(({ ready }) => ready).length,
       terminating: terminatingPods.length,
     },
     refusals,
-    ...(heldUntil !== undefined && { heldUntil }),
+    ...(backoffUntil !== undefined && { backoffUntil }),
     ...(startedAt !== undefined && { startedAt }),
-    ...(target && { target }),
+    ...(outcome && { outcome }),
     conditions,
-    seenAt: observed.revision,
+    viewRevision: observed.revision,
     generation: observed.generation,
   };
 }
@@ -109,7 +109,8 @@ export function planJob(before: JobContext, observed: JobObserved, at: number): 
 function trackedPods({ object, pods }: JobContext, observed: JobObserved): JobContext['pods'] {
   const { completionMode, completions } = object.spec!;
   const adopted = observed.pods.filter(
-    ({ name, state, leaving, held }) => held && state === 'running' && !leaving && !Object.hasOwn(pods, name),
+    ({ name, state, isTerminating, hasFinalizer }) =>
+      hasFinalizer && state === 'running' && !isTerminating && !Object.hasOwn(pods, name),
   );
   return Object.fromEntries([
     ...Object.entries(pods).filter(([name]) => !observed.released?.includes(name)),
@@ -129,8 +130,8 @@ function backoffDeadline(
   at: number,
 ): number | undefined {
   if (failed > before.failed && !indexRetries) return at + failureDelayMs(failures);
-  const hasBackoffEnded = succeeded > before.succeeded || (before.heldUntil ?? 0) <= at;
-  return hasBackoffEnded ? undefined : before.heldUntil;
+  const hasBackoffEnded = succeeded > before.succeeded || (before.backoffUntil ?? 0) <= at;
+  return hasBackoffEnded ? undefined : before.backoffUntil;
 }
 
 /** Without `completions`, one success is enough: no new pods are created, and the running ones finish. */
@@ -152,27 +153,29 @@ function selectPodsToDelete(
   { completions }: JobSpec,
 ): { pods: Record<string, TrackedPod>; uids: Record<string, string> } {
   const rank = ({ name, ready }: ObservedJobPod) => {
-    const { isTold, index = 0 } = pods[name]!;
-    if (isTold) return 0;
+    const { isDeletedByJob, index = 0 } = pods[name]!;
+    if (isDeletedByJob) return 0;
     return index >= (completions ?? Number.POSITIVE_INFINITY) ? 1 : ready ? 3 : 2;
   };
   const mustDelete = activePods.filter((pod) => rank(pod) < 2).length;
   const sorted = [...activePods].reverse().sort((left, right) => rank(left) - rank(right));
   const deletions = sorted.slice(0, Math.min(Math.max(surplus, mustDelete), MAX_OUTSTANDING));
   return {
-    pods: Object.fromEntries(deletions.map(({ name }) => [name, { ...pods[name], isTold: true as const }])),
+    pods: Object.fromEntries(
+      deletions.map(({ name }) => [name, { ...pods[name], isDeletedByJob: true as const }]),
+    ),
     uids: Object.fromEntries(deletions.map(({ name, uid }) => [name, uid])),
   };
 }
 
 function generatePodNames(
-  { object: { metadata }, drawn, pods, completed, indexRetries }: JobContext,
+  { object: { metadata }, generatedNames, pods, completed, indexRetries }: JobContext,
   count: number,
   { completionMode, completions = 0 }: JobSpec,
 ): Record<string, TrackedPod> {
   if (count <= 0) return {};
   if (completionMode !== 'Indexed') {
-    const numbers = Array.from({ length: count }, (_, at) => drawn + at);
+    const numbers = Array.from({ length: count }, (_, at) => generatedNames + at);
     return Object.fromEntries(numbers.map((number) => [jobPodName(metadata, number), {}]));
   }
   const taken = new Set(Object.values(pods).map(({ index }) => index));
@@ -182,13 +185,15 @@ function generatePodNames(
   );
   const track = (index: number): TrackedPod =>
     indexRetries ? { index, indexFailures: indexRetries.pending[index]?.failures ?? 0 } : { index };
-  return Object.fromEntries(free.map((index, at) => [jobPodName(metadata, drawn + at, index), track(index)]));
+  return Object.fromEntries(
+    free.map((index, at) => [jobPodName(metadata, generatedNames + at, index), track(index)]),
+  );
 }
 
 /** True when the observation is current for this Job's UID and generation, and changes its context. */
 export function needsJobUpdate(context: JobContext, observed: JobObserved, at: number): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.viewRevision)
     return false;
-  return !sameJson({ ...planJob(context, observed, at), seenAt: 0 }, { ...context, seenAt: 0 });
+  return !sameJson({ ...planJob(context, observed, at), viewRevision: 0 }, { ...context, viewRevision: 0 });
 }

@@ -1,6 +1,4 @@
 // Builds the Kubernetes status of a Job. Pure.
-//
-// `tally` holds the stored counts of the existing pods.
 import { timestamp } from '../../../schemas/time.ts';
 import { formatIndexes } from '../../../schemas/workload/index-ranges.ts';
 import type { JobStatus } from '../../../schemas/workload/job.ts';
@@ -9,7 +7,7 @@ import { finishedCondition } from './conditions.ts';
 import type { JobContext } from './plan.ts';
 
 export function jobStatus({ context }: State<JobContext>): JobStatus {
-  const { object, tally, succeeded, failed, completed, startedAt, conditions, indexRetries } = context;
+  const { object, podCounts, succeeded, failed, completed, startedAt, conditions, indexRetries } = context;
   const isIndexed = object.spec?.completionMode === 'Indexed';
   const end = finishedCondition(conditions);
   const shown = conditions.map(({ changedAt, ...condition }) => {
@@ -17,11 +15,13 @@ export function jobStatus({ context }: State<JobContext>): JobStatus {
     return { ...condition, lastProbeTime: time, lastTransitionTime: time };
   });
   // As in Kubernetes, counts of zero are omitted, except for `ready` and `terminating`.
-  const counts = Object.entries({ active: tally.active, succeeded, failed }).filter(([, count]) => count > 0);
+  const counts = Object.entries({ active: podCounts.active, succeeded, failed }).filter(
+    ([, count]) => count > 0,
+  );
   return {
     ...Object.fromEntries(counts),
-    ready: tally.ready,
-    terminating: tally.terminating,
+    ready: podCounts.ready,
+    terminating: podCounts.terminating,
     ...(isIndexed && completed.length > 0 && { completedIndexes: formatIndexes(completed) }),
     ...(indexRetries && { failedIndexes: formatIndexes(indexRetries.failed) }),
     ...(startedAt !== undefined && { startTime: timestamp(startedAt) }),

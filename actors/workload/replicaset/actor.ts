@@ -6,6 +6,7 @@ import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
 import { renameStates } from '../../machines/index.ts';
 import { defineKind, type KindOptions } from '../../resources/index.ts';
+import { replicaSetFields } from '../former-names.ts';
 import { limitReplicas } from '../limits.ts';
 import { createWorkloadPods, deleteWorkloadPods, podFromTemplate } from '../pods.ts';
 import { SetMessage } from './events.ts';
@@ -42,6 +43,7 @@ export const ReplicationController = defineKind({
     return status;
   },
   admission: limitReplicas(),
+  upgrades: [replicaSetFields],
 });
 
 export const ReplicaSet = defineKind({
@@ -52,8 +54,9 @@ export const ReplicaSet = defineKind({
   // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
-      up: { working: 'scaling', resting: stateFor },
+      up: { working: 'scaling', resting: replicaSetFields.reading(stateFor) },
       down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
     }),
+    replicaSetFields,
   ],
 });

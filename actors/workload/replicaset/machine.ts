@@ -1,9 +1,4 @@
 // State machine of a ReplicaSet. It creates missing pods and deletes excess ones.
-//
-// Stored names: `making` and `ending` hold the pods to create and to delete, `drawn` counts the generated names, and
-// `tally` holds the pod counts. `isHeldBack` is set during the creation backoff, which the timer `replicaset.again`
-// ends. `replicaset.ordered` is a Deployment's scale request, and `replicaset.unmade` lists the pods that could not be
-// created.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { effect } from '../../machines/index.ts';
@@ -14,12 +9,12 @@ import type { SetEvent } from './events.ts';
 import { needsReplicaSetUpdate, planReplicaSet, type SetContext, ZERO_COUNTS } from './plan.ts';
 import { applyScaleRequest, isNewScaleRequest } from './scale-requests.ts';
 
-function hasPendingWrites({ making, ending }: SetContext): boolean {
-  return making.length + Object.keys(ending).length > 0;
+function hasPendingWrites({ podsToCreate, podsToDelete }: SetContext): boolean {
+  return podsToCreate.length + Object.keys(podsToDelete).length > 0;
 }
 
-function areAllPodsAvailable({ object, tally }: SetContext): boolean {
-  return tally.generation > 0 && tally.available === (object.spec?.replicas ?? 1);
+function areAllPodsAvailable({ object, counts }: SetContext): boolean {
+  return counts.generation > 0 && counts.available === (object.spec?.replicas ?? 1);
 }
 
 const states = derivedStates<SetContext>()([
@@ -32,8 +27,8 @@ const states = derivedStates<SetContext>()([
 export const { stateFor } = states;
 
 const writes = pendingWrites(states, 'scaling', {
-  createPods: ({ making }) => ({ names: making }),
-  deletePods: ({ ending }) => ({ pods: ending }),
+  createPods: ({ podsToCreate }) => ({ names: podsToCreate }),
+  deletePods: ({ podsToDelete }) => ({ pods: podsToDelete }),
 });
 
 export const replicaSetMachine = setup({
@@ -46,14 +41,21 @@ export const replicaSetMachine = setup({
   guards: states.guards,
 }).createMachine({
   id: 'replicaset',
-  context: ({ input }) => ({ ...input, drawn: 0, making: [], ending: {}, tally: ZERO_COUNTS, attempts: 0 }),
+  context: ({ input }) => ({
+    ...input,
+    generatedNames: 0,
+    podsToCreate: [],
+    podsToDelete: {},
+    counts: ZERO_COUNTS,
+    attempts: 0,
+  }),
   initial: 'progressing',
   on: {
     'replicaset.counted': {
       guard: ({ context, event }) => needsReplicaSetUpdate(context, event),
       actions: enqueueActions(({ context, event, enqueue }) => {
         const { toCreate: names, toDelete: pods, context: after } = planReplicaSet(context, event);
-        enqueue.assign({ failure: undefined, isHeldBack: undefined, ...after });
+        enqueue.assign({ failure: undefined, isBackingOff: undefined, ...after });
         const added = writes.added(context, {
           createPods: names.length > 0 && { names },
           deletePods: Object.keys(pods).length > 0 && { pods },
@@ -65,7 +67,7 @@ export const replicaSetMachine = setup({
       guard: ({ context, event }) => isNewScaleRequest(context, event),
       actions: assign(({ context, event }) => applyScaleRequest(context, event)),
     },
-    'replicaset.again': { actions: assign({ isHeldBack: undefined }) },
+    'replicaset.again': { actions: assign({ isBackingOff: undefined }) },
     'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
     'object.deleted': '.gone',
   },
@@ -75,14 +77,14 @@ export const replicaSetMachine = setup({
       on: {
         'replicaset.unmade': {
           actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
-            const { making, failure, attempts, isHeldBack } = context;
-            enqueue.assign({ making: making.filter((name) => !names.includes(name)) });
+            const { podsToCreate, failure, attempts, isBackingOff } = context;
+            enqueue.assign({ podsToCreate: podsToCreate.filter((name) => !names.includes(name)) });
             // Creations that fail together count as one failure.
-            if (message === undefined || isHeldBack) return;
+            if (message === undefined || isBackingOff) return;
             enqueue.assign({
               failure: { message, at: failure?.at ?? at },
               attempts: attempts + 1,
-              isHeldBack: true,
+              isBackingOff: true,
             });
             const delay = retryDelayMs(attempts + 1);
             enqueue.raise({ type: 'replicaset.again', at }, { id: 'replicaset.again', delay });

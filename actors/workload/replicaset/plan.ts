@@ -4,9 +4,6 @@
 // generated and committed before the pod is requested. The create request has its own ID, so it is applied only once,
 // whichever host repeats it. A generated name counts as a pod until a count shows the outcome, and a pod whose deletion
 // was requested counts until it is terminating.
-//
-// In a count, `members` are the active pods, and `leaving` names those that are terminating or finished. The stored
-// `tally` holds the status counts.
 
 import { sameJson } from '../../../schemas/json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
@@ -30,21 +27,21 @@ export interface ReplicaCounts {
 export interface SetContext {
   readonly object: ReplicaSet;
   /** Number of pod names generated so far. */
-  readonly drawn: number;
+  readonly generatedNames: number;
   /** Names of pods that were requested but that no count has shown yet. */
-  readonly making: readonly string[];
+  readonly podsToCreate: readonly string[];
   /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
-  readonly ending: Readonly<Record<string, string>>;
+  readonly podsToDelete: Readonly<Record<string, string>>;
   /** The pod counts that the status reports. */
-  readonly tally: ReplicaCounts;
+  readonly counts: ReplicaCounts;
   /** Why pod creation fails, and since when in epoch milliseconds. */
   readonly failure?: { readonly message: string; readonly at: number };
   /** Consecutive creation failures. */
   readonly attempts: number;
   /** True during the backoff after a failure, when no pods are created. */
-  readonly isHeldBack?: true;
-  /** The last scale request that was applied: the Deployment's UID (`by`) and the request's sequence number. */
-  readonly order?: { readonly by: string; readonly number: number };
+  readonly isBackingOff?: true;
+  /** The last scale request that was applied. */
+  readonly lastScaleRequest?: { readonly deploymentUid: string; readonly sequence: number };
 }
 
 export const ZERO_COUNTS: ReplicaCounts = {
@@ -72,22 +69,23 @@ export function planReplicaSet(
   const { replicas: wanted = 1 } = before.object.spec!;
   const present = new Map(members.map(({ name, uid }) => [name, uid]));
   const gone = new Set(leaving);
-  const making = before.making.filter((name) => !present.has(name) && !gone.has(name));
-  const ending = Object.entries(before.ending).filter(([name, uid]) => present.get(name) === uid);
-  const deleting = new Set(ending.map(([name]) => name));
+  const podsToCreate = before.podsToCreate.filter((name) => !present.has(name) && !gone.has(name));
+  const podsToDelete = Object.entries(before.podsToDelete).filter(([name, uid]) => present.get(name) === uid);
+  const deleting = new Set(podsToDelete.map(([name]) => name));
   const active = members.filter(({ name }) => !deleting.has(name));
   const surplus = Math.max(0, active.length - wanted);
-  const deletable = Math.max(0, MAX_OUTSTANDING - ending.length);
+  const deletable = Math.max(0, MAX_OUTSTANDING - podsToDelete.length);
   const toDelete = active.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
-  const missing = Math.max(0, wanted - members.length - making.length);
-  const { failure: previousFailure, attempts: failed, isHeldBack: wasHeldBack, ...rest } = before;
+  const missing = Math.max(0, wanted - members.length - podsToCreate.length);
+  const { failure: previousFailure, attempts: failed, isBackingOff: wasBackingOff, ...rest } = before;
   // A changed spec may be accepted, so it is tried immediately.
-  const isHeldBack = generation === before.tally.generation ? wasHeldBack : undefined;
-  const hasRetrySucceeded = making.length < before.making.length && !wasHeldBack;
+  const isBackingOff = generation === before.counts.generation ? wasBackingOff : undefined;
+  const hasRetrySucceeded = podsToCreate.length < before.podsToCreate.length && !wasBackingOff;
   const isRecovered = members.length >= wanted || hasRetrySucceeded;
   const failure = isRecovered ? undefined : previousFailure;
-  const maxCreations = isHeldBack || failing ? 0 : remainingCreations(making.length, failure !== undefined);
-  const { names: toCreate, drawn } = generatePodNames(
+  const maxCreations =
+    isBackingOff || failing ? 0 : remainingCreations(podsToCreate.length, failure !== undefined);
+  const { names: toCreate, generatedNames } = generatePodNames(
     before,
     Math.min(missing, maxCreations),
     (name) => present.has(name) || gone.has(name),
@@ -95,13 +93,13 @@ export function planReplicaSet(
   const kept = active.slice(toDelete.length);
   const context: SetContext = {
     ...rest,
-    drawn,
-    making: [...making, ...toCreate],
-    ending: Object.fromEntries([...ending, ...toDelete]),
-    tally: { ...countReplicas(members, kept), terminating, revision, generation },
+    generatedNames,
+    podsToCreate: [...podsToCreate, ...toCreate],
+    podsToDelete: Object.fromEntries([...podsToDelete, ...toDelete]),
+    counts: { ...countReplicas(members, kept), terminating, revision, generation },
     ...(failure && { failure }),
     attempts: failure ? failed : 0,
-    ...(isHeldBack && failure && { isHeldBack }),
+    ...(isBackingOff && failure && { isBackingOff }),
   };
   return { context, toCreate, toDelete: Object.fromEntries(toDelete) };
 }
@@ -117,29 +115,29 @@ function countReplicas(members: readonly ObservedReplica[], kept: readonly Obser
 }
 
 function generatePodNames(
-  { object: { metadata }, drawn, making }: SetContext,
+  { object: { metadata }, generatedNames, podsToCreate }: SetContext,
   count: number,
   isTaken: (name: string) => boolean,
-): { names: string[]; drawn: number } {
+): { names: string[]; generatedNames: number } {
   const names: string[] = [];
-  let next = drawn;
+  let next = generatedNames;
   while (names.length < count) {
     next += 1;
     const name = generatedName(`${metadata.name}-`, `${metadata.uid}/${next}`);
-    if (!isTaken(name) && !making.includes(name) && !names.includes(name)) names.push(name);
+    if (!isTaken(name) && !podsToCreate.includes(name) && !names.includes(name)) names.push(name);
   }
-  return { names, drawn: next };
+  return { names, generatedNames: next };
 }
 
 /** True when the count is for this ReplicaSet's UID and generation, is not stale, and changes its context. */
 export function needsReplicaSetUpdate(context: SetContext, count: SetCounted): boolean {
   const { metadata } = context.object;
   const isCurrent = count.uid === metadata.uid && count.generation === metadata.generation;
-  if (!isCurrent || count.revision < context.tally.revision) return false;
+  if (!isCurrent || count.revision < context.counts.revision) return false;
   const next = planReplicaSet(context, count).context;
   return !sameJson(comparableContext(next), comparableContext(context));
 }
 
 function comparableContext({ object: _object, ...context }: SetContext): object {
-  return { ...context, tally: { ...context.tally, revision: 0 } };
+  return { ...context, counts: { ...context.counts, revision: 0 } };
 }

@@ -1,8 +1,5 @@
 // Applies a Deployment's scale requests to a ReplicaSet. Each request is applied once, and late requests are ignored.
 // Pure.
-//
-// The stored `order` is the last request that was applied: `by` is the Deployment's UID, and `number` is the sequence
-// number.
 
 import { sameJson } from '../../../schemas/json.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
@@ -12,15 +9,15 @@ import type { SetContext } from './plan.ts';
 
 /** True when the request comes from the ReplicaSet's controller and is newer than the last one applied. */
 export function isNewScaleRequest(
-  { object, order }: SetContext,
+  { object, lastScaleRequest }: SetContext,
   { uid, by, number }: SetScaleRequest,
 ): boolean {
-  const lastApplied = order?.by === by ? order.number : 0;
+  const lastApplied = lastScaleRequest?.deploymentUid === by ? lastScaleRequest.sequence : 0;
   return uid === object.metadata.uid && by === controllerOf(object)?.uid && number > lastApplied;
 }
 
-export function applyScaleRequest({ object }: SetContext, order: SetScaleRequest): Partial<SetContext> {
-  const { by, number, replicas, minReadySeconds, annotations: given } = order;
+export function applyScaleRequest({ object }: SetContext, request: SetScaleRequest): Partial<SetContext> {
+  const { by, number, replicas, minReadySeconds, annotations: given } = request;
   const { generation = 1, annotations = {} } = object.metadata;
   const spec = { ...object.spec!, replicas, ...(minReadySeconds !== undefined && { minReadySeconds }) };
   const previous = annotations[REVISION];
@@ -31,5 +28,5 @@ export function applyScaleRequest({ object }: SetContext, order: SetScaleRequest
     generation: sameJson(spec, object.spec) ? generation : generation + 1,
     annotations: { ...annotations, ...given, ...(history && { [REVISION_HISTORY]: history }) },
   };
-  return { object: { ...object, metadata, spec }, order: { by, number } };
+  return { object: { ...object, metadata, spec }, lastScaleRequest: { deploymentUid: by, sequence: number } };
 }

@@ -12,7 +12,7 @@ const ObservedPod = t.type(
     node: meta(t.string, 'The node that the pod runs on or is created for.'),
     template: meta(t.string, "Hash of the pod's template."),
     phase: t.string,
-    leaving: meta(t.boolean, 'The pod is being deleted.'),
+    isTerminating: meta(t.boolean, 'The pod is being deleted.'),
     createdAt: t.number,
     readySince: meta(t.number, 'Epoch milliseconds; 0: it is not ready.'),
   },
@@ -20,8 +20,8 @@ const ObservedPod = t.type(
 );
 export type ObservedPod = t.TypeOf<typeof ObservedPod>;
 
-/** Whether a node should run a pod (`runs`), may keep an existing one (`keeps`), or must not have one (`bars`). */
-const NodeFit = t.keyof({ runs: null, keeps: null, bars: null });
+/** Whether a node must have a pod of a DaemonSet, may keep an existing one, or must not have one. */
+const NodeFit = t.keyof({ required: null, tolerated: null, forbidden: null });
 export type NodeFit = t.TypeOf<typeof NodeFit>;
 
 /** The pods of a set, as the view shows them at `revision`. */

@@ -1,14 +1,12 @@
 // The state machine shared by DaemonSets and StatefulSets. It creates and deletes the pods that the kind's plan
 // specifies.
-//
-// Stored names: `making` and `ending` hold the pods to create and to delete. `pods.seen` carries the observed pods, and
-// `pods.unmade` lists those that could not be created.
 
 import { type AnyStateMachine, enqueueActions, setup } from 'xstate';
 import { effect, renameStates } from '../../machines/index.ts';
 import { derivedStates, kernelEffects, machineTypes, type WithContext } from '../../resources/index.ts';
 import type { RecordUpgrade } from '../../runtime/index.ts';
 import { recordRefusal } from '../back-off.ts';
+import { controllerFields } from '../former-names.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import { addedEntries } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
@@ -24,8 +22,8 @@ export interface ControllerStrategy<C extends ControllerContext = ControllerCont
   isComplete(context: C): boolean;
 }
 
-function hasPendingWrites({ making, ending }: ControllerContext): boolean {
-  return Object.keys(making).length + Object.keys(ending).length > 0;
+function hasPendingWrites({ podsToCreate, podsToDelete }: ControllerContext): boolean {
+  return Object.keys(podsToCreate).length + Object.keys(podsToDelete).length > 0;
 }
 
 function statesOf(strategy: ControllerStrategy) {
@@ -39,13 +37,14 @@ function statesOf(strategy: ControllerStrategy) {
   ]);
 }
 
-// COMPAT(0.1.0): converts the state names of stored records.
-export function controllerUpgrade(strategy: ControllerStrategy): RecordUpgrade {
-  return renameStates<ControllerContext>({
-    up: { working: 'scaling', resting: statesOf(strategy).stateFor },
+export function controllerUpgrades(strategy: ControllerStrategy): RecordUpgrade[] {
+  // COMPAT(0.1.0): converts the state names of stored records.
+  const states = renameStates({
+    up: { working: 'scaling', resting: controllerFields.reading(statesOf(strategy).stateFor) },
     down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
     added: ['completedGeneration'],
   });
+  return [states, controllerFields];
 }
 
 function setupFor(strategy: ControllerStrategy) {
@@ -53,8 +52,8 @@ function setupFor(strategy: ControllerStrategy) {
     types: machineTypes<ControllerContext, ControllerEvent>(),
     actions: {
       ...kernelEffects,
-      createPods: effect<{ pods: ControllerContext['making'] }>(),
-      deletePods: effect<{ pods: ControllerContext['ending'] }>(),
+      createPods: effect<{ pods: ControllerContext['podsToCreate'] }>(),
+      deletePods: effect<{ pods: ControllerContext['podsToDelete'] }>(),
     },
     guards: statesOf(strategy).guards,
   });
@@ -64,8 +63,8 @@ function setupFor(strategy: ControllerStrategy) {
 export function controllerMachine<C extends ControllerContext>(strategy: ControllerStrategy<C>) {
   const states = statesOf(strategy);
   const writes = pendingWrites(states, 'scaling', {
-    createPods: ({ making }) => ({ pods: making }),
-    deletePods: ({ ending }) => ({ pods: ending }),
+    createPods: ({ podsToCreate }) => ({ pods: podsToCreate }),
+    deletePods: ({ podsToDelete }) => ({ pods: podsToDelete }),
   });
   const machine = setupFor(strategy).createMachine({
     id: strategy.id,
@@ -80,8 +79,8 @@ export function controllerMachine<C extends ControllerContext>(strategy: Control
           enqueue.assign({ refusal: undefined, ...after });
           if (event.history) enqueue({ type: 'writeObjects', params: event.history });
           const added = writes.added(context, {
-            createPods: { pods: addedEntries(context.making, after.making) },
-            deletePods: { pods: addedEntries(context.ending, after.ending) },
+            createPods: { pods: addedEntries(context.podsToCreate, after.podsToCreate) },
+            deletePods: { pods: addedEntries(context.podsToDelete, after.podsToDelete) },
           });
           for (const write of added) enqueue(write);
         }),
@@ -95,8 +94,8 @@ export function controllerMachine<C extends ControllerContext>(strategy: Control
         on: {
           'pods.unmade': {
             actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
-              const others = Object.entries(context.making).filter(([name]) => !names.includes(name));
-              enqueue.assign({ making: Object.fromEntries(others) });
+              const others = Object.entries(context.podsToCreate).filter(([name]) => !names.includes(name));
+              enqueue.assign({ podsToCreate: Object.fromEntries(others) });
               if (message !== undefined) enqueue.assign({ refusal: recordRefusal(context.refusal, at) });
             }),
           },

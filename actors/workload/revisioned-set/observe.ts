@@ -1,6 +1,4 @@
 // Summarises the pods of a DaemonSet or StatefulSet for its machine.
-//
-// In the `pods.seen` event, a pod with `leaving` is being deleted.
 
 import { findCondition } from '../../../schemas/conditions.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
@@ -48,18 +46,18 @@ function summarizePod({ record }: ViewEntry<Pod>): OwnedPodSummary {
   const { name, uid = '', labels = {}, creationTimestamp = '', deletionTimestamp } = metadata;
   const { phase = 'Pending', conditions = [] } = status ?? {};
   const ready = findCondition(conditions, 'Ready', 'True');
-  const leaving = deletionTimestamp !== undefined;
+  const isTerminating = deletionTimestamp !== undefined;
   const observed: ObservedPod = {
     name,
     uid,
     node: spec?.nodeName || targetNodeOf(record.object) || '',
     template: hashInLabels(labels),
     phase,
-    leaving,
+    isTerminating,
     createdAt: Date.parse(creationTimestamp) || 0,
     readySince: ready ? Date.parse(ready.lastTransitionTime ?? '') || 1 : 0,
   };
-  return { labels, isInactive: leaving || isTerminalPhase(phase), observed };
+  return { labels, isInactive: isTerminating || isTerminalPhase(phase), observed };
 }
 
 /** Returns the node that a DaemonSet pod's node affinity targets. */

@@ -3,8 +3,6 @@
 // As with ReplicaSets, a pod is committed here before it is requested, and counts as existing until the view shows the
 // outcome. A pod whose deletion was requested counts as unavailable from then on. A plan also gives the time at which
 // the same pods would produce a different plan, because `minReadySeconds` or a backoff has elapsed.
-//
-// An observed pod with `leaving` is being deleted.
 
 import { backOff } from '../../../schemas/back-off.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -16,7 +14,6 @@ import type { RolloutContext } from '../rollout.ts';
 import type { ObservedPod, PodsObserved } from './events.ts';
 
 /** Number of consecutive failures, and the time of the last one in epoch milliseconds. */
-/** Number of failures, and the time of the last one in epoch milliseconds. */
 interface FailureCount {
   readonly times: number;
   readonly at: number;
@@ -25,17 +22,17 @@ interface FailureCount {
 export interface ControllerContext<Params = unknown> extends RolloutContext {
   readonly object: DaemonSet | StatefulSet;
   /** Number of pods requested so far. */
-  readonly drawn: number;
+  readonly lastPodNumber: number;
   /** By name: the parameters of pods that were requested but that the view has not shown yet. */
-  readonly making: Readonly<Record<string, Params>>;
+  readonly podsToCreate: Readonly<Record<string, Params>>;
   /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
-  readonly ending: Readonly<Record<string, string>>;
+  readonly podsToDelete: Readonly<Record<string, string>>;
   /** Failures of pods that terminated on their own and were replaced, by node or pod name. */
   readonly failures: Readonly<Record<string, FailureCount>>;
   /** Set while the API refuses to create pods. */
   readonly refusal?: CreateBackoff;
   /** View revision and generation at the last reconcile. */
-  readonly seenAt: number;
+  readonly viewRevision: number;
   readonly generation: number;
 }
 
@@ -46,11 +43,11 @@ export interface ControllerPlan<C extends ControllerContext> {
 }
 
 export const INITIAL_CONTROLLER_CONTEXT = {
-  drawn: 0,
-  making: {},
-  ending: {},
+  lastPodNumber: 0,
+  podsToCreate: {},
+  podsToDelete: {},
   failures: {},
-  seenAt: 0,
+  viewRevision: 0,
   generation: 0,
 };
 
@@ -61,8 +58,8 @@ const FAILURE_RESET_MS = 2 * MAX_DELAY_MS;
 
 /** One planning pass. It classifies the pods, collects creations and deletions, and tracks when to reconcile again. */
 export class PodPlanner<Params> {
-  readonly making: Record<string, Params>;
-  readonly ending: Record<string, string>;
+  readonly podsToCreate: Record<string, Params>;
+  readonly podsToDelete: Record<string, string>;
   /** Future times at which the plan may change, in epoch milliseconds. */
   private readonly deadlines: number[] = [];
   private readonly failures: Record<string, FailureCount>;
@@ -70,7 +67,7 @@ export class PodPlanner<Params> {
   private readonly observed: PodsObserved;
   private readonly minReadyMs: number;
   private readonly at: number;
-  private drawn: number;
+  private lastPodNumber: number;
 
   constructor(before: ControllerContext<Params>, observed: PodsObserved, at: number) {
     const { minReadySeconds = 0 } = before.object.spec!;
@@ -78,19 +75,19 @@ export class PodPlanner<Params> {
     this.observed = observed;
     this.at = at;
     this.minReadyMs = minReadySeconds * 1_000;
-    this.drawn = before.drawn;
+    this.lastPodNumber = before.lastPodNumber;
     const shown = new Map(observed.pods.map((pod) => [pod.name, pod]));
-    this.making = filterRecord(before.making, (name) => !shown.has(name));
-    this.ending = filterRecord(before.ending, (name, uid) => {
+    this.podsToCreate = filterRecord(before.podsToCreate, (name) => !shown.has(name));
+    this.podsToDelete = filterRecord(before.podsToDelete, (name, uid) => {
       const pod = shown.get(name);
-      return pod?.uid === uid && !pod.leaving;
+      return pod?.uid === uid && !pod.isTerminating;
     });
     this.failures = filterRecord(before.failures, (_slot, failure) => at < failure.at + FAILURE_RESET_MS);
   }
 
   /** True when the pod is running or pending, and its deletion has not been requested. */
-  isActive({ name, phase, leaving }: ObservedPod): boolean {
-    return !leaving && !isTerminalPhase(phase) && !Object.hasOwn(this.ending, name);
+  isActive({ name, phase, isTerminating }: ObservedPod): boolean {
+    return !isTerminating && !isTerminalPhase(phase) && !Object.hasOwn(this.podsToDelete, name);
   }
 
   /** True when the pod is active and has been ready for `minReadySeconds`. */
@@ -100,13 +97,14 @@ export class PodPlanner<Params> {
   }
 
   deletePod({ name, uid }: ObservedPod): void {
-    this.ending[name] = uid;
+    this.podsToDelete[name] = uid;
   }
 
   /** Deletes pods that terminated on their own, with a growing backoff for each node or pod name. */
   deleteFailedPods(slotOf: (pod: ObservedPod) => string): void {
     for (const pod of this.observed.pods) {
-      if (pod.leaving || !isTerminalPhase(pod.phase) || Object.hasOwn(this.ending, pod.name)) continue;
+      if (pod.isTerminating || !isTerminalPhase(pod.phase) || Object.hasOwn(this.podsToDelete, pod.name))
+        continue;
       const { times, at } = this.failures[slotOf(pod)] ?? { times: 0, at: 0 };
       if (!this.isPast(times && at + backOff(times - 1, FIRST_DELAY_MS, MAX_DELAY_MS))) continue;
       this.failures[slotOf(pod)] = { times: times + 1, at: this.at };
@@ -117,21 +115,29 @@ export class PodPlanner<Params> {
   /** Number of pods that may be requested now. */
   get creatableCount(): number {
     const { refusal } = this;
-    const allowed = remainingCreations(Object.keys(this.making).length, refusal !== undefined);
+    const allowed = remainingCreations(Object.keys(this.podsToCreate).length, refusal !== undefined);
     return refusal && allowed > 0 && !this.isPast(retryAt(refusal)) ? 0 : allowed;
   }
 
   /** Requests a pod. `nameOf` returns the name for a sequence number. */
   createPod(nameOf: (number: number) => string, paramsOf: (number: number) => Params): void {
-    this.drawn += 1;
-    this.making[nameOf(this.drawn)] = paramsOf(this.drawn);
+    this.lastPodNumber += 1;
+    this.podsToCreate[nameOf(this.lastPodNumber)] = paramsOf(this.lastPodNumber);
   }
 
   /** The context fields that both kinds store. */
   get context(): Omit<ControllerContext<Params>, 'object'> {
-    const { drawn, making, ending, failures, refusal, observed } = this;
-    const { revision: seenAt, generation } = observed;
-    return { drawn, making, ending, failures, ...(refusal && { refusal }), seenAt, generation };
+    const { lastPodNumber, podsToCreate, podsToDelete, failures, refusal, observed } = this;
+    const { revision: viewRevision, generation } = observed;
+    return {
+      lastPodNumber,
+      podsToCreate,
+      podsToDelete,
+      failures,
+      ...(refusal && { refusal }),
+      viewRevision,
+      generation,
+    };
   }
 
   get dueAt(): { readonly dueAt?: number } {
@@ -140,9 +146,11 @@ export class PodPlanner<Params> {
 
   /** A created pod or a changed spec ends the backoff. */
   private get refusal(): CreateBackoff | undefined {
-    const { making, refusal, generation } = this.before;
+    const { podsToCreate, refusal, generation } = this.before;
     if (generation !== this.observed.generation) return undefined;
-    return Object.keys(making).some((name) => !Object.hasOwn(this.making, name)) ? undefined : refusal;
+    return Object.keys(podsToCreate).some((name) => !Object.hasOwn(this.podsToCreate, name))
+      ? undefined
+      : refusal;
   }
 
   private isPast(time: number): boolean {
@@ -165,14 +173,14 @@ export function needsControllerUpdate<C extends ControllerContext>(
   next: C,
 ): boolean {
   const { uid, generation } = context.object.metadata;
-  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.seenAt)
+  if (observed.uid !== uid || observed.generation !== generation || observed.revision < context.viewRevision)
     return false;
   return !sameJson(comparableContext(next), comparableContext(context));
 }
 
 function comparableContext({
   object: _object,
-  seenAt: _seenAt,
+  viewRevision: _viewRevision,
   completedGeneration: _completed,
   ...context
 }: ControllerContext): object {

@@ -6,9 +6,6 @@
 // With OrderedReady, each pod waits for its predecessors, and the highest ordinal is deleted first. Kubernetes also
 // waits forever for a pod with a broken template to become ready, until a user deletes it (kubernetes#67250). Here the
 // next pod to be replaced does not have to be ready, unless the set has the annotation `UPDATE_WHEN_READY`.
-//
-// Stored names: `tally` holds the status counts, and `making` the pending creations. An observed pod with `leaving` is
-// being deleted.
 
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
@@ -40,11 +37,11 @@ export interface StatefulContext extends ControllerContext<RequestedPod> {
   /** The template of the last completed rollout. */
   readonly current?: PodTemplate;
   /** The pod counts that the status reports. */
-  readonly tally: StatefulCounts;
+  readonly counts: StatefulCounts;
 }
 
 const NO_PODS: StatefulCounts = { replicas: 0, ready: 0, available: 0, current: 0, updated: 0 };
-export const INITIAL_STATEFUL_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, tally: NO_PODS };
+export const INITIAL_STATEFUL_CONTEXT = { ...INITIAL_CONTROLLER_CONTEXT, counts: NO_PODS };
 
 /** An ordinal that should have a pod. */
 interface Slot {
@@ -57,10 +54,10 @@ export const strategy: ControllerStrategy<StatefulContext> = {
   id: 'statefulset',
   initial: INITIAL_STATEFUL_CONTEXT,
   plan: planStatefulSet,
-  isComplete({ object, tally }) {
+  isComplete({ object, counts }) {
     const { replicas = 1, updateStrategy: update } = object.spec!;
     const toUpdate = update?.type === 'OnDelete' ? 0 : replicas - (update?.rollingUpdate?.partition ?? 0);
-    return tally.replicas === replicas && tally.available === replicas && tally.updated >= toUpdate;
+    return counts.replicas === replicas && counts.available === replicas && counts.updated >= toUpdate;
   },
 };
 
@@ -85,11 +82,11 @@ export function planStatefulSet(
   const isScaledDown = deleteExcess(surplus, { planner, isOrdered, mayDelete: isComplete || !isOrdered });
   const mayUpdate = isScaledDown && (isComplete || set.metadata.annotations?.[UPDATE_WHEN_READY] !== 'true');
   if (mayUpdate || !isOrdered) deleteOutdated(slots, set.spec!, { planner, isOrdered, newest });
-  const tally = countReplicas(observed.pods, planner, templateHash(before.object, current), newest);
-  const isUpdated = tally.updated === tally.replicas && tally.ready === tally.replicas;
+  const counts = countReplicas(observed.pods, planner, templateHash(before.object, current), newest);
+  const isUpdated = counts.updated === counts.replicas && counts.ready === counts.replicas;
   const isRolling = set.spec!.updateStrategy?.type !== 'OnDelete';
   const next = isUpdated && isRolling && isComplete ? template : current;
-  return { context: { object: before.object, ...planner.context, current: next, tally }, ...planner.dueAt };
+  return { context: { object: before.object, ...planner.context, current: next, counts }, ...planner.dueAt };
 }
 
 function assignSlots(
@@ -125,7 +122,7 @@ function createMissing(
 ): boolean {
   let isComplete = true;
   for (const { name, index, pod } of slots) {
-    if (!pod && !Object.hasOwn(planner.making, name) && planner.creatableCount > 0) {
+    if (!pod && !Object.hasOwn(planner.podsToCreate, name) && planner.creatableCount > 0) {
       const template = previousTemplate(index);
       planner.createPod(
         () => name,
@@ -160,7 +157,7 @@ function deleteExcess(
 ): boolean {
   for (const pod of isOrdered
     ? surplus
-    : surplus.filter(({ leaving }) => !leaving).slice(0, MAX_OUTSTANDING)) {
+    : surplus.filter(({ isTerminating }) => !isTerminating).slice(0, MAX_OUTSTANDING)) {
     // As in Kubernetes, an unavailable pod waits until it is the lowest unavailable one.
     const isBlocked =
       isOrdered && !planner.isAvailable(pod) && !surplus.slice(1).every((one) => planner.isAvailable(one));
@@ -192,7 +189,7 @@ function deleteOutdated(
       if (isSlotAvailable && isOrdered && !slots.slice(0, index).every(isAvailable)) return;
       planner.deletePod(pod);
       missing += 1;
-    } else if (!isSlotAvailable && (pod || Object.hasOwn(planner.making, name))) missing += 1;
+    } else if (!isSlotAvailable && (pod || Object.hasOwn(planner.podsToCreate, name))) missing += 1;
     if (missing >= max) return;
   }
 }

@@ -78,7 +78,7 @@ test('refuses another machine while the holder sends heartbeats, and records one
   expect(contextOf(contested)).toMatchObject({
     holder: { machine: '1' },
     epoch: 1_000,
-    contested: { machine: '2' },
+    contender: { machine: '2' },
   });
   expect(replyTo(contested, claim('2', 5_000))).toEqual({ granted: false, holder: '10.0.0.1' });
   expect(replyTo(contested, claim('1', 5_000))).toEqual({ granted: true, epoch: 1_000 });

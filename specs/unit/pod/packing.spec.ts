@@ -13,9 +13,9 @@ const condition = (type: string, status = 'True') => ({ type, status });
 test('stores a report that the status repeats as a reference to it', () => {
   const reported = { phase: 'Running', podIP: '10.0.0.1', conditions: [condition('Ready')] };
   const status = { ...reported, conditions: [condition('Ready'), condition('PodScheduled')] };
-  expect(asStored(downgradeRecord(recordOf(status, reported), Pod, 2)).actor).toEqual({
+  expect(asStored(downgradeRecord(recordOf(status, reported), Pod, 3)).actor).toEqual({
     value: 'running',
-    version: 2,
+    version: 3,
     context: { counter: 1, reportDelta: { conditions: 1 } },
   });
 });
@@ -44,7 +44,7 @@ test('restores any report, whatever the status is', () => {
       : undefined;
   for (let round = 0; round < 3_000; round += 1) {
     const record = recordOf(anyStatus(), anyStatus());
-    const read = upgradeRecord(asStored(downgradeRecord(record, Pod, 2)), Pod, 'pods.default.web');
+    const read = upgradeRecord(asStored(downgradeRecord(record, Pod, 3)), Pod, 'pods.default.web');
     expect([read.object, read.actor.context]).toStrictEqual(asStored([record.object, record.actor.context]));
   }
 });

@@ -107,6 +107,6 @@ test('a client gets the version error instead of a timeout when no host can read
   const refused = names.map((name) => client.patch('pods', name, { metadata: {} }).catch((error) => error));
   for (const error of await world.clock.until(Promise.all(refused))) {
     expect(error).toMatchObject({ code: 'UNAVAILABLE' });
-    expect(error.message).toMatch(/is stored in version 9 of its kind and this host reads up to 2/);
+    expect(error.message).toMatch(/is stored in version 9 of its kind and this host reads up to 3/);
   }
 });

@@ -13,7 +13,7 @@ import { claim, snapshot, snapshotContent, volume } from '../../support/storage-
 const created = { type: 'object.created' };
 const changed = { type: 'object.changed' };
 const deleted = { type: 'object.deleted' };
-const order = {
+const provisionPlan = {
   node: 'n1',
   storageClass: 'fast',
   provisioner: 'p',
@@ -21,7 +21,7 @@ const order = {
   reclaimPolicy: 'Delete',
 };
 const match = { type: 'claim.match', volume: 'v' };
-const provision = { type: 'claim.provision', order };
+const provision = { type: 'claim.provision', provisionPlan };
 const bound = { type: 'claim.bound', volume: 'v', capacity: { storage: '1Gi' }, accessModes: [] };
 const unused = { type: 'claim.unused' };
 const claimed = {

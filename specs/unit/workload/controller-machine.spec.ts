@@ -19,7 +19,7 @@ const pod = (name: string, more: Partial<ObservedPod> = {}): ObservedPod => ({
   node: 'n1',
   template: templateHash(object as StatefulContext['object']),
   phase: 'Running',
-  leaving: false,
+  isTerminating: false,
   createdAt: 1_000,
   readySince: 1_000,
   ...more,
@@ -72,8 +72,8 @@ test('after a refusal, backs off exponentially and then creates a single pod', (
   expect(requestedPods(refused)).toEqual([]);
   const plan = (at: number, { context }: Step<StatefulContext>) =>
     planStatefulSet(context, observation(at), at);
-  expect(plan(2_000, refused)).toMatchObject({ dueAt: 2_500, context: { making: {} } });
-  expect(Object.keys(plan(2_500, refused).context.making)).toEqual(['web-0']);
+  expect(plan(2_000, refused)).toMatchObject({ dueAt: 2_500, context: { podsToCreate: {} } });
+  expect(Object.keys(plan(2_500, refused).context.podsToCreate)).toEqual(['web-0']);
   const twice = walk(observation(1_000), creationFailed(1_500), observation(2_500), creationFailed(2_600));
   expect(plan(3_000, twice).dueAt).toBe(4_600);
 });
@@ -86,5 +86,5 @@ test('counts a pod as available after minReadySeconds', () => {
   const { context } = walk();
   const all = observation(5_000, pod('web-0'), pod('web-1', { readySince: 3_000 }));
   const { context: next, dueAt } = planStatefulSet({ ...context, object: withMinReady }, all, 11_000);
-  expect([next.tally.available, next.tally.ready, dueAt]).toEqual([1, 2, 13_000]);
+  expect([next.counts.available, next.counts.ready, dueAt]).toEqual([1, 2, 13_000]);
 });

@@ -16,9 +16,9 @@ const context = (spec: object, more: Partial<JobContext> = {}): JobContext => {
 };
 const running: Omit<ObservedJobPod, 'name' | 'uid'> = {
   state: 'running',
-  leaving: false,
+  isTerminating: false,
   ready: true,
-  held: true,
+  hasFinalizer: true,
   restarts: 0,
 };
 /** Builds an observation. `a` is running, `a+` has succeeded, `a-` has failed, and `a~` is terminating. */
@@ -28,7 +28,7 @@ const observation = (text: string, revision = 5): JobObserved => {
     .filter(Boolean)
     .map(([name = '', mark]): ObservedJobPod => {
       const state = mark === '+' ? 'succeeded' : mark === '-' ? 'failed' : 'running';
-      return { ...running, name, uid: `uid-${name}`, state, leaving: mark === '~' };
+      return { ...running, name, uid: `uid-${name}`, state, isTerminating: mark === '~' };
     });
   return { type: 'job.seen', uid: 'job', generation: 1, revision, pods };
 };
@@ -93,11 +93,11 @@ test.each<[string, object, Partial<JobContext>, string, object]>([
   const after = planJob(context(spec, before), observation(pods), AT);
   const names = (of: object) => Object.keys(of).join('');
   expect({
-    made: after.drawn,
+    made: after.generatedNames,
     succeeded: after.succeeded,
     failed: after.failed,
-    ended: names(after.ending),
-    let: names(after.releasing),
+    ended: names(after.podsToDelete),
+    let: names(after.podsToRelease),
     end: after.conditions.at(-1)?.type === 'Complete' ? 'Complete' : undefined,
   }).toEqual({ succeeded: 0, failed: 0, ended: '', let: '', end: undefined, ...expected });
 });

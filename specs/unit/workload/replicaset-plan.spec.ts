@@ -13,10 +13,10 @@ const context = (replicas: number, more: Partial<SetContext> = {}): SetContext =
   const object: any = replicaSet(replicas);
   return {
     object: { ...object, metadata: { ...object.metadata, uid: 'set', generation: 1 } },
-    drawn: 0,
-    making: [],
-    ending: {},
-    tally: ZERO_COUNTS,
+    generatedNames: 0,
+    podsToCreate: [],
+    podsToDelete: {},
+    counts: ZERO_COUNTS,
     attempts: 0,
     ...more,
   };
@@ -43,22 +43,29 @@ test.each([
   ['no pods exist', 3, '', {}, 3, ''],
   ['one is missing', 3, 'ab', {}, 1, ''],
   ['deletes two surplus pods in order', 1, 'abc', {}, 0, 'ab'],
-  ['does not repeat pending creations', 3, 'a', { making: ['x', 'y'] }, 0, ''],
-  ['a pod with a pending deletion counts until it terminates', 3, 'abc', { ending: { a: 'uid-a' } }, 0, ''],
+  ['does not repeat pending creations', 3, 'a', { podsToCreate: ['x', 'y'] }, 0, ''],
+  [
+    'a pod with a pending deletion counts until it terminates',
+    3,
+    'abc',
+    { podsToDelete: { a: 'uid-a' } },
+    0,
+    '',
+  ],
   [
     'a pending deletion does not match a new pod with the same name',
     1,
     'ab',
-    { ending: { a: 'former' } },
+    { podsToDelete: { a: 'former' } },
     0,
     'a',
   ],
-  ['a pending creation does not cause a deletion', 2, 'ab', { making: ['x'] }, 0, ''],
+  ['a pending creation does not cause a deletion', 2, 'ab', { podsToCreate: ['x'] }, 0, ''],
   [
     'creates nothing during the back-off',
     3,
     'a',
-    { isHeldBack: true, failure: { message: 'no', at: 1 }, tally: { ...ZERO_COUNTS, generation: 1 } },
+    { isBackingOff: true, failure: { message: 'no', at: 1 }, counts: { ...ZERO_COUNTS, generation: 1 } },
     0,
     '',
   ],
@@ -67,7 +74,7 @@ test.each([
     'creates no second pod while that one is pending',
     9,
     'a',
-    { failure: { message: 'no', at: 1 }, making: ['x'] },
+    { failure: { message: 'no', at: 1 }, podsToCreate: ['x'] },
     0,
     '',
   ],
@@ -80,8 +87,8 @@ test.each([
       context: after,
     } = planReplicaSet(context(replicas, before), count(existing));
     expect([creations.length, Object.keys(deletions).join('')]).toEqual([created, deleted]);
-    expect(existing.length + after.making.length).toBeLessThanOrEqual(
-      Math.max(replicas, existing.length + (before.making?.length ?? 0)),
+    expect(existing.length + after.podsToCreate.length).toBeLessThanOrEqual(
+      Math.max(replicas, existing.length + (before.podsToCreate?.length ?? 0)),
     );
   },
 );

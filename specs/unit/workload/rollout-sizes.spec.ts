@@ -10,13 +10,13 @@ import {
  * have.
  */
 const setsOf = (...sets: [number, number, number?, Partial<ReplicaSetSize>?][]): ReplicaSetSize[] =>
-  sets.map(([wanted, available, most = wanted, more], index) => ({
+  sets.map(([specReplicas, available, maxPods = specReplicas, more], index) => ({
     name: 'abc'[index]!,
     isNew: index === sets.length - 1,
     createdAt: index,
-    wanted,
+    specReplicas,
     available,
-    most,
+    maxPods,
     terminating: 0,
     ...more,
   }));
@@ -158,7 +158,7 @@ test('Recreate scales up the new ReplicaSet only after every old pod has termina
   expect(sizes(setsOf([0, 0], [0, 0]), spec)).toEqual([0, 3]);
 });
 
-const scaledFrom = (desired: number, allowed: number) => ({ desired, allowed });
+const scaledFrom = (desired: number, maxReplicas: number) => ({ desired, maxReplicas });
 
 test.each([
   [
@@ -198,7 +198,9 @@ test.each([
   'proportional scaling during a rollout: %s',
   (_what, sets, replicas, surge, unavailable, expected) => {
     const marked = setsOf(
-      ...sets.map(([wanted, available]) => [wanted, available, wanted, scaledFrom(10, 13)] as never),
+      ...sets.map(
+        ([specReplicas, available]) => [specReplicas, available, specReplicas, scaledFrom(10, 13)] as never,
+      ),
     );
     const paused = { ...rolling(replicas, surge, unavailable), paused: true };
     expect(sizes(marked, paused)).toEqual(expected);

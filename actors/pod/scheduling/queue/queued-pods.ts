@@ -1,13 +1,12 @@
 // The pods that a host's view shows as unschedulable or being scheduled, in scheduling order. It covers the whole
 // cluster, regardless of which host owns a pod. Pure.
 //
-// In the Pod's record, the state `placing` means that it is being scheduled, `asked` holds the nodes' refusals, and
-// `helpedBy` the queueing hints. The trigger `room` means that resources were freed. A parked pod is one for which the
-// view alone shows that no node fits.
+// The trigger `room` means that resources were freed. A parked pod is one for which the view alone shows that no node
+// fits.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../runtime/index.ts';
 import { isParked } from '../../binding.ts';
-import type { PodContext } from '../../context.ts';
+import { podFields } from '../../former-names.ts';
 import { podInfoOf } from '../parse-pod.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { QUEUEING_HINTS } from '../queueing-hints.ts';
@@ -24,7 +23,7 @@ export class QueuedPod {
   readonly priority: number;
   readonly mayPreempt: boolean;
   readonly createdAt: string;
-  readonly helpedBy: ReadonlySet<TriggerKind>;
+  readonly queueingHints: ReadonlySet<TriggerKind>;
   /** Nodes that appeared feasible refused the pod, so it retries soon on its own timer. */
   readonly wasRefused: boolean;
   /** The nodes to evaluate for the pod. Undefined when no relevant change has happened. */
@@ -42,21 +41,22 @@ export class QueuedPod {
   constructor(entry: ViewEntry<Pod>, before: QueuedPod | undefined) {
     const { key, revision } = entry;
     const { object, actor } = entry.outline;
-    const { asked = {}, helpedBy, attempts = 0 } = actor.context as Partial<PodContext>;
+    const context = podFields.current(actor.context);
+    const { nodeRefusals = {}, queueingHints, attempts = 0 } = context;
     const { priority, preemptionPolicy } = podPriorityOf(object);
     this.key = key;
     this.revision = revision;
     this.entry = entry;
     this.isBeingScheduled = actor.value === 'placing';
-    this.isParked = !this.isBeingScheduled && isParked(actor.context);
+    this.isParked = !this.isBeingScheduled && isParked(context);
     this.attempts = attempts;
     this.priority = priority;
     this.mayPreempt = preemptionPolicy !== 'Never';
     this.createdAt = object.metadata.creationTimestamp ?? '';
-    this.wasRefused = Object.keys(asked).length > 0;
-    this.helpedBy = this.isBeingScheduled
+    this.wasRefused = Object.keys(nodeRefusals).length > 0;
+    this.queueingHints = this.isBeingScheduled
       ? ALL_TRIGGERS
-      : triggersFor(helpedBy as TriggerKind[] | undefined, this.wasRefused);
+      : triggersFor(queueingHints as TriggerKind[] | undefined, this.wasRefused);
     // The attempt may have missed concurrent changes, so evaluate all nodes. After a refusal by a node, only recorded
     // changes count.
     this.nodesToCheck = this.wasRefused || this.isBeingScheduled ? before?.nodesToCheck : 'allNodes';
@@ -74,10 +74,12 @@ export class QueuedPod {
  * forever.
  */
 function triggersFor(
-  helpedBy: readonly TriggerKind[] = QUEUEING_HINTS,
+  queueingHints: readonly TriggerKind[] = QUEUEING_HINTS,
   wasRefused: boolean,
 ): ReadonlySet<TriggerKind> {
-  return new Set(!wasRefused && helpedBy.includes('room') ? [...helpedBy, 'offerRefused'] : helpedBy);
+  return new Set(
+    !wasRefused && queueingHints.includes('room') ? [...queueingHints, 'offerRefused'] : queueingHints,
+  );
 }
 
 export class QueuedPods {
@@ -110,7 +112,7 @@ export class QueuedPods {
 
   applyTriggers(triggers: RequeueTriggers): void {
     for (const pod of this.pods.values()) {
-      const nodesToCheck = triggers.nodesToCheck(pod.helpedBy, pod.nodesToCheck);
+      const nodesToCheck = triggers.nodesToCheck(pod.queueingHints, pod.nodesToCheck);
       if (nodesToCheck === 'allNodes' || nodesToCheck.size > 0) pod.nodesToCheck = nodesToCheck;
     }
   }

@@ -1,7 +1,6 @@
 // Repeats the scheduling of an unschedulable pod from the view alone. The pod is written only if the result differs.
 //
-// `unplaced` is the stored failure message. The result is `pod.place` to schedule the pod again, or `pod.stillUnplaced`
-// if nothing changed.
+// The result is `pod.place` to schedule the pod again, or `pod.stillUnplaced` if nothing changed.
 import type { View } from '../../../runtime/index.ts';
 import type { PodContext } from '../../context.ts';
 import { nodeTableOf } from '../../node-table.ts';
@@ -11,7 +10,7 @@ import { rankNodes } from '../ranking.ts';
 import { podPriorityOf, unschedulableMessage } from '../refusals.ts';
 
 export function recheck(
-  { object, unplaced }: PodContext,
+  { object, schedulingFailure }: PodContext,
   view: View,
 ): { type: 'pod.place' | 'pod.stillUnplaced' } {
   const table = nodeTableOf(view);
@@ -21,6 +20,8 @@ export function recheck(
   const plan = planPreemption(podInfo, podPriorityOf(object), refused, table, view);
   return {
     type:
-      !plan.nominated && unschedulableMessage(refused, plan) === unplaced ? 'pod.stillUnplaced' : 'pod.place',
+      !plan.nominated && unschedulableMessage(refused, plan) === schedulingFailure
+        ? 'pod.stillUnplaced'
+        : 'pod.place',
   };
 }

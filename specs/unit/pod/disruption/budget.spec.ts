@@ -20,21 +20,21 @@ const budget = (spec: object, generation = 1): KubeObject => ({
 });
 
 /** Pods `p0`, `p1`, …, the first `healthy` of which are healthy. */
-function counted(healthy: number, unhealthy = 0, revision = 5) {
+function podCount(healthy: number, unhealthy = 0, revision = 5) {
   const names = Array.from({ length: healthy + unhealthy }, (_, index) => `p${index}`);
   return {
     generation: 1,
     revision,
     expected: names.length,
-    present: Object.fromEntries(names.map((name) => [name, `uid-${name}`])),
+    activePods: Object.fromEntries(names.map((name) => [name, `uid-${name}`])),
     healthy: names.slice(0, healthy),
-    fault: '',
+    error: '',
   };
 }
 
 const context = (spec: object, healthy: number, unhealthy = 0, disrupted = {}): BudgetContext => ({
   object: budget(spec),
-  counted: counted(healthy, unhealthy),
+  podCount: podCount(healthy, unhealthy),
   disrupted,
 });
 const claim = (pod: string, ready = true) => ({ pod, uid: `uid-${pod}`, ready });
@@ -72,13 +72,13 @@ test("percentages and maxUnavailable use the controllers' replica counts", () =>
     { name: 'c', controller: controller('two', 2) },
   ];
   for (const spec of [{ maxUnavailable: 1 }, { maxUnavailable: '10%' }, { minAvailable: '10%' }]) {
-    expect(expectedPodCount(spec, pods)).toEqual({ expected: 6, fault: '' });
+    expect(expectedPodCount(spec, pods)).toEqual({ expected: 6, error: '' });
     for (const bare of [{ name: 'd' }, { name: 'd', controller: controller('three') }]) {
-      const fault = 'found no controllers for pod "d"';
-      expect(expectedPodCount(spec, [...pods, bare])).toEqual({ expected: 0, fault });
+      const error = 'found no controllers for pod "d"';
+      expect(expectedPodCount(spec, [...pods, bare])).toEqual({ expected: 0, error });
     }
   }
-  expect(expectedPodCount({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, fault: '' });
+  expect(expectedPodCount({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, error: '' });
 });
 
 test('a pod with a granted eviction is not counted as healthy, and a repeated request is granted again', () => {
@@ -115,15 +115,15 @@ test("refuses evictions until the budget's current generation has been counted",
 
 test('a grant expires when the pod is deleted or replaced, or after two minutes', () => {
   const disrupted = { p0: { uid: 'uid-p0', at: 0 }, p1: { uid: 'before', at: 0 }, gone: { uid: 'g', at: 0 } };
-  expect(Object.keys(stillDisrupted(disrupted, counted(3), 119_000))).toEqual(['p0']);
-  expect(stillDisrupted(disrupted, counted(3), 120_000)).toEqual({});
+  expect(Object.keys(stillDisrupted(disrupted, podCount(3), 119_000))).toEqual(['p0']);
+  expect(stillDisrupted(disrupted, podCount(3), 120_000)).toEqual({});
 });
 
 describe('budget state machine', () => {
   const stepper = new Stepper(budgetMachine);
   const start = () => {
     const initial = stepper.start({ object: budget({ minAvailable: 2 }), disrupted: {} } as never);
-    return stepper.step(initial, { type: 'budget.counted', counted: counted(3), at: 1_000 } as never);
+    return stepper.step(initial, { type: 'budget.counted', podCount: podCount(3), at: 1_000 } as never);
   };
   const claimed = { type: 'budget.claim', ...claim('p0'), at: 2_000 };
 
@@ -134,12 +134,12 @@ describe('budget state machine', () => {
     const other = { ...claimed, ...claim('p1') };
     expect(stepper.step(granted, other as never).changed).toBe(false);
     const remaining = {
-      ...counted(2),
-      present: { p1: 'uid-p1', p2: 'uid-p2' },
+      ...podCount(2),
+      activePods: { p1: 'uid-p1', p2: 'uid-p2' },
       healthy: ['p1', 'p2'],
       revision: 9,
     };
-    const after = stepper.step(granted, { type: 'budget.counted', counted: remaining, at: 3_000 } as never);
+    const after = stepper.step(granted, { type: 'budget.counted', podCount: remaining, at: 3_000 } as never);
     expect([after.context as BudgetContext, after.disarm]).toMatchObject([
       { disrupted: {} },
       ['disruption.expired'],
@@ -148,11 +148,11 @@ describe('budget state machine', () => {
 
   test('ignores a count from an older revision', () => {
     const now = start();
-    const old = { type: 'budget.counted', counted: counted(4, 0, 4), at: 2_000 };
+    const old = { type: 'budget.counted', podCount: podCount(4, 0, 4), at: 2_000 };
     expect(stepper.step(now, old as never).changed).toBe(false);
-    const newer = { ...old, counted: counted(4, 0, 6) };
+    const newer = { ...old, podCount: podCount(4, 0, 6) };
     expect(stepper.step(now, newer as never).changed).toBe(true);
-    const same = { ...old, counted: counted(3, 0, 7) };
+    const same = { ...old, podCount: podCount(3, 0, 7) };
     expect(stepper.step(now, same as never).changed).toBe(false);
   });
 

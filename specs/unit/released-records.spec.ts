@@ -1,0 +1,219 @@
+// Records that earlier releases stored under former field names: they open whole, their pending work resumes, and a
+// host stores the former names again while a host of such a release is running. Each release wrote its own records in
+// the fixture, and those of 0.3.0 have every renamed field.
+import { readFileSync } from 'node:fs';
+import { DEFINITIONS } from '../../actors/host.ts';
+import { stateOf } from '../../actors/machines/index.ts';
+import {
+  decodeRecord,
+  downgradeRecord,
+  newestVersion,
+  upgradeRecord,
+  versionOf,
+} from '../../actors/runtime/store/record.ts';
+import { REPEAT_MS } from '../../actors/workload/batches.ts';
+import { decode, encode } from '../../messaging/envelope.ts';
+import { subjectsOf } from '../../messaging/subjects.ts';
+import { HeartbeatWorld } from '../support/heartbeat-world.ts';
+import { podNamed } from '../support/kernel-world.ts';
+import { activePodsOf, deployment, template } from '../support/workloads.ts';
+
+const RELEASED = readFileSync(`${import.meta.dirname}/../support/released-records.jsonl`, 'utf8')
+  .trim()
+  .split('\n')
+  .map((line) => {
+    const { release, key, record } = JSON.parse(line) as { release: string; key: string; record: any };
+    const plural = key.split('.')[0]!;
+    const definition = DEFINITIONS.find(({ kind }) => kind.plural === plural)!;
+    return { release, key, plural, definition, record, state: record.actor.value as string };
+  });
+
+/** The versions that a host of 0.3.0 advertises. */
+const READS = Object.fromEntries(
+  'pods services endpoints deployments replicasets daemonsets statefulsets jobs cronjobs'
+    .split(' ')
+    .map((plural) => [plural, 2]),
+);
+
+/** Every former name, also of nested fields. */
+const FORMER_NAMES = {
+  cronjobs: 'ending madeFor making seenAt wokenAt',
+  daemonsets: 'drawn ending making seenAt tally',
+  deployments: 'allowed ending least making most number orders seenAt sums wanted',
+  jobs: 'drawn ending heldUntil isTold making releasing seenAt tally target',
+  nodes: 'contested described heldAt',
+  persistentvolumeclaims:
+    'asks has isChosen missing order passedOnAt place repeats trouble waits waitsForRoomSince',
+  persistentvolumes: 'lostMachines trouble',
+  poddisruptionbudgets: 'counted fault present turnedAt',
+  pods: 'asked counted foreign helpedBy pinned unplaced unplacedAt',
+  replicasets: 'by drawn ending isHeldBack making number order tally',
+  replicationcontrollers: 'drawn ending making tally',
+  statefulsets: 'drawn ending making seenAt tally',
+  volumesnapshotcontents: 'repeats taken',
+  volumesnapshots: 'asks order repeats seen since waits',
+};
+
+const asStored = (value: unknown) => JSON.parse(JSON.stringify(value));
+const read = ({ record, key }: (typeof RELEASED)[number]) => decodeRecord(encode(record), key);
+const namesIn = (value: unknown): string[] =>
+  typeof value === 'object' && value !== null
+    ? Object.entries(value).flatMap(([name, inner]) => [name, ...namesIn(inner)])
+    : [];
+
+test.each(Object.entries(FORMER_NAMES))(
+  'the upgrade of %s replaces every former name',
+  (plural, expected) => {
+    const replaced = RELEASED.filter((one) => one.plural === plural).flatMap((one) => {
+      const { definition, key } = one;
+      const stored = definition.packing?.unpack(read(one)) ?? read(one);
+      const names = namesIn(upgradeRecord(stored, definition, key).actor.context);
+      expect(names.filter((name) => expected.split(' ').includes(name))).toEqual([]);
+      return namesIn(stored.actor.context).filter((name) => !names.includes(name));
+    });
+    expect([...new Set(replaced)].sort().join(' ')).toBe(expected);
+  },
+);
+
+describe.each(RELEASED)('$key, stored as $state by $release', (one) => {
+  const { definition, key } = one;
+  const stored = read(one);
+  const record = upgradeRecord(stored, definition, key);
+
+  test('converts to the newest version and back without loss', () => {
+    const unpacked = definition.packing?.unpack(stored) ?? stored;
+    expect(asStored(downgradeRecord(record, definition, versionOf(stored)))).toEqual(asStored(unpacked));
+    for (const version of [newestVersion(definition) - 1, newestVersion(definition)]) {
+      const { actor } = upgradeRecord(
+        asStored(downgradeRecord(record, definition, version)),
+        definition,
+        key,
+      );
+      expect({ ...actor, version: 0 }).toEqual({ ...record.actor, version: 0 });
+    }
+  });
+
+  test('has the status that the release computed', () => {
+    // A resizer writes this field of a claim.
+    const { allocatedResources } = stored.object.status!;
+    const status = asStored({
+      ...definition.status!({ ...stateOf(record), object: record.object }),
+      allocatedResources,
+    });
+    if (one.release === '0.3.0') expect(status).toEqual(stored.object.status);
+    else expect(status).toMatchObject(stored.object.status!);
+  });
+});
+
+/** The names of the objects that a record of 0.3.0 has yet to create. */
+function pendingNames({ object, actor: { context } }: any): string[] {
+  const { making = [] } = context;
+  if (making.hash) return [`${object.metadata.name}-${making.hash}`];
+  return typeof making === 'string' || Array.isArray(making) ? [making].flat() : Object.keys(making);
+}
+
+const CREATING = RELEASED.filter(({ record }) => pendingNames(record).length > 0);
+
+test('the fixture has a pending creation of every workload', () => {
+  expect([...new Set(CREATING.map(({ plural }) => plural))].join(' ')).toBe(
+    'cronjobs daemonsets deployments jobs replicasets statefulsets',
+  );
+});
+
+test.each(CREATING)(
+  'a host creates what $key had requested when $release stopped',
+  async ({ key, record }) => {
+    const world = new HeartbeatWorld();
+    const { metadata } = record.object;
+    await world.clock.advance(record.actor.storedAt - world.clock.now());
+    const first = await world.host('h1');
+    await world.clock.until(
+      world.api.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: metadata.namespace } }),
+    );
+    await world.clock.until(first.stop());
+    const bucket = await world.network.store('release').bucket('troupe_spec');
+    const object = { ...record.object, metadata: { ...metadata, ownerReferences: undefined } };
+    await world.clock.until(bucket.update(key, encode({ ...record, object }), 0));
+    const facts = world.facts();
+    await world.host('h2');
+    // The stored timer repeats the requests.
+    await world.advanceSeconds(REPEAT_MS / 1_000 + 5);
+    const created = facts.filter((fact) => fact.endsWith('.created')).map((fact) => fact.split('.')[2]);
+    expect(created).toEqual(expect.arrayContaining(pendingNames(record)));
+  },
+);
+
+describe('beside a host of 0.3.0', () => {
+  /** The old host holds no shards, so that the new one runs every actor and reads the former names from its view. */
+  async function start() {
+    const world = await HeartbeatWorld.start(2);
+    const bucket = await world.network.store('reader').bucket('troupe_spec');
+    const bus = world.network.bus('old');
+    let number = 0;
+    const beat = (state: string) => {
+      const body = { host: 'old', incarnation: 'a', number: ++number, state, reads: READS, sessions: true };
+      bus.publish(subjectsOf(world.cluster).hostBeat('old'), encode(body));
+    };
+    const advance = async (seconds: number) => {
+      for (let passed = 0; passed < seconds; passed += 1) {
+        beat('leaving');
+        await world.advanceSeconds(1);
+      }
+    };
+    const until = (work: Promise<unknown>): Promise<any> => world.clock.until(work);
+    const actorOf = async (key: string) => (decode((await until(bucket.get(key))).value) as any).actor;
+    await advance(10);
+    return { world, api: world.api, beat, advance, until, actorOf };
+  }
+
+  test('a rollout is stored with the former names, and with the new ones once that host has gone', async () => {
+    const { world, api, beat, advance, until, actorOf } = await start();
+    const images = async () => (await activePodsOf(world)).map(({ spec }) => spec.containers[0].image);
+    await until(api.create(deployment(2)));
+    await advance(3);
+    await until(api.patch('deployments', 'web', { spec: { template: template('nginx:2') } }));
+    await advance(8);
+    expect(await images()).toEqual(['nginx:2', 'nginx:2']);
+    expect(await actorOf('deployments.default.web')).toMatchObject({
+      version: 2,
+      value: 'available',
+      context: { orders: {}, sums: { updated: 2, wanted: 2 } },
+    });
+
+    beat('gone');
+    await until(api.patch('deployments', 'web', { spec: { template: template('nginx:3') } }));
+    await world.advanceSeconds(8);
+    expect(await images()).toEqual(['nginx:3', 'nginx:3']);
+    expect(await actorOf('deployments.default.web')).toMatchObject({
+      version: 3,
+      value: 'available',
+      context: { scaleRequests: {}, totals: { updated: 2, specReplicas: 2 } },
+    });
+  });
+
+  test('a dry run of an eviction reads the count of the budget', async () => {
+    const { api, advance, until, actorOf } = await start();
+    const spec = { minAvailable: 0, selector: {} };
+    await until(
+      api.create({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', metadata: { name: 'all' }, spec }),
+    );
+    await until(api.create(podNamed('web')));
+    await advance(3);
+    expect((await actorOf('poddisruptionbudgets.default.all')).context.counted.healthy).toEqual(['web']);
+    await expect(until(api.evict('web', { dryRun: true }).then(() => 'granted'))).resolves.toBe('granted');
+  });
+
+  test('`why` reads the failure of an unschedulable pod, and the pod is scheduled when a node matches', async () => {
+    const { world, api, advance, until, actorOf } = await start();
+    await until(api.create(podNamed('web', { nodeSelector: { disk: 'ssd' } })));
+    await advance(3);
+    const { unplaced, helpedBy } = (await actorOf('pods.default.web')).context;
+    expect(helpedBy).toEqual(['node']);
+    // Only the stored message has the result of preemption.
+    expect(unplaced).toMatch(/^0\/2 nodes are available.* preemption: /);
+    expect(await until(api.why('web'))).toMatchObject({ message: unplaced });
+    await until(api.patch('nodes', 'n2', { metadata: { labels: { disk: 'ssd' } } }));
+    await advance(3);
+    expect((await world.pod('web')).spec.nodeName).toBe('n2');
+  });
+});
