@@ -13,7 +13,6 @@ import { PodEvent } from './events.ts';
 import { podFields } from './former-names.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
-import { podOutline } from './outline.ts';
 import { podPacking } from './packing.ts';
 import { explainPlacement } from './placement-report.ts';
 import { checkPodConditions, NODE_CONDITIONS } from './readiness-gates.ts';
@@ -30,10 +29,9 @@ export const Pod = defineKind({
   needsReconcile,
   observe: observePod,
   effects: podEffects,
-  // COMPAT(0.2.0): version 2 differs only in its packing and outline, which older hosts cannot read.
+  // COMPAT(0.2.0): version 2 differs only in its packing, which older hosts cannot read.
   upgrades: [{ up: (record) => record, down: (record) => record }, podFields],
   packing: podPacking,
-  outline: podOutline,
   status: podStatus,
   statusOwnership: { clientFields: ['message', 'reason'], ownConditions: NODE_CONDITIONS },
   reply: (event, record) => (event.type === 'node.reported' ? replyToReport(event, record) : undefined),

@@ -194,7 +194,7 @@ export class NodeTable implements SchedulerSnapshot {
 
   private applyChange(change: Change): void {
     const { key, now, revision } = change;
-    if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.outline, revision);
+    if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record, revision);
     else if (isChangeOf(change, 'nodes')) this.updateNode(key, change.now?.record.object);
     else if (key.startsWith('services.')) this.services.set(key, now?.record.object);
     else if (STORAGE_KINDS.some((plural) => key.startsWith(`${plural}.`)))

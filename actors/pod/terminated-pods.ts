@@ -76,7 +76,7 @@ class TerminatedPods {
 
 export const terminatedPods = readModel((host, notify) => new TerminatedPods(host, notify));
 
-function terminatedOf({ key, outline: { object } }: ViewEntry<Pod>): Terminated | undefined {
+function terminatedOf({ key, record: { object } }: ViewEntry<Pod>): Terminated | undefined {
   const { phase, reason } = object.status ?? {};
   const { uid, creationTimestamp, deletionTimestamp } = object.metadata;
   if (!isTerminalPhase(phase) || deletionTimestamp) return undefined;

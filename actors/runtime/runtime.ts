@@ -242,10 +242,6 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return this.hosts.newestCommonVersion(plural);
   }
 
-  get hasPeers(): boolean {
-    return this.hosts.hasPeers;
-  }
-
   hasSeen(key: string): boolean {
     return this.view.get(key) !== undefined || !this.view.idle.isWhole(idOfKey(key).plural);
   }
@@ -314,7 +310,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   private onViewChange({ key, revision, now }: Change): void {
     const id = idOfKey(key);
     const isOurs = this.shardGroup ? id.plural === this.shardGroup : !isCustomPlural(id.plural);
-    if (now && isOurs && this.versions.observe(id.plural, now.outline)) this.shards.scheduleBalance();
+    if (now && isOurs && this.versions.observe(id.plural, now.record)) this.shards.scheduleBalance();
     if (!this.hasLease(id)) return;
     const behavior = this.catalog.behavior(id.plural);
     this.catalog.find(key)?.observeRevision(revision);

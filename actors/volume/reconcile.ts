@@ -45,6 +45,6 @@ export const nodeSummary = summarize(({ record }) => {
 });
 
 /** Changes with every revision of a pod that uses claims, and is constant for other pods. */
-export const podSummary = summarize(({ outline, revision }: ViewEntry<Pod>) =>
-  podClaimsOf(outline.object).length > 0 ? revision : 0,
+export const podSummary = summarize(({ record, revision }: ViewEntry<Pod>) =>
+  podClaimsOf(record.object).length > 0 ? revision : 0,
 );

@@ -240,7 +240,7 @@ export class StorageTable {
     const { plural, name } = idOfKey(key);
     if (plural === 'persistentvolumeclaims') this.updateClaim(key, now?.record);
     else if (plural === 'persistentvolumes') this.updateVolume(name, now?.record);
-    else if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.outline.object, revision);
+    else if (isChangeOf(change, 'pods')) this.updatePod(key, change.now?.record.object, revision);
     else if (plural === 'nodes') {
       if (now) this.nodes.set(name, toStorageNode(now.record));
       else this.nodes.delete(name);

@@ -1,7 +1,6 @@
 // A fixture for scheduling specs. Nodes and pods are API objects in a fake view, which the real scheduler code reads.
 
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
-import { podOutline } from '../../actors/pod/outline.ts';
 import { podInfoOf } from '../../actors/pod/scheduling/parse-pod.ts';
 import { type NodeRanking, rankNodes } from '../../actors/pod/scheduling/ranking.ts';
 import type { ActorRecord, Change, View } from '../../actors/runtime/index.ts';
@@ -121,9 +120,7 @@ export class SchedulingFixture {
 
   private emit(key: string, record: ActorRecord | undefined): void {
     const { revision } = this;
-    // Pods arrive as from another host.
-    const outline = record && key.startsWith('pods.') ? podOutline(record) : undefined;
-    const now = record && { key, revision, record, outline: outline ?? record };
+    const now = record && { key, revision, record };
     if (now) this.records.set(key, now);
     else this.records.delete(key);
     for (const listener of this.listeners) {

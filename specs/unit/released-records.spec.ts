@@ -143,6 +143,20 @@ test.each(CREATING)(
   },
 );
 
+test('a pod whose record has an outline is served whole, and its next write drops the outline', async () => {
+  const { key, record } = RELEASED.find((one) => one.record.outline)!;
+  const { name } = record.object.metadata;
+  const world = await HeartbeatWorld.start(1, { hosts: 2 });
+  const until = (work: Promise<unknown>): Promise<any> => world.clock.until(work);
+  const bucket = await world.network.store('release').bucket('troupe_spec');
+  await until(bucket.update(key, encode(record), 0));
+  expect((await until(world.api.list('pods'))).items).toMatchObject([{ spec: record.object.spec }]);
+  await until(world.api.patch('pods', name, { metadata: { labels: { edited: 'yes' } } }));
+  await world.advanceSeconds(10);
+  expect(Object.keys(decode((await until(bucket.get(key))).value) as object)).toEqual(['object', 'actor']);
+  expect(await world.pod(name)).toMatchObject({ spec: { nodeName: 'n1' }, status: { phase: 'Running' } });
+});
+
 describe('beside a host of 0.3.0', () => {
   /** The old host holds no shards, so that the new one runs every actor and reads the former names from its view. */
   async function start() {

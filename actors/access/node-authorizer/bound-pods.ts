@@ -22,10 +22,10 @@ export class BoundPods {
 
   constructor(view: View) {
     for (const seen of view.all('pods')) {
-      this.set(seen.key, seen.outline.object);
+      this.set(seen.key, seen.record.object);
       seen.compact();
     }
-    view.onChange(({ key, now }) => this.set(key, now?.outline.object), ['pods']);
+    view.onChange(({ key, now }) => this.set(key, now?.record.object), ['pods']);
   }
 
   /** True if the pod with this key is bound to the node. */

@@ -9,7 +9,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import type { MachineDefinition } from '../../machines/index.ts';
-import type { Router, Sender, View, ViewEntry } from '../../runtime/index.ts';
+import type { ActorRecord, Router, Sender, View, ViewEntry } from '../../runtime/index.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { Admission } from './admission.ts';
 import type {
@@ -131,6 +131,9 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   readonly crd?: UntypedObject;
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;
+  // COMPAT(0.3.0): selected the fields that other hosts decoded.
+  /** @deprecated Ignored. */
+  readonly outline?: (record: ActorRecord) => ActorRecord | undefined;
 }
 
 /** The admission hooks of a definition from the registry, which has converted the deprecated forms. */

@@ -28,8 +28,8 @@ export interface Relation {
   actorsOf(entry: ViewEntry, view: View): Iterable<string>;
 }
 
-const controllerIn = summarize(({ outline }) => controllerOf(outline.object));
-const labelsIn = summarize(({ outline }) => outline.object.metadata.labels ?? {});
+const controllerIn = summarize(({ record }) => controllerOf(record.object));
+const labelsIn = summarize(({ record }) => record.object.metadata.labels ?? {});
 
 export function ownerRelation(own: Kind, owns: Owns): Relation {
   const { kind, summary }: KindWatch = 'plural' in owns ? { kind: owns } : owns;
@@ -63,7 +63,7 @@ export function referencedKey({ plural, namespaced }: Kind, named: ObjectName, f
 function referenceLookup(own: Kind, { kind, references }: ReferenceWatch): Relation['actorsOf'] {
   const index = new ViewIndex(own.plural, (entry) =>
     orElse([], () =>
-      references(entry.outline.object, entry).map((name) => referencedKey(schemaOf(kind), name, entry.key)),
+      references(entry.record.object, entry).map((name) => referencedKey(schemaOf(kind), name, entry.key)),
     ),
   );
   return ({ key }, view) => index.get(view, key).keys();

@@ -36,8 +36,6 @@ export interface ActivationHost {
   onIdle(activation: { readonly id: ActorId }): void;
   /** The newest record version of a kind that every running host can read. */
   newestCommonVersion(plural: string): number;
-  /** True if other hosts read what this one stores. */
-  readonly hasPeers: boolean;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
   nextId(): string;

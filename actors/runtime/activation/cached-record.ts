@@ -15,7 +15,6 @@ import {
 } from '../ledger/outcomes.ts';
 import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
 import { throwNoLeader } from '../store/freshness.ts';
-import { withOutline } from '../store/outline.ts';
 import {
   type ActorRecord,
   decodeRecord,
@@ -164,8 +163,6 @@ export class CachedRecord {
       stored = recordWith(this.outcomesWith(current, smallestOutcomes));
       value = encodeRecord(stored);
     }
-    const outline = host.hasPeers && version === newestVersion(codec) && codec.outline?.(stored);
-    if (outline) value = withOutline(value, outline, maxBytes);
     if (!codec.isModifiedInPlace) host.view.expect(key, value, stored);
     const revision = await this.write(value, (expected) => {
       const write = host.bucket.update(key, value, expected);

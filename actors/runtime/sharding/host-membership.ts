@@ -168,10 +168,6 @@ export class HostMembership {
     return Math.min(...all.map((reads) => reads[plural] ?? 1));
   }
 
-  get hasPeers(): boolean {
-    return this.peers.size > 0;
-  }
-
   /** The record versions that a host can read; undefined if it has no current heartbeat. */
   readableVersionsOf(host: string): ReadableVersions | undefined {
     return host === this.options.host ? this.options.reads() : this.peers.get(host)?.beat.reads;

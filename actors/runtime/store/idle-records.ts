@@ -228,7 +228,7 @@ export class IdleRecords {
     if (!this.options) return;
     const plural = pluralOf(key);
     if (!now) for (const load of this.loads) if (load.plural === plural) load.deleted.add(key);
-    const digest = now && this.options.digestIfIdle(now.outline);
+    const digest = now && this.options.digestIfIdle(now.record);
     if (!now || digest === undefined) {
       this.kinds.get(plural)?.track(key, undefined);
       return;

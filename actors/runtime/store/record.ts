@@ -127,7 +127,8 @@ export function decodeRecord<Plural extends string>(
   if (!record?.object?.metadata || !record.actor) {
     throw new TroupeError('INTERNAL', `the value stored under "${key}" is not an object record`);
   }
-  // A copy of the record must not take along the outline of this version.
+  // COMPAT(0.3.0): a pod's record can end with `outline` and `outlineAt`, a copy of some of its fields. They must not
+  // be stored again, because hosts of that release would read the outdated copy.
   return ('outline' in record ? { object: record.object, actor: record.actor } : record) as RecordOf<Plural>;
 }
 
@@ -184,8 +185,6 @@ export interface RecordCodec {
   readonly upgrades?: readonly RecordUpgrade[];
   /** Applies to the records that are stored in the newest version. */
   readonly packing?: RecordPacking;
-  /** The fields for readers of `ViewEntry.outline`. Stored in the newest version, while there are other hosts. */
-  readonly outline?: (record: ActorRecord) => ActorRecord | undefined;
   /** The kind's code may modify a record after its commit, so the runtime neither shares nor compares its objects. */
   readonly isModifiedInPlace?: boolean;
 }

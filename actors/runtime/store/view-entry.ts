@@ -2,7 +2,6 @@
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { outlineIn } from './outline.ts';
 import { type ActorRecord, type AnyObject, decodeRecord, type ObjectIn } from './record.ts';
 
 /**
@@ -21,7 +20,6 @@ export class ViewEntry<T = AnyObject> {
   /** The record as stored. */
   readonly value: Uint8Array;
   private decoded: ActorRecord | undefined;
-  private outlined: ActorRecord | undefined;
   /** Outlives the decoded form. 0 before the first decoding. */
   private knownObjectRevision = 0;
   /** Readers and their results, alternating. Cheaper in time and memory than a WeakMap for each reader. */
@@ -45,18 +43,15 @@ export class ViewEntry<T = AnyObject> {
     return this.decoded as ActorRecord<T>;
   }
 
-  /**
-   * The record, or only the fields of its kind's `outline` if it is not decoded. For code that runs for every change on
-   * every host.
-   */
+  // COMPAT(0.3.0): was a part of the record.
+  /** @deprecated Use `record`. */
   get outline(): ActorRecord<T> {
-    if (!this.decoded) this.outlined ??= outlineIn(this.value);
-    return (this.outlined as ActorRecord<T> | undefined) ?? this.record;
+    return this.record;
   }
 
   /** The revision of the object's last change. */
   get objectRevision(): number {
-    this.knownObjectRevision ||= this.outline.actor.objectRevision ?? this.revision;
+    this.knownObjectRevision ||= this.record.actor.objectRevision ?? this.revision;
     return this.knownObjectRevision;
   }
 
@@ -74,10 +69,9 @@ export class ViewEntry<T = AnyObject> {
    * Frees the decoded form, unless the view caches it. Do not call it in a change listener: later listeners read it.
    */
   compact(): void {
-    if (this.isCached || !(this.decoded || this.outlined)) return;
+    if (this.isCached || !this.decoded) return;
     this.knownObjectRevision = this.objectRevision;
     this.decoded = undefined;
-    this.outlined = undefined;
   }
 }
 
@@ -87,7 +81,7 @@ export function readEntry(entry: Entry, decoded?: ActorRecord): ViewEntry | unde
   try {
     idOfKey(entry.key);
     const seen = new ViewEntry(entry, decoded);
-    return isObject(seen.outline.object.metadata) && isObject(seen.outline.actor) ? seen : undefined;
+    return isObject(seen.record.object.metadata) && isObject(seen.record.actor) ? seen : undefined;
   } catch {
     return undefined;
   }

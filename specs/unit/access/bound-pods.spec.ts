@@ -3,7 +3,6 @@
 
 import { BoundPods } from '../../../actors/access/node-authorizer/bound-pods.ts';
 import { referencedKeys } from '../../../actors/access/node-authorizer/references.ts';
-import { podOutline } from '../../../actors/pod/outline.ts';
 import type { View } from '../../../actors/runtime/index.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
@@ -68,7 +67,7 @@ function setup() {
   const show = (name: string, object?: KubeObject) =>
     emit({
       key: `pods.shop.${name}`,
-      now: object && { outline: podOutline({ object, actor: { context: {} } } as never) },
+      now: object && { record: { object } },
     });
   return { bound, show };
 }

@@ -35,18 +35,17 @@ export class QueuedPod {
   attempts: number;
   /** Monotonic time of the next recheck of a parked pod. */
   recheckAt = Infinity;
-  private readonly entry: ViewEntry<Pod>;
+  private readonly object: Pod;
   private cachedInfo: PodInfo | undefined;
 
-  constructor(entry: ViewEntry<Pod>, before: QueuedPod | undefined) {
-    const { key, revision } = entry;
-    const { object, actor } = entry.outline;
+  constructor({ key, revision, record }: ViewEntry<Pod>, before: QueuedPod | undefined) {
+    const { object, actor } = record;
     const context = podFields.current(actor.context);
     const { nodeRefusals = {}, queueingHints, attempts = 0 } = context;
     const { priority, preemptionPolicy } = podPriorityOf(object);
     this.key = key;
     this.revision = revision;
-    this.entry = entry;
+    this.object = object;
     this.isBeingScheduled = actor.value === 'placing';
     this.isParked = !this.isBeingScheduled && isParked(context);
     this.attempts = attempts;
@@ -64,7 +63,7 @@ export class QueuedPod {
   }
 
   get podInfo(): PodInfo {
-    this.cachedInfo ??= podInfoOf(this.entry.record.object);
+    this.cachedInfo ??= podInfoOf(this.object);
     return this.cachedInfo;
   }
 }
@@ -99,8 +98,8 @@ export class QueuedPods {
 
   /** Applies a change of a pod. Returns the pod if it is unschedulable or being scheduled. */
   applyChange(key: string, now: ViewEntry<Pod> | undefined): QueuedPod | undefined {
-    const value = now?.outline.actor.value;
-    const isTerminating = now?.outline.object.metadata.deletionTimestamp !== undefined;
+    const value = now?.record.actor.value;
+    const isTerminating = now?.record.object.metadata.deletionTimestamp !== undefined;
     if (!now || isTerminating || (value !== 'unschedulable' && value !== 'placing')) {
       this.pods.delete(key);
       return undefined;
