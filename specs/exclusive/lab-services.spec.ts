@@ -309,6 +309,13 @@ test(
     });
     const stopLoad = startHttpLoad(lab, 'n1', 200, urls);
     for (let round = 1; round <= ROLLS; round += 1) {
+      // A terminating pod keeps its CPU request, and a node has room for about four rounds.
+      await until(`the pods of round ${round - 3} are gone`, async () => {
+        const { items } = await lab.client.list('pods', { labelSelector: 'app=front' });
+        return items.some(({ metadata }) => metadata.name.startsWith(`front-${round - 3}-`))
+          ? undefined
+          : true;
+      });
       const next = await createPods(round);
       await Promise.all(current.map((name) => lab.client.delete('pods', name)));
       current = next;

@@ -15,8 +15,8 @@ test('a Deployment stays within its limits at every revision and settles, in eve
 });
 
 test.each([
-  ['pods that are not yet deleted are not counted', 'most', (set: any) => set.wanted, /pods >/],
-  ['pods count as available before they are', 'available', (set: any) => set.wanted, /ready </],
+  ['pods that are not yet deleted are not counted', 'maxPods', (set: any) => set.specReplicas, /pods >/],
+  ['pods count as available before they are', 'available', (set: any) => set.specReplicas, /ready </],
 ])('detects the planted bug: %s', async (_what, field, value, expected) => {
   const owner = Deployment as any;
   const { observe } = owner;
