@@ -14,7 +14,6 @@ const FIRST = [
   'package',
   // It checks the machine's hostPort rules, so it must end before pod-network starts.
   'runtime-containerd',
-  'nats-cluster',
   'install',
   'members',
   'hosts',
@@ -40,7 +39,6 @@ const FIRST = [
   'faults-runtime',
   'faults-disk',
   'key-rotation',
-  'nats-maintenance',
 ];
 /** These mount loop devices on the machine. A lab that starts meanwhile copies the mounts, and keeps the devices in use. */
 const LAST = ['storage-crash-recovery', 'csi', 'loop-volume-reservation'];

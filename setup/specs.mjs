@@ -1,9 +1,8 @@
 // Runs the two test suites. Each ends with the line `N passed, N failed`.
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
 //   the long specs (see long-specs.cjs).
-// - `npm run test:system`: the real side of specs/conformance, then specs/exclusive one file at a time, then
-//   specs/system. These often wait, so specs/kernel runs beside them in an emulated machine, and so do the long specs, at
-//   a lower priority.
+// - `npm run test:system`: the long specs, the real side of specs/conformance, specs/exclusive one file at a time, and
+//   then specs/system. specs/kernel runs beside them in an emulated machine.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,16 +16,14 @@ import { run, SetupProblem } from './run.mjs';
 import { filesUnder } from './tree.mjs';
 
 /** Time limits for all jest runs of a suite. They only catch hangs, and together fit in CI's 90 minutes. */
-const NODE_TIMEOUT_MS = 25 * 60_000;
-const SYSTEM_TIMEOUT_MS = 60 * 60_000;
+const NODE_TIMEOUT_MS = 10 * 60_000;
+const SYSTEM_TIMEOUT_MS = 78 * 60_000;
 /** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
 const MIN_TIMEOUT_MS = 1_000;
-/** A spec file with a real cluster uses about half a core on average, so four keep two cores busy. */
-const CLUSTERS_AT_A_TIME = 4;
+/** With more, real clusters on two cores miss their heartbeats. */
+const CLUSTERS_AT_A_TIME = 2;
 const CONFORMANCE_AT_A_TIME = 2;
 const LONG_SPECS_AT_A_TIME = 2;
-/** A third of the usual share of the CPU. With much less, a simulation would almost stand still for minutes. */
-const LONG_SPECS_NICENESS = 5;
 /** Jest's timeouts only catch hangs. They are written for a spec that runs alone, and this suite shares two cores. */
 const TIMEOUT_FACTOR = 5;
 /**
@@ -82,23 +79,19 @@ export async function runSystemSuite(root, args) {
     if (why !== undefined) checks.push({ ...part('programs for specs of clusters', false), why });
     // These mount loop devices, which the mount namespace of a system spec's lab would keep in use.
     await runFolders(conformance, CONFORMANCE_AT_A_TIME);
-    // These leave the most CPU time unused, so they run while the long specs can use it.
     await runFolders(exclusive, 1);
     await runFolders(system, CLUSTERS_AT_A_TIME);
   };
   const long = () => {
     const { folders, options } = longSpecs(root);
-    return runFolders(folders, LONG_SPECS_AT_A_TIME, { options, length: 'long', start: runNicely });
+    return runFolders(folders, LONG_SPECS_AT_A_TIME, { options, length: 'long' });
   };
   const kernel = async () => {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
   };
-  await Promise.all([clusters(), long(), kernel()]);
+  // The long specs use all of the CPU, so beside real clusters they would cause timeouts.
+  await Promise.all([long().then(clusters), kernel()]);
   return report(checks, runs, args);
-}
-
-function runNicely(program, args, options) {
-  return run('nice', ['-n', String(LONG_SPECS_NICENESS), program, ...args], options);
 }
 
 function report(checks, runs, args) {

@@ -1,8 +1,8 @@
 // The whole setup in a small fake clone, whose tools are stubs that print their arguments.
 import { spawnSync } from 'node:child_process';
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { getPriority, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LONG_TAG, SETUP } from './in-node.ts';
 
@@ -153,29 +153,19 @@ test('long specs run in test:system, and not in test', async () => {
   expect(stdout).toContain('real sim,unit ');
 });
 
-test('long specs run beside the real ones, at a lower priority', async () => {
-  // The stub of the long specs ends only after the last of the real ones has started.
-  const stub = `const fs = require('node:fs');
-    const folder = require('path').basename(process.argv[3]);
-    const workers = process.argv.find((word) => word.startsWith('--maxWorkers'));
-    const niceness = require('os').getPriority() - require('os').getPriority(process.ppid);
-    fs.writeFileSync(folder + '.started', '');
-    const end = () => {
-      if (folder === 'sim' && !fs.existsSync('system.started')) return setTimeout(end, 20);
-      if (folder !== 'sim') console.log(folder, workers, niceness);
-      else fs.writeFileSync('niceness', String(require('os').getPriority()));
-      fs.writeFileSync(process.env.TROUPE_SPEC_COUNTS, '${JSON.stringify(PASSING)}');
-    };
-    end();`;
+test('long specs run before the real ones', async () => {
+  const stub = `const folder = require('path').basename(process.argv[3]);
+    console.log(folder, process.argv.find((word) => word.startsWith('--maxWorkers')));
+    require('fs').writeFileSync(process.env.TROUPE_SPEC_COUNTS, '${JSON.stringify(PASSING)}');`;
   await write({ [JEST]: stub, 'specs/sim/d.long.spec.ts': '', 'specs/exclusive/e.spec.ts': '' });
   expect(bootstrap('test:system').stdout.split('\n')).toEqual([
-    'conformance --maxWorkers=2 0',
-    'exclusive --maxWorkers=1 0',
-    'system --maxWorkers=4 0',
+    'sim --maxWorkers=2',
+    'conformance --maxWorkers=2',
+    'exclusive --maxWorkers=1',
+    'system --maxWorkers=2',
     '80 passed, 0 failed',
     '',
   ]);
-  expect(Number(readFileSync(join(root, 'niceness'), 'utf8'))).toBe(Math.min(19, getPriority() + 5));
 });
 
 test.each(['test', 'test:system'])(

@@ -1,6 +1,6 @@
 // Reads, writes and watches on a cluster of three nats-servers while one server is killed, paused or partitioned. No
 // acknowledged write is lost, no watch has a gap, and no consumer leaks.
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startHost } from '../../actors/host.ts';
@@ -262,6 +262,10 @@ async function injectFault(server: NatsServer, how: (typeof FAULTS)[number]): Pr
   }
   if (how === 'cut off') return partitionProcess(server.pid, routePorts(server));
   process.kill(server.pid, 'SIGSTOP');
+  // Each thread stops only when it is next scheduled, and until then the server can still reply.
+  const tasks = `/proc/${server.pid}/task`;
+  const isStopped = (thread: string) => /\) T /.test(readFileSync(`${tasks}/${thread}/stat`, 'utf8'));
+  while (!readdirSync(tasks).every(isStopped)) await clock.sleep(5);
   return async () => void process.kill(server.pid, 'SIGCONT');
 }
 
