@@ -78,8 +78,8 @@ export const PLANTED_STORAGE_BUGS: readonly PlantedBug[] = [
     plant: () => {
       const { provision } = claimEffects;
       claimEffects.provision = async (params, scope) => {
-        const next = (Number(params.order.node.slice(1)) + 1) % STORAGE_SWARM.nodes!;
-        await provision({ ...params, order: { ...params.order, node: `n${next}` } }, scope);
+        const next = (Number(params.provisionPlan.node.slice(1)) + 1) % STORAGE_SWARM.nodes!;
+        await provision({ ...params, provisionPlan: { ...params.provisionPlan, node: `n${next}` } }, scope);
         return provision(params, scope);
       };
       return {
