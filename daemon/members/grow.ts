@@ -2,13 +2,14 @@
 // convert a store, so each stream is copied from a snapshot, which keeps its revisions. Both servers listen on
 // temporary ports meanwhile, so that no host sees an incomplete store.
 
+import { createServer } from 'node:net';
 import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { syncTree } from '../nats-server/durable-file.ts';
 import { issueTrust, serverPaths, startNatsServer } from '../nats-server/index.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
-import { type Membership, replicasFor, writeMembership } from './list.ts';
+import { type ClusterMember, type Membership, ownEntry, replicasFor, writeMembership } from './list.ts';
 import { connectAdmin, unlessRefused } from './list-store.ts';
 import { raiseReplicas } from './replication.ts';
 import { memberServerOptions } from './server-options.ts';
@@ -30,6 +31,7 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
   const { directory, cluster, clock } = store;
   const grown = { ...membership, replicated: true };
   return changeStore(store, async (previous) => {
+    await checkRoutePort(ownEntry(membership)!);
     await issueTrust(directory, [{ directory: previous, host: '127.0.0.1' }], cluster, clock.now());
     const standalone = await startNatsServer({
       directory: previous,
@@ -68,5 +70,20 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
     await Promise.all([standalone.stop(), clustered.stop()]);
     await syncTree(serverPaths(directory).store);
     await writeMembership(directory, grown);
+  });
+}
+
+/**
+ * nats-server greets clients before it opens its route port, so its start can seem to succeed although that is taken.
+ */
+function checkRoutePort({ address, routePort }: ClusterMember): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const probe = createServer((socket) => socket.destroy());
+    probe.once('error', ({ code }: NodeJS.ErrnoException) => {
+      const text = `cannot listen on route port ${routePort} of ${address}: address already in use`;
+      if (code === 'EADDRINUSE') reject(new TroupeError('SETUP', text));
+      else resolve();
+    });
+    probe.listen(routePort, address, () => probe.close(() => resolve()));
   });
 }
