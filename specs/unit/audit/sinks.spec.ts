@@ -1,7 +1,9 @@
 // The queue in front of a sink, the file and the NATS subject.
+
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { natsSink } from '../../../actors/access/audit/nats-sink.ts';
 import { type AuditSink, MAX_QUEUED_BYTES, SinkQueue } from '../../../actors/access/audit/sink-queue.ts';
 import { fileSink, prepareLogFile } from '../../../daemon/audit/file-sink.ts';
@@ -59,6 +61,10 @@ test('a stalled sink delays no request, and its queue drops and counts what does
       MAX_QUEUED_BYTES,
     );
     expect(JSON.stringify(warn.mock.calls)).toContain('audit events are being dropped');
+    // `close` waits only two seconds for a sink, and could then return in the middle of a rotation.
+    const queued = async () =>
+      metric(await cluster.metrics('h1'), 'troupe_audit_queue_bytes', { sink: 'file' });
+    while ((await queued())! > 0) await sleep(20);
   } finally {
     resume();
     await cluster.close();
