@@ -30,7 +30,7 @@ export function statecharts(): string {
     'An arrow names the events or the delay that trigger it. A name in brackets is a guard: the arrow is taken as soon as\n' +
       'the guard holds. Among the guards of a workload, `hasPendingWrites` comes first: it holds until the view shows every\n' +
       'creation, scaling and deletion that was requested. Kinds that only hold data are left out.\n' +
-      'Order and Database are the [examples](../guides/custom-kinds.md).',
+      'Order and Database are the [examples](kinds.md).',
     ...active.map(({ kind, machine }) => `## ${kind.kind}\n\n${diagram(machine)}`),
   ].join('\n\n')}\n`;
 }

@@ -51,3 +51,12 @@ test('every page under docs is reachable from the README', () => {
   );
   expect(orphans).toEqual([]);
 });
+
+test('the index lists every guide, operations page and reference page', () => {
+  const listed = LINKS.filter(({ page }) => page === 'docs/README.md').map(({ target }) => target);
+  const pages = PAGES.filter((page) =>
+    /^docs\/((guides|operations|reference)\/)?(?!README)[^/]+$/.test(page),
+  );
+  expect(pages).toContain('docs/guides/nats.md');
+  expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+});
