@@ -31,6 +31,7 @@ import { ConfigMap, Secret } from './cluster/configuration/actor.ts';
 import { DeadLetter } from './cluster/dead-letters/actor.ts';
 import { CustomResourceDefinition } from './cluster/definitions/actor.ts';
 import { type KindHosts, startKindHosts } from './cluster/definitions/kind-hosts.ts';
+import { WITH_LOCAL_ADMISSION } from './cluster/definitions/local-admission.ts';
 import { registerCustomKinds } from './cluster/definitions/registration.ts';
 import { garbageCollection } from './cluster/garbage-collector.ts';
 import { HostedCollector } from './cluster/hosting/hosted-collector.ts';
@@ -177,6 +178,8 @@ export interface RunningHost extends AsyncDisposable {
   crash(): void;
 }
 
+const isHosted = (definition: ActorDefinition) => definition.isHosted;
+
 /** Starts a host; resolves when it serves the API and holds its share of the actors. */
 export async function startHost(options: StartHostOptions): Promise<RunningHost> {
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
@@ -195,7 +198,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
         ? withoutController(definition)
         : definition,
     ),
-    ...given.filter(({ isHosted }) => !isHosted),
+    ...given.filter((definition) => !isHosted(definition)),
   ];
   const collector = new HostedCollector(garbageCollection());
   const kernel = await Host.start(
@@ -232,7 +235,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
     await whileProgressing(options.world, step('the initial objects'), () =>
       createInitialObjects(kernel, ranges, pool, { ...options, isNew }),
     );
-    const hosted = { ...options, definitions: given.filter(({ isHosted }) => isHosted), view };
+    const hosted = { ...options, definitions: given.filter(isHosted), view, builtIn: WITH_LOCAL_ADMISSION };
     kinds = await whileProgressing(options.world, step('the hosted kinds'), () => startKindHosts(hosted));
   } catch (error) {
     await kernel.stop();

@@ -7,7 +7,7 @@ import { dirname, join, relative } from 'node:path';
 
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
 
-const LIBRARY_ENTRIES = { index: 'index', lab: 'lab/index' };
+const LIBRARY_ENTRIES = { index: 'index', actors: 'library/actors/index', lab: 'lab/index' };
 
 /** Example programs that import Troupe's internal modules, by their names in dist/esm. */
 const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };

@@ -104,12 +104,13 @@ const ADAPTERS = [
 /** Folders that may import gRPC. */
 const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/', 'examples/'];
 
-/** Folders that may print to the console. */
-const PRINTERS = ['examples/kinds/', 'cli/', 'bench/', 'specs/'];
+/** What may print to the console. */
+const PRINTERS = ['messaging/system/standard-error.ts', 'examples/kinds/', 'cli/', 'bench/', 'specs/'];
 
 /** The package's exports, the bundled or executable programs, and the examples. */
 const ENTRY_POINTS = [
   'index.ts',
+  'library/actors/index.ts',
   'lab/index.ts',
   'cli/main.ts',
   'cli/sim/sim-worker.ts',

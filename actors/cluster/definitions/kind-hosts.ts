@@ -7,12 +7,7 @@ import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { RoleBinding } from '../../access/roles.ts';
-import { ADMISSION_POLICIES } from '../../admission/policies/policies.ts';
-import { ResourceQuota } from '../../admission/quota/actor.ts';
-import { WEBHOOK_CONFIGURATIONS } from '../../admission/webhooks/webhooks.ts';
 import { checkSubscriptions, followRollbacks, startSubscriptions } from '../../machines/index.ts';
 import {
   type ActorDefinition,
@@ -21,7 +16,6 @@ import {
   type HostOptions,
   KERNEL_LIMITS,
   openBuckets,
-  passiveActor,
   resolveLimits,
 } from '../../resources/index.ts';
 import { backlogLimits, CompactedLog, Router, View, WAKE } from '../../runtime/index.ts';
@@ -33,7 +27,10 @@ export type KindHostOptions = Pick<
   HostOptions,
   'world' | 'cluster' | 'name' | 'limits' | 'definitions' | 'view' | 'freeDiskBytes'
 > &
-  Pick<ServiceOptions, 'credential'>;
+  Pick<ServiceOptions, 'credential'> & {
+    /** With `view`: the built-in kinds that the process knows, with their admission. */
+    readonly builtIn?: readonly ActorDefinition[];
+  };
 
 export interface KindHosts {
   readonly hosts: readonly Host[];
@@ -42,20 +39,13 @@ export interface KindHosts {
   crash(): void;
 }
 
-/** The built-in kinds, with the admission that a process can run itself if its view has every object. */
-const WITH_LOCAL_ADMISSION: readonly ActorDefinition[] = [
-  ...KINDS.map(passiveActor),
-  ...WEBHOOK_CONFIGURATIONS,
-  ...ADMISSION_POLICIES,
-  RoleBinding,
-  ResourceQuota,
-];
-
 /** With `view`, the kinds run in the process of one of the cluster's hosts. Otherwise this process is a service. */
 export async function startKindHosts(options: KindHostOptions): Promise<KindHosts> {
   const { definitions, cluster, name, limits, freeDiskBytes } = options;
   const service = options.view ? undefined : await connectService(options);
   const { world, view: given } = service ?? options;
+  // COMPAT(0.2.0): hosts of that release do not admit a service's writes.
+  const builtIn = (service ?? options).builtIn ?? (await import('./local-admission.ts')).WITH_LOCAL_ADMISSION;
   const view = given ?? (await wholeView(options));
   const ownView = options.view ? undefined : view;
   const hosts: Host[] = [];
@@ -89,7 +79,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     for (const crd of crds.values()) await publish(crd, shared, opened.settings.shards);
     for (const definition of definitions) {
       const own = {
-        definitions: [...(service?.builtIn ?? WITH_LOCAL_ADMISSION), definition],
+        definitions: [...builtIn, definition],
         hostedKind: definition.kind.plural,
         // COMPAT(0.2.0): hosts of that release do not collect the garbage of hosted kinds.
         sharedRule: given ? undefined : garbageCollection(),

@@ -1,0 +1,38 @@
+// The public exports of `troupe/actors`: durable state machines on NATS, without a cluster.
+
+export {
+  type ActorTarget,
+  type AskInput,
+  actorOf,
+  askActor,
+  defer,
+  type Invocation,
+  invocationOf,
+  type OutboxFailed,
+  type Publication,
+  publish,
+  type RetryPolicy,
+  refuse,
+  renameInvokes,
+  renameStates,
+  type StreamMessage,
+  type StreamSubscription,
+  withRetry,
+} from '../../actors/machines/index.ts';
+export {
+  type ActorDefinition,
+  defineKind,
+  deleteSelf,
+  type ObjectOf,
+  type UserKindOptions,
+  type UserScope,
+} from '../../actors/resources/index.ts';
+export type { ActorLimits, RecordUpgrade } from '../../actors/runtime/index.ts';
+export type { ActorRef, TypedKind } from '../../client/handle.ts';
+export type { ActorAddress } from '../../messaging/actor-address.ts';
+export { idOf } from '../../schemas/custom/actor-name.ts';
+export { ERRORS, type ErrorCode, TroupeError } from '../../schemas/errors.ts';
+export type { Logger } from '../logger.ts';
+export type { App } from './app.ts';
+export type { ServeOptions } from './options.ts';
+export { serve } from './serve.ts';

@@ -1,0 +1,73 @@
+// The options of `serve` and their validation, which runs before anything is started.
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { isPlainObject } from '../../schemas/json.ts';
+import {
+  checkArgument,
+  fields,
+  mapOf,
+  must,
+  oneOf,
+  refuse,
+  text,
+  withMethods,
+} from '../../schemas/options.ts';
+import type { Logger } from '../logger.ts';
+import type { NatsTarget } from '../nats-target.ts';
+
+type Connection = NonNullable<NatsTarget['connection']>;
+
+export interface ServeOptions {
+  /** Results of `defineKind`. */
+  readonly kinds: readonly ActorDefinition[];
+  /**
+   * One or more URLs, connection options, or your own connection from `@nats-io/transport-node` 3, which stays open.
+   * Without it, the actors are in memory and end with the process.
+   */
+  readonly nats?: string | readonly string[] | NatsTarget | Connection;
+  /** Names the buckets and subjects. Programs with the same name share their actors. Default `dev`. */
+  readonly cluster?: string;
+  /** Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors. */
+  readonly name?: string;
+  /** JetStream streams to create unless they exist, as subjects by stream name. */
+  readonly streams?: Readonly<Record<string, readonly string[]>>;
+  /** A pino-compatible logger. Default: warnings and errors go to standard error as JSON lines. */
+  readonly logger?: Logger;
+  /** Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. */
+  readonly time?: 'real' | 'virtual';
+  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. */
+  readonly seed?: number | string;
+}
+
+const isUrl = (url: unknown) => typeof url === 'string' && url !== '';
+
+const OPTIONS = fields<ServeOptions>({
+  kinds: must(
+    'an array of one or more results of defineKind',
+    (all) => Array.isArray(all) && all.length > 0 && all.every((one) => one?.crd),
+  ),
+  nats: must('a URL, an array of URLs, options such as { servers }, or a NATS connection', (nats) =>
+    Array.isArray(nats) ? nats.length > 0 && nats.every(isUrl) : isUrl(nats) || isPlainObject(nats),
+  ),
+  cluster: text,
+  name: text,
+  streams: mapOf(must('an array of subjects', Array.isArray)),
+  logger: withMethods('debug', 'info', 'warn', 'error'),
+  time: oneOf('real', 'virtual'),
+  seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
+});
+
+/** Errors: `BAD_REQUEST`, which names the option. */
+export function checkServeOptions(options: ServeOptions): void {
+  checkArgument(OPTIONS, options, 'options');
+  if (!options.kinds) refuse('options.kinds', 'is required');
+  if (options.nats === undefined) return;
+  if (options.time === 'virtual') refuse('options.nats', 'cannot be used in virtual time');
+  if (options.seed !== undefined)
+    refuse('options.seed', 'cannot be used with nats, because a restart would repeat stored UIDs');
+}
+
+export function natsTargetOf(nats: NonNullable<ServeOptions['nats']>): NatsTarget {
+  if (typeof nats === 'string' || Array.isArray(nats)) return { servers: nats };
+  const isConnection = typeof (nats as Partial<Connection>).publish === 'function';
+  return isConnection ? { connection: nats as Connection } : (nats as NatsTarget);
+}
