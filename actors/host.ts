@@ -44,6 +44,8 @@ import { Pod } from './pod/actor.ts';
 import { PodDisruptionBudget } from './pod/disruption/actor.ts';
 import {
   type ActorDefinition,
+  type AdmissionPlugin,
+  admissionOf,
   FactRelay,
   Host,
   type HostOptions,
@@ -153,6 +155,8 @@ export interface StartHostOptions
   readonly definitions?: readonly ActorDefinition[];
   /** Built-in kinds that are only stored. It must be the same for every host that ever opens the store. */
   readonly disabledControllers?: readonly OptionalController[];
+  /** @internal Runs in addition to the built-in admission plugins. */
+  readonly extraPlugin?: AdmissionPlugin;
   readonly liveness?: Partial<LivenessLimits>;
   /** Address ranges of Services and pods, and node ports. The first host fixes them; others get CONFLICT. */
   readonly services?: Partial<ServiceRanges>;
@@ -180,6 +184,19 @@ export interface RunningHost extends AsyncDisposable {
 
 const isHosted = (definition: ActorDefinition) => definition.isHosted;
 
+function builtInDefinitions(
+  ranges: ServiceRanges,
+  { liveness, disabledControllers, extraPlugin }: StartHostOptions,
+): ActorDefinition[] {
+  return definitionsFor(ranges, { ...LIVENESS, ...liveness }).map((definition) => {
+    // A plugin names the kinds that it admits, so any definition can carry it.
+    if (extraPlugin && definition === RuntimeClass)
+      return { ...definition, admission: [...admissionOf(definition), extraPlugin] };
+    const isDisabled = disabledControllers?.some((name) => name === definition.kind.kind);
+    return isDisabled ? withoutController(definition) : definition;
+  });
+}
+
 /** Starts a host; resolves when it serves the API and holds its share of the actors. */
 export async function startHost(options: StartHostOptions): Promise<RunningHost> {
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
@@ -192,14 +209,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   if (facts !== undefined)
     await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
   const given = options.definitions ?? [];
-  const definitions = [
-    ...definitionsFor(ranges, { ...LIVENESS, ...options.liveness }).map((definition) =>
-      options.disabledControllers?.some((name) => name === definition.kind.kind)
-        ? withoutController(definition)
-        : definition,
-    ),
-    ...given.filter((definition) => !isHosted(definition)),
-  ];
+  const definitions = [...builtInDefinitions(ranges, options), ...given.filter((one) => !isHosted(one))];
   const collector = new HostedCollector(garbageCollection());
   const kernel = await Host.start(
     {

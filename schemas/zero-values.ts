@@ -2,6 +2,7 @@
 // protobuf tables identify those fields, so this applies to each built-in kind that has a table. Statuses are left
 // unchanged.
 
+import { child } from './findings.ts';
 import { isPlainObject } from './json.ts';
 import type { Kind } from './kind.ts';
 import { type Field, type Messages, messagesOf } from './protobuf/messages.ts';
@@ -15,11 +16,16 @@ interface Rule {
   /** The zero value is not stored. */
   readonly isOmitted: boolean;
   readonly isQuantity?: boolean;
+  /** Kubernetes rejects `""`, which Troupe accepts. */
+  readonly needsText?: boolean;
   /** The rules for the fields of a struct, or of the structs in a list. */
   readonly fields: Rules | undefined;
 }
 
 type Rules = ReadonlyMap<string, Rule>;
+
+/** Pointers to a name, in which Kubernetes rejects `""`. */
+const CLASS_NAMES = ['runtimeClassName', 'ingressClassName'];
 
 const compiled = new WeakMap<AnyShape, Rules>();
 
@@ -41,6 +47,19 @@ export function withoutZeroValues<T>(value: T, type: GoType): T {
  */
 export function keepStoredZeroValues(stored: unknown, decoded: unknown, type: GoType): void {
   restoreStoredZeros(stored, decoded, rulesOf(type));
+}
+
+/** The paths at which `value`, which is not decoded, has an empty string that only Kubernetes rejects. */
+export function rejectedEmptyStrings(value: unknown, type: GoType): string[] {
+  const visit = (part: unknown, rules: Rules, path: string): string[] => {
+    if (Array.isArray(part)) return part.flatMap((item, index) => visit(item, rules, `${path}[${index}]`));
+    return Object.entries(isPlainObject(part) ? part : {}).flatMap(([name, item]) => {
+      const { needsText, fields } = rules.get(name) ?? {};
+      if (needsText && item === '') return [child(path, name)];
+      return fields ? visit(item, fields, child(path, name)) : [];
+    });
+  };
+  return visit(value, rulesOf(type), '');
 }
 
 function drop(value: unknown, rules: Rules): void {
@@ -108,7 +127,8 @@ function compile(shape: AnyShape, message: string, messages: Messages | undefine
     if (field instanceof ScalarShape && field.values && name in shape.optional) {
       // COMPAT(0.1.0): accepts an empty string for an optional enum.
       // Kubernetes rejects "" in a pointer to an enum. Troupe 0.1.0 accepted it, so it means absence.
-      rules.set(name, { isPointer: false, isOmitted: true, fields: undefined });
+      const needsText = isPointer && message !== 'HostPathVolumeSource';
+      rules.set(name, { isPointer: false, isOmitted: true, needsText, fields: undefined });
       continue;
     }
     // Go writes a struct even when it is empty.
@@ -116,6 +136,7 @@ function compile(shape: AnyShape, message: string, messages: Messages | undefine
     rules.set(name, {
       isPointer,
       isOmitted,
+      needsText: CLASS_NAMES.includes(name),
       isQuantity: type === 'Quantity',
       fields: compile(field, type, messages),
     });

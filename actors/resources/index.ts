@@ -23,6 +23,7 @@ export {
 export {
   type ActorContext,
   type ActorDefinition,
+  admissionOf,
   defineActor,
   type KindVerb,
   type VerbHost,

@@ -2,17 +2,20 @@
 import type { AgentLimits } from '../../actors/node/agent/limits.ts';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import { IGNORE_ATTACHMENTS } from '../../actors/pod/scheduling/volumes.ts';
+import type { AdmissionPlugin } from '../../actors/resources/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { FALLBACK_CLASS } from '../../schemas/volume/default-class.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { UPDATE_WHEN_READY } from '../../schemas/workload/well-known-keys.ts';
 import type { ClusterLayout, ProfileName, Scenario, Step } from '../scenarios/scenario.ts';
 import { networkDiskClass } from './network-disks.ts';
+import { kubernetesRefusals } from './refusals.ts';
 
 export interface Profile {
   readonly proxyDelayMs: number;
   /** The default StorageClass, and those of unknown provisioners, create network disks. Any CSI volume mounts. */
   readonly hasNetworkDisks: boolean;
+  readonly admission?: AdmissionPlugin;
   readonly liveness?: Partial<LivenessLimits>;
   readonly agentLimits?: Partial<AgentLimits>;
 }
@@ -23,6 +26,7 @@ const PROFILES: Readonly<Record<ProfileName, Profile>> = {
     // kube-proxy's minSyncPeriod.
     proxyDelayMs: 1_000,
     hasNetworkDisks: true,
+    admission: kubernetesRefusals,
     // kube-controller-manager's node-monitor-grace-period and node-monitor-period.
     liveness: { silentMs: 50_000, checkMs: 5_000 },
     // kubelet renews its Lease every 10 s, and sends SIGTERM without waiting for the proxies.

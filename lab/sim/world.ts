@@ -147,8 +147,8 @@ export class SimWorld extends SimCluster implements LabWorld {
       name,
       definitions.map((one) => this.#traced(one, name)),
     );
-    const { liveness, hasNetworkDisks } = this.#profile;
-    host.settings = { ...host.settings, liveness, defaultStorageClass: !hasNetworkDisks };
+    const { liveness, hasNetworkDisks, admission: extraPlugin } = this.#profile;
+    host.settings = { ...host.settings, liveness, extraPlugin, defaultStorageClass: !hasNetworkDisks };
     host.simulatedCallError = (service) => this.#webhookError(service);
     return host;
   }
