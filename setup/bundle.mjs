@@ -198,7 +198,8 @@ async function bundleLibrary(root, build) {
  * which exports a loader for each import specifier.
  */
 async function bundleVendor(root, build, library) {
-  const external = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).dependencies);
+  const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const external = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
   const isInstalled = (path) => isBuiltin(path) || external.some((name) => `${path}/`.startsWith(`${name}/`));
   const imports = Object.values(library.outputs).flatMap((output) => output.imports.map(({ path }) => path));
   const specifiers = [...new Set(imports)].filter((path) => !isInstalled(path)).sort();

@@ -7,6 +7,8 @@ const { join, sep } = require('node:path');
 const { Script } = require('node:vm');
 const { default: Runtime } = require('jest-runtime');
 
+const { XSTATE } = process.env;
+
 /** The source maps of all files that the worker has loaded, for stack traces. */
 const sourceMaps = new Map();
 /** Compiled code by file name, so that the files of specs/support are compiled once. */
@@ -33,6 +35,11 @@ class WorkerRuntime extends Runtime {
     executor.compile = (source, filename) =>
       compiled(filename, source, executor.injectedModuleParameters).runInThisContext();
     transformCache.sourceMaps = sourceMaps;
+  }
+
+  /** `XSTATE=xstate-oldest` runs specs on the version of xstate that is installed under that name. */
+  requireModuleOrMock(from, name) {
+    return super.requireModuleOrMock(from, XSTATE ? name.replace(/^xstate(?=\/|$)/, XSTATE) : name);
   }
 }
 

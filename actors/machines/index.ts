@@ -1,4 +1,6 @@
 // xstate machines as actors: their steps, effects, invocations, outboxes and upgrades. README.md has the map.
+import './xstate/compatibility.ts';
+
 export { controller } from './controller.ts';
 export {
   CHILD_QUARANTINED,

@@ -1,5 +1,5 @@
-// The machines of one kind: its own and those of its descendants. Each is a private copy, so that it runs on Troupe's
-// xstate, has a limit on microsteps, and can mark the states whose entry effects are aborted on exit.
+// The machines of one kind: its own and those of its descendants. Each is a private copy, so that it runs on the xstate
+// that Troupe imports, has a limit on microsteps, and can mark the states whose entry effects are aborted on exit.
 
 import {
   type AnyActorLogic,

@@ -1,4 +1,5 @@
-// The private members of xstate's actors that Troupe uses. The differential spec pins their behaviour.
+// The private members of xstate's actors that Troupe uses. The differential spec pins their behaviour, and
+// compatibility.ts checks them in the installed version.
 
 import type {
   AnyActorLogic,
