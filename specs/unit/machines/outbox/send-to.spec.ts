@@ -1,8 +1,15 @@
 // Messages that a machine sends with `sendTo` and `publish`.
 import { assign, enqueueActions, sendTo, setup } from 'xstate';
 import { FORGET } from '../../../../actors/runtime/index.ts';
-import { actorOf, defineKind, type OutboxFailed, type Publication, publish } from '../../../../index.ts';
-import { decode, encode, HEADER } from '../../../../messaging/envelope.ts';
+import {
+  actorOf,
+  defineKind,
+  type OutboxFailed,
+  type Publication,
+  publish,
+  TroupeError,
+} from '../../../../index.ts';
+import { decode, encode, HEADER, respondError } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import { parseStamp, stampHeader } from '../../../../messaging/session.ts';
 import { add, Ledger, type LedgerEvent } from '../../../support/ledger.ts';
@@ -210,6 +217,25 @@ test('refused and undeliverable messages return to the sender and become dead le
   const reserved = relay({ type: 'object.delete' } as never);
   await expect(run(sender.send(reserved))).rejects.toThrow('"object.delete" is reserved');
 });
+
+test.each(['QUARANTINED', 'FORBIDDEN', 'TOO_LARGE', 'INVALID'] as const)(
+  'a message returns to the sender if a receiver of release 0.2.0 answers %s',
+  async (code) => {
+    const { world, run, ledgers, sender, failures } = await started();
+    await run(ledgers.stop());
+    const asked: unknown[] = [];
+    world.network.bus('former').subscribe('troupe.spec.>', (message) => {
+      if (!message.subject.endsWith(LEDGER)) return;
+      const { type } = decode(message.data) as { type?: string };
+      asked.push(type);
+      if (type) respondError(message, new TroupeError(type === FORGET ? 'FORBIDDEN' : code, 'refused'));
+    });
+    await run(sender.send(relay(add(1))));
+    await world.clock.advance(60_000);
+    expect(await failures()).toMatchObject([{ event: add(1), code, message: 'refused' }]);
+    expect(asked.filter((type) => type === 'add')).toHaveLength(1);
+  },
+);
 
 test("a deleted receiver's tombstone is kept until the sender has released it", async () => {
   const { world, run, serve, service, sender, ledger } = await started();
