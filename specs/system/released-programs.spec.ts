@@ -1,25 +1,10 @@
-// The examples and documented programs of each release, unchanged, must compile and run against this build. They are
-// in specs/support/released-programs, with the suffix .txt so that no tool rewrites them. A documented program is kept
-// under the first release that had it, and is named after its document and its place there.
-import { execFile } from 'node:child_process';
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { promisify } from 'node:util';
-import { transformSync } from '@swc/core';
+// The programs of each release that need no running cluster, unchanged, against this build.
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { MAIN } from '../support/real-cluster.ts';
+import { nodeIn, ROOT, unpackReleases } from '../support/released-programs.ts';
 
-const ROOT = resolve(import.meta.dirname, '../..');
-const RELEASED = join(ROOT, 'specs/support/released-programs');
-
-/** What each program prints. The other files are modules of these, or need a running cluster and are only compiled. */
+/** What each program prints. The other files are modules of these, or run in released-examples.spec.ts. */
 const OUTPUT: Readonly<Record<string, RegExp>> = {
   '0.1.0/readme-1': /^web 10\.244\.[\s\S]*dev\.troupe\.pod\.deleted pods\.default\.web\n$/,
   '0.1.0/embedding-1': /^Succeeded\n$/,
@@ -76,33 +61,12 @@ for (const program of programs) {
 process.stdout.write('', () => process.exit());`;
 
 let folder: string;
-const node = (...args: string[]) =>
-  promisify(execFile)(process.execPath, args, { cwd: folder }).then(
-    ({ stdout }) => stdout,
-    (error) => `${error.stdout}${error.stderr}\nexit code ${error.code}`,
-  );
+const node = (...args: string[]) => nodeIn(folder, ...args);
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), 'troupe-released-'));
-  mkdirSync(join(folder, 'node_modules'));
-  symlinkSync(ROOT, join(folder, 'node_modules/troupe'));
-  for (const name of ['xstate', 'io-ts', 'fp-ts', '@kubernetes', '@types'])
-    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+  folder = unpackReleases();
   writeFileSync(join(folder, 'run.js'), RUNNER);
-  for (const release of readdirSync(RELEASED)) {
-    mkdirSync(join(folder, release));
-    writeFileSync(join(folder, release, 'examples.js'), EXAMPLES);
-    for (const file of readdirSync(join(RELEASED, release))) {
-      const source = readFileSync(join(RELEASED, release, file), 'utf8');
-      const { code } = transformSync(source, { jsc: { target: 'es2022', parser: { syntax: 'typescript' } } });
-      writeFileSync(join(folder, release, file.replace(/\.txt$/, '')), source);
-      writeFileSync(
-        join(folder, release, file.replace(/\.[jt]s\.txt$/, '.js')),
-        code.replace(/(from ['"]\.\/[\w-]+)\.ts/g, '$1.js'),
-      );
-    }
-  }
+  for (const release of ['0.2.0', '0.3.0']) writeFileSync(join(folder, release, 'examples.js'), EXAMPLES);
 });
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -123,3 +87,26 @@ test('the programs of every release print what they did then', async () => {
   ]);
   expect(printed).toEqual(Object.fromEntries(expected));
 }, 240_000);
+
+const FAULTS = '--idle 500ms --settle 1s --only lost-response:create:configmaps:1';
+
+test.each([
+  ['0.2.0', 'run -f single.yaml --scenario node-loss.yaml --seeds 4', /service-available.*exit code 1$/s],
+  ['0.2.0', 'run -f spread.yaml --scenario node-loss.yaml --seeds 1', /^PASS/m],
+  ['0.2.0', 'run -f spread.yaml --scenario rollout.yaml --seeds 1', /service-available.*exit code 1$/s],
+  ['0.2.0', 'run -f probed.yaml --scenario rollout.yaml --seeds 1', /^PASS/m],
+  [
+    '0.2.0',
+    'run -f payment.yaml --module payment.ts --scenario host-crash.yaml --seeds 1',
+    /the card was charged 2 times.*exit code 1$/s,
+  ],
+  ['0.3.0', 'check shop.yaml', /ERROR pdb-blocks-drain.*exit code 1$/s],
+  ['0.3.0', `operator -f site.yaml ${FAULTS} -- node buggy.mjs`, /expected 1, found 2.*exit code 1$/s],
+  ['0.3.0', `operator -f site.yaml ${FAULTS} -- node fixed.mjs`, /^PASS/m],
+])(
+  'with the files of %s, troupe sim %s has the verdict that it had then',
+  async (release, words, verdict) => {
+    expect(await nodeIn(join(folder, release), MAIN, 'sim', ...words.split(' '))).toMatch(verdict);
+  },
+  180_000,
+);
