@@ -51,7 +51,7 @@ const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= 
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
   const { build, stop } = await import('esbuild');
-  const bundles = [bundleCommand, bundleLibrary, bundlePage].map((make) => make(root, build));
+  const bundles = [bundleCommand, bundleLibrary, bundlePage, bundleBrowser].map((make) => make(root, build));
   const [command, vendor] = await Promise.all(bundles);
   await bundleModules(root, build, vendor.specifiers);
   await stop();
@@ -63,7 +63,7 @@ export async function bundle(root) {
 function copyDeclarations(root) {
   const outdir = join(root, 'dist/lib/types');
   rmSync(outdir, { recursive: true, force: true });
-  const modules = new Set(Object.values(LIBRARY_ENTRIES));
+  const modules = new Set([...Object.values(LIBRARY_ENTRIES), 'browser/index']);
   for (const path of modules) {
     const text = readFileSync(join(root, 'dist/types', `${path}.d.ts`), 'utf8');
     mkdirSync(join(outdir, dirname(path)), { recursive: true });
@@ -112,6 +112,14 @@ async function bundlePage(root, build) {
   });
   const license = (name) => `${name}\n\n${readFileSync(join(root, 'node_modules', name, 'LICENSE'), 'utf8')}`;
   writeFileSync(join(outdir, 'LICENSES.txt'), IN_PAGE.map(license).join('\n\n'));
+}
+
+/** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */
+async function bundleBrowser(root, build) {
+  const shared = { ...SHARED, absWorkingDir: root, entryPoints: ['browser/index.ts'], platform: 'browser' };
+  for (const [format, file] of Object.entries({ esm: 'browser.js', cjs: 'browser.cjs' }))
+    await build({ ...shared, target: 'es2022', format, outfile: join(root, 'dist/lib', file) });
+  writeFileSync(join(root, 'dist/lib/browser.d.ts'), "export * from './types/browser/index.js';\n");
 }
 
 async function bundleCommand(root, build) {

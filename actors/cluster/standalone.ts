@@ -25,7 +25,7 @@ export type StandaloneOptions = Pick<
   'world' | 'cluster' | 'name' | 'definitions' | 'limits' | 'isStoreExternal'
 >;
 
-export interface Standalone extends Pick<KindHosts, 'stop' | 'crash'> {
+export interface Standalone extends KindHosts {
   /** Resolves when a cluster's host has opened the store. This process must then stop, and join as a service. */
   readonly adopted: Promise<void>;
 }
@@ -71,6 +71,7 @@ export async function startStandalone(options: StandaloneOptions, opened: OpenBu
   stopped.addEventListener('abort', kinds.crash);
   serveHostMetrics([kernel, ...kinds.hosts]);
   return {
+    hosts: kinds.hosts,
     adopted: untilAdopted(kernel),
     stop: () => kinds.stop().finally(() => kernel.stop()),
     crash: () => kernel.crash(),

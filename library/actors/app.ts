@@ -4,6 +4,8 @@ import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ClusterStreams } from '../cluster-streams.ts';
 import type { DashboardClient } from '../dashboard-client.ts';
+import { createHandler, type Handler, type HandlerParts } from '../http/handler.ts';
+import type { HandlerOptions } from '../http/options.ts';
 import type { VirtualTime } from '../virtual-time.ts';
 
 export interface AppParts {
@@ -11,6 +13,7 @@ export interface AppParts {
   readonly kinds: readonly ActorDefinition[];
   readonly streams: ClusterStreams;
   readonly time: VirtualTime | undefined;
+  readonly http: Omit<HandlerParts, 'client' | 'kinds'>;
   readonly close: () => Promise<void>;
 }
 
@@ -34,6 +37,18 @@ export class App implements AsyncDisposable {
     this.dashboard = client.dashboard.bind(client);
     this.streams = parts.streams;
     this.#parts = parts;
+  }
+
+  /**
+   * Serves the actors over HTTP: events, snapshots, server-sent events and OpenAPI. Errors: `BAD_REQUEST` for an
+   * invalid or unknown option.
+   *
+   * @example
+   * const handler = app.handler({ authorize: (request, { id }) => userOf(request) === id });
+   * hono.all('/actors/*', (context) => handler(context.req.raw));
+   */
+  handler(options: HandlerOptions): Handler {
+    return createHandler({ ...this.#parts, ...this.#parts.http }, options);
   }
 
   /**

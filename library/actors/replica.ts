@@ -7,7 +7,7 @@ import {
   type StandaloneOptions,
   startStandalone,
 } from '../../actors/cluster/standalone.ts';
-import { openBuckets, serveHostMetrics } from '../../actors/resources/index.ts';
+import { type Host, openBuckets, serveHostMetrics } from '../../actors/resources/index.ts';
 import { Client } from '../../client/index.ts';
 import { whileProgressing } from '../../messaging/start-up.ts';
 import { untilClusterAnswers } from '../cluster-wait.ts';
@@ -18,6 +18,8 @@ export interface ReplicaOptions extends StandaloneOptions {
 }
 
 export interface Replica {
+  /** The hosts of its kinds, which share one view. */
+  readonly hosts: readonly Host[];
   /** Hands the actors over to the other replicas. */
   stop(): Promise<void>;
 }

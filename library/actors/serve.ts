@@ -65,7 +65,8 @@ export async function serve(options: ServeOptions): Promise<App> {
       await client.close();
       await inTime(replica.stop().finally(connection.close));
     };
-    return new App({ client, kinds, streams, time, close: () => (closed ??= close()) });
+    const http = { clock, trace, inTime, source: () => replica.hosts[0]! };
+    return new App({ client, kinds, streams, time, http, close: () => (closed ??= close()) });
   } catch (error) {
     await inTime(connection.close());
     throw error;

@@ -12,6 +12,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
 /** The layers in order. A folder may import only itself and earlier layers. */
 const LAYERS = [
   'schemas',
+  'browser',
   'messaging',
   'actors/runtime',
   'client',
@@ -96,6 +97,8 @@ const ADAPTERS = [
   'dashboard/app/',
   'cli/',
   'gateway/server',
+  'library/http/node-adapter.ts',
+  'browser/',
   'bench/',
   'examples/',
   'specs/',
@@ -111,6 +114,7 @@ const PRINTERS = ['messaging/system/standard-error.ts', 'examples/kinds/', 'cli/
 const ENTRY_POINTS = [
   'index.ts',
   'library/actors/index.ts',
+  'browser/index.ts',
   'lab/index.ts',
   'cli/main.ts',
   'cli/sim/sim-worker.ts',

@@ -86,6 +86,10 @@ export interface MachineDefinition<Own = KubeObject>
   /** A user's kind: by event type, computes the reply to `ask` from the event and the committed state. */
   // biome-ignore lint/suspicious/noExplicitAny: the type of the state depends on the kind's machine.
   readonly replies?: Readonly<Record<string, (state: any) => unknown>>;
+  /** @internal A user's kind: computes the context that the HTTP handler shows. */
+  readonly publicContext?: (state: object) => unknown;
+  /** @internal The `events` option of a user's kind. */
+  readonly eventCodec?: unknown;
   /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
   readonly replyIfMissing?: (event: AnyEventObject) => unknown;
   /** An ordinary machine: the object's spec is its input, and the object is not in its context. */

@@ -1,8 +1,17 @@
 // `defineKind`: builds the definition of a kind from its schema, machine and effects.
 
 import type * as t from 'io-ts';
-import type { AnyEventObject, AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
+import type {
+  AnyEventObject,
+  AnyStateMachine,
+  ContextFrom,
+  EventFromLogic,
+  StateValueFrom,
+  TagsFrom,
+} from 'xstate';
 import type { TypedKind } from '../../../client/handle.ts';
+import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
+import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
@@ -82,10 +91,19 @@ export function defineKind<
   Event = DefaultEvent<Spec, M>,
   Status = DefaultStatus<Spec, M>,
   Replies = unknown,
+  Public extends object = Record<never, never>,
 >(
-  options: UserKindOptions<Spec, M, Event, Status, Replies>,
+  options: UserKindOptions<Spec, M, Event, Status, Replies, Public>,
 ): ActorDefinition &
-  TypedKind<UserObject<Spec, M, Status> & WithSpecInput<Spec>, Event, Replies, StatePath<StateValueFrom<M>>>;
+  TypedKind<
+    UserObject<Spec, M, Status> & WithSpecInput<Spec>,
+    Event,
+    Replies,
+    StatePath<StateValueFrom<M>>
+  > & {
+    /** For the types of `remoteActor` only. It has no value. */
+    readonly '~public'?: PublicTypes<StateValueFrom<M>, Plain<Public>, TagsFrom<M>>;
+  };
 export function defineKind(options: KindOptions<AnyStateMachine> | Options): ActorDefinition {
   const { schema, events, effects, ...rest } =
     'schema' in options ? options : { ...fromUserOptions(options), events: undefined };

@@ -88,6 +88,8 @@ export function fromUserOptions(options: Options) {
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options),
+    publicContext: checkedPublicContext(options, refuse),
+    eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
     replies: checkedReplies(options.replies, !spec, refuse),
     keyRetention: keyRetentionOf(options.requestIds, refuse),
@@ -115,6 +117,15 @@ function statusFor({ spec, status }: Options): ActorDefinition['status'] {
     const state = { id: idOf(object), value, context: readContext(context, !spec), object: object as Own };
     return plainJson(status({ ...state, ...readStored(result) }));
   };
+}
+
+function checkedPublicContext(
+  { publicContext }: Options,
+  refuse: (text: string) => Error,
+): ActorDefinition['publicContext'] {
+  if (publicContext !== undefined && typeof publicContext !== 'function')
+    throw refuse('publicContext must be a function');
+  return publicContext as ActorDefinition['publicContext'];
 }
 
 function initialSpecFor(

@@ -122,6 +122,7 @@ export interface UserKindOptions<
   Event,
   Status,
   Replies = unknown,
+  Public extends object = object,
 > extends Pick<ActorDefinition, 'upgrades' | 'limits'>,
     InvocationOptions {
   readonly kind: string;
@@ -156,6 +157,8 @@ export interface UserKindOptions<
   readonly effects?: NoInfer<UserEffects<M, UserObject<Spec, M>>>;
   /** Computed at every commit. Default: `{ phase: value, output, error }`, and without `spec` also `context`. */
   readonly status?: (state: NoInfer<UserState<Spec, M>>) => Status;
+  /** The context that callers of `app.handler()` see. It must be a pure function. Default: `{}`. */
+  readonly publicContext?: (state: NoInfer<UserState<Spec, M>>) => Public;
   /** Paths in the spec or status that field selectors accept, besides `state` and `status.phase`. */
   readonly selectableFields?: readonly string[];
   readonly expireAfter?: NoInfer<LifecycleOptions<UserState<Spec, M>>['expireAfter']>;
@@ -198,6 +201,7 @@ export const OPTIONS: readonly (keyof Options)[] = [
   'createOnMessage',
   'effects',
   'status',
+  'publicContext',
   'selectableFields',
   'expireAfter',
   'schedules',

@@ -47,6 +47,8 @@ interface SyntaxNode {
 
 const PACKAGE_ENTRIES = new Map([
   ['troupe', 'index.ts'],
+  ['troupe/actors', 'library/actors/index.ts'],
+  ['troupe/browser', 'browser/index.ts'],
   ['troupe/lab', 'lab/index.ts'],
 ]);
 

@@ -1,0 +1,151 @@
+// Describes the handler's routes as an OpenAPI 3.1 document, from the kinds' event schemas and statecharts.
+import type * as t from 'io-ts';
+import { type ActorDefinition, statechartOf } from '../../actors/resources/index.ts';
+import { RESERVED_EVENT } from '../../messaging/user-event.ts';
+import { isStandardSchema } from '../../schemas/custom/standard-schema.ts';
+import { type Description, describe } from '../../schemas/describe.ts';
+import { ERRORS } from '../../schemas/errors.ts';
+import { pluralOf } from './options.ts';
+import { MAX_WAIT_MS } from './requests.ts';
+
+type Schema = Record<string, unknown>;
+
+const STRING = { type: 'string' };
+const BOOLEAN = { type: 'boolean' };
+
+const ref = (name: string): Schema => ({ $ref: `#/components/schemas/${name}` });
+const content = (schema: Schema, type = 'application/json') => ({ content: { [type]: { schema } } });
+const object = (properties: Record<string, Schema>, required = Object.keys(properties)): Schema => ({
+  type: 'object',
+  required,
+  properties,
+});
+const parameter = (place: string, name: string, schema: Schema, description: string) => ({
+  name,
+  in: place,
+  required: place === 'path',
+  description,
+  schema,
+});
+
+export function openApiOf(kinds: readonly ActorDefinition[], basePath: string): object {
+  const problem = object({ code: { enum: Object.keys(ERRORS) }, message: STRING, applied: BOOLEAN }, [
+    'code',
+    'message',
+  ]);
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Actors', version: '1' },
+    servers: [{ url: basePath || '/' }],
+    paths: Object.assign({}, ...kinds.map(pathsOf)),
+    components: { schemas: Object.assign({ Error: problem }, ...kinds.map(schemasOf)) },
+  };
+}
+
+function pathsOf(definition: ActorDefinition): object {
+  const { kind } = definition.kind;
+  const path = `/${pluralOf(definition)}/{id}`;
+  const snapshot = ref(`${kind}Snapshot`);
+  const states = statechartOf(definition.machine).states.map(({ id }) => id);
+  const operation = (verb: string, summary: string, result: object, parameters: object[], more = {}) => ({
+    operationId: `${verb}${kind}`,
+    tags: [kind],
+    summary,
+    parameters: [parameter('path', 'id', STRING, 'The ID of the actor'), ...parameters],
+    ...((verb === 'send' || verb === 'ask') && {
+      requestBody: { required: true, ...content(ref(`${kind}Event`)) },
+    }),
+    responses: {
+      200: { description: 'OK', ...result },
+      ...more,
+      default: { description: 'An error', ...content(ref('Error')) },
+    },
+  });
+  const key = parameter('header', 'Idempotency-Key', STRING, 'A repeated request gets the first outcome');
+  const resume = parameter('header', 'Last-Event-ID', STRING, 'The revision to resume after');
+  const wait = [
+    parameter(
+      'query',
+      'until',
+      { type: 'array', items: states.length ? { enum: states } : STRING },
+      'States to wait for',
+    ),
+    parameter('query', 'withinMs', { type: 'integer', minimum: 1, maximum: MAX_WAIT_MS }, 'How long to wait'),
+    parameter('header', 'Prefer', STRING, 'With `respond-async`, the response does not wait for the state'),
+  ];
+  const accepted = { 202: { description: 'The event is applied', ...content(object({ applied: BOOLEAN })) } };
+  const answer = content(object({ reply: {}, snapshot }, []));
+  const stream = content(STRING, 'text/event-stream');
+  return {
+    [path]: { get: operation('get', 'Reads the snapshot', content(snapshot), []) },
+    [`${path}/watch`]: {
+      get: operation('watch', 'Follows the snapshot as server-sent events', stream, [resume]),
+    },
+    [`${path}/send`]: {
+      post: operation('send', 'Sends an event', content(object({ handled: BOOLEAN })), [key]),
+    },
+    [`${path}/ask`]: {
+      post: operation('ask', 'Sends an event and returns its result', answer, [key, ...wait], accepted),
+    },
+  };
+}
+
+function schemasOf(definition: ActorDefinition): Record<string, Schema> {
+  const { kind } = definition.kind;
+  const roots = Object.keys(definition.machine.states);
+  return {
+    [`${kind}Event`]: eventSchemaOf(definition),
+    [`${kind}Snapshot`]: object({
+      revision: { type: 'integer' },
+      exists: BOOLEAN,
+      status: { enum: ['active', 'done', 'error', 'stopped'] },
+      value: { anyOf: [...(roots.length > 0 ? [{ enum: roots }] : []), { type: 'object' }] },
+      tags: { type: 'array', items: STRING },
+      context: { type: 'object' },
+    }),
+  };
+}
+
+function eventSchemaOf(definition: ActorDefinition): Schema {
+  const { eventCodec, machine, replies = {}, kind } = definition;
+  if (eventCodec && !isStandardSchema(eventCodec)) return schemaOf(describe(eventCodec as t.Mixed));
+  try {
+    const given =
+      isStandardSchema(eventCodec) && eventCodec['~standard'].jsonSchema?.input({ target: 'draft-2020-12' });
+    // A reference inside the schema is relative to its root, which is now a component.
+    const root = `#/components/schemas/${kind.kind}Event`;
+    if (given)
+      return JSON.parse(JSON.stringify({ ...given, $schema: undefined }), (key, value) =>
+        key === '$ref' && typeof value === 'string' ? value.replace(/^#/, root) : value,
+      );
+  } catch {
+    // The library cannot describe this schema, so only the types are listed.
+  }
+  const types = [...new Set<string>([...machine.events, ...Object.keys(replies)])].filter(
+    (type) => type !== '' && !RESERVED_EVENT.test(type),
+  );
+  const isOpen = types.length === 0 || types.some((type) => type.endsWith('*'));
+  return object({ type: isOpen ? STRING : { enum: types } });
+}
+
+function schemaOf({
+  type,
+  name,
+  description,
+  fields,
+  items,
+  required,
+  anyOf,
+  enum: values,
+}: Description): Schema {
+  if (anyOf) return { description, anyOf: anyOf.map(schemaOf) };
+  if (fields) {
+    const properties = Object.entries(fields).map(([field, one]) => [field, schemaOf(one)]);
+    return { description, ...object(Object.fromEntries(properties), [...(required ?? [])]) };
+  }
+  if (type === 'array') return { type, description, items: items ? schemaOf(items) : {} };
+  if (type === 'map')
+    return { type: 'object', description, additionalProperties: items ? schemaOf(items) : {} };
+  if (!['string', 'number', 'integer', 'boolean', 'null'].includes(type)) return { description };
+  return { type: name === 'Int' ? 'integer' : type, description, enum: values };
+}

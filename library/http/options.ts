@@ -1,0 +1,87 @@
+// The options of `app.handler()`, with their defaults and validation.
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { labelErrors } from '../../schemas/names.ts';
+import { checkArgument, fields, integer, must, ofType, refuse } from '../../schemas/options.ts';
+
+/** An event as the caller sent it. Only its `type` has been checked. */
+export interface UncheckedEvent {
+  readonly type: string;
+  readonly [field: string]: unknown;
+}
+
+/** What a request wants to do. `kind` is a name such as `Booking`. An ask is a `send`, and a stream is a `read`. */
+export type Access = { readonly kind: string } & (
+  | { readonly action: 'read'; readonly id: string; readonly event?: undefined }
+  | { readonly action: 'send'; readonly id: string; readonly event: UncheckedEvent }
+  | { readonly action: 'describe'; readonly id?: undefined; readonly event?: undefined }
+);
+
+type Verdict = boolean | Response | undefined;
+
+export interface HandlerOptions {
+  /** Only `true` allows the request. A `Response`, such as a 401, is sent as it is, and any other result is a 403. */
+  readonly authorize: (request: Request, access: Access) => Verdict | Promise<Verdict>;
+  /** The path at which callers reach the handler. Default `/actors`. */
+  readonly basePath?: string;
+  /** Default: all kinds of the app. */
+  readonly kinds?: readonly ActorDefinition[];
+  /** The namespace of the actors. Default `default`. */
+  readonly namespace?: string;
+  readonly limits?: Partial<HandlerLimits>;
+}
+
+export interface HandlerLimits {
+  /** The size of an event. Default 65,536. */
+  readonly bodyBytes: number;
+  /** The authorized requests in progress, without open streams. Default 1,000. */
+  readonly requests: number;
+  /** The open streams. Default 2,000. */
+  readonly streams: number;
+  /** A stream ends after this long, so that its client is authorized again. Default 300,000. */
+  readonly streamMs: number;
+}
+
+const LIMITS: HandlerLimits = { bodyBytes: 65_536, requests: 1_000, streams: 2_000, streamMs: 300_000 };
+
+export type Settings = Required<Omit<HandlerOptions, 'limits'>> & { readonly limits: HandlerLimits };
+
+/** Errors: `BAD_REQUEST`, which names the option. */
+export function settingsOf(options: HandlerOptions, served: readonly ActorDefinition[]): Settings {
+  const positive = integer(1);
+  const rules = fields<HandlerOptions>({
+    authorize: ofType('function'),
+    basePath: must(
+      'a path such as /actors',
+      (path) => typeof path === 'string' && /^\/[\w.~/-]*$/.test(path),
+    ),
+    kinds: must(
+      'an array of kinds that were passed to serve',
+      (kinds) => Array.isArray(kinds) && kinds.every((kind) => served.includes(kind)),
+    ),
+    namespace: must(
+      'the name of a namespace',
+      (name) => typeof name === 'string' && !labelErrors(name).length,
+    ),
+    limits: fields<HandlerLimits>({
+      bodyBytes: positive,
+      requests: positive,
+      streams: positive,
+      streamMs: positive,
+    }),
+  });
+  checkArgument(rules, options ?? {}, 'options');
+  if (!options?.authorize) refuse('options.authorize', 'is required');
+  const { authorize, basePath = '/actors', kinds = served, namespace = 'default' } = options;
+  for (const names of [kinds.map(pluralOf), kinds.map(({ kind }) => kind.kind)]) {
+    const twice = names.find((name, index) => names.indexOf(name) !== index);
+    if (twice) refuse('options.kinds', `two kinds are named "${twice}": give each a handler of its own`);
+  }
+  const given = Object.entries(options.limits ?? {}).filter(([, limit]) => limit !== undefined);
+  const limits = { ...LIMITS, ...Object.fromEntries(given) };
+  return { authorize, basePath: basePath.replace(/\/+$/, ''), kinds, namespace, limits };
+}
+
+/** The plural in URLs, which has no group. */
+export function pluralOf({ kind }: ActorDefinition): string {
+  return kind.resource ?? kind.plural;
+}

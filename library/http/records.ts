@@ -1,0 +1,93 @@
+// Reads and follows the records of actors, through the store and the view that this replica already has. A stream
+// therefore costs no subscription in NATS, and does not load an idle actor.
+import {
+  type Change,
+  objectRevisionOf,
+  recordIn,
+  throwNoLeader,
+  type View,
+} from '../../actors/runtime/index.ts';
+import type { Bucket, Entry } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Version } from './snapshots.ts';
+
+export interface RecordSource {
+  readonly view: View;
+  readonly bucket: Bucket;
+}
+
+export interface Follower {
+  next(version: Version): void;
+  /** Changes may have been missed, so the follower must start again. */
+  end(): void;
+}
+
+const versionOf = (entry: Entry): Version => ({ revision: entry.revision, record: recordIn(entry) });
+
+export class Records {
+  readonly #source: RecordSource;
+  readonly #followers = new Map<string, Set<Follower>>();
+  #listeners: (() => void)[] = [];
+
+  constructor(source: RecordSource) {
+    this.#source = source;
+    source.view.stopped.addEventListener('abort', () => this.#endAll());
+  }
+
+  /** Sees every write that was acknowledged before the call. Errors: `UNAVAILABLE`. */
+  async current(key: string): Promise<Version> {
+    const { bucket, view } = this.#source;
+    const entry = await bucket.get(key, { confirmed: true }).catch(throwNoLeader);
+    const seen = view.get(key);
+    // A former leader can reply first.
+    if (seen && seen.revision > (entry?.revision ?? 0))
+      return { revision: seen.revision, record: seen.record };
+    return entry ? versionOf(entry) : { revision: 0 };
+  }
+
+  /** The retained versions, oldest first. Errors: `UNAVAILABLE`. */
+  async history(key: string): Promise<Version[]> {
+    return (await this.#source.bucket.history(key).catch(throwNoLeader)).map(versionOf);
+  }
+
+  /** The last version that has this revision of the object, or the current one if none is retained. */
+  async withObject(key: string, { metadata }: KubeObject): Promise<Version> {
+    const hasObject = ({ record, revision }: Version) =>
+      record !== undefined && `${objectRevisionOf({ record, revision })}` === metadata.resourceVersion;
+    const current = await this.current(key);
+    return hasObject(current) ? current : ((await this.history(key)).findLast(hasObject) ?? current);
+  }
+
+  /** Rejects if this replica is cut off from the store, so that it would miss changes. */
+  confirm(): Promise<void> {
+    return this.#source.view.freshness.ensureRecent();
+  }
+
+  /** Passes on each later change of the key. Returns the function that stops. Errors: `UNAVAILABLE`. */
+  follow(key: string, follower: Follower): () => void {
+    const { view } = this.#source;
+    if (!view.isSynced || view.stopped.aborted)
+      throw new TroupeError('UNAVAILABLE', 'the replica is not following the store');
+    if (this.#followers.size === 0)
+      this.#listeners = [view.onChange((change) => this.#changed(change)), view.onGap(() => this.#endAll())];
+    const followers = this.#followers.get(key) ?? new Set();
+    this.#followers.set(key, followers.add(follower));
+    return () => {
+      if (!followers.delete(follower) || followers.size > 0) return;
+      this.#followers.delete(key);
+      if (this.#followers.size === 0) for (const stop of this.#listeners) stop();
+    };
+  }
+
+  #endAll(): void {
+    for (const followers of [...this.#followers.values()]) for (const one of [...followers]) one.end();
+  }
+
+  #changed({ key, revision, now }: Change): void {
+    const followers = this.#followers.get(key);
+    if (!followers) return;
+    const version = { revision, record: now?.record };
+    for (const follower of [...followers]) follower.next(version);
+  }
+}

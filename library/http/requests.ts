@@ -1,0 +1,85 @@
+// Parses the body, headers and query of an HTTP request, which are untrusted input.
+import { sha256 } from '../../messaging/system/digest.ts';
+import { TAG } from '../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { isPlainObject } from '../../schemas/json.ts';
+import { refuse } from '../../schemas/options.ts';
+import type { UncheckedEvent } from './options.ts';
+
+/** The default and the maximum of `withinMs`. */
+export const MAX_WAIT_MS = 60_000;
+
+/** Errors: `UNSUPPORTED_MEDIA`, `TOO_LARGE`, `BAD_REQUEST`. */
+export async function eventIn(request: Request, maxBytes: number): Promise<UncheckedEvent> {
+  // A page of another origin cannot send this type without a preflight, so it cannot use the caller's cookies.
+  if (!/^application\/json\s*(;|$)/i.test(request.headers.get('content-type') ?? ''))
+    throw new TroupeError('UNSUPPORTED_MEDIA', 'the Content-Type must be application/json');
+  const bytes = await bodyOf(request, maxBytes);
+  let event: unknown;
+  let hasTag = false;
+  try {
+    event = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes), (key, value) => {
+      hasTag ||= key === TAG;
+      return value;
+    });
+  } catch {
+    refuse('body', 'must be JSON in UTF-8');
+  }
+  // The machine would get another value than the one that `authorize` has seen.
+  if (hasTag) refuse('body', `the field name "${TAG}" is reserved`);
+  if (!isPlainObject(event) || typeof event.type !== 'string')
+    refuse('body', 'must be an event with a "type"');
+  return event as UncheckedEvent;
+}
+
+async function bodyOf({ body, bodyUsed, headers }: Request, maxBytes: number): Promise<Uint8Array> {
+  if (bodyUsed) throw new Error('the body of the request was read before the handler got it');
+  const tooLarge = () => new TroupeError('TOO_LARGE', `the body exceeds ${maxBytes} bytes`);
+  if (Number(headers.get('content-length')) > maxBytes) throw tooLarge();
+  const parts: Uint8Array[] = [];
+  const reader = body?.getReader();
+  const read = () => reader?.read().catch(() => refuse('body', 'was not received completely'));
+  let size = 0;
+  for (let part = await read(); part && !part.done; part = await read()) {
+    size += part.value.length;
+    if (size > maxBytes) throw tooLarge();
+    parts.push(part.value);
+  }
+  return Buffer.concat(parts);
+}
+
+/**
+ * The request ID for the `Idempotency-Key`. It includes the event's type, so a caller that may send one type cannot get
+ * the stored reply to another. Nor can a caller take an ID that the application uses itself.
+ */
+export function requestIdIn({ headers }: Request, { type }: UncheckedEvent): string | undefined {
+  const key = headers.get('idempotency-key')?.replace(/^"(.*)"$/, '$1');
+  if (key === undefined) return undefined;
+  if (!/^[ -~]{1,255}$/.test(key)) refuse('Idempotency-Key', 'must be 1 to 255 printable ASCII characters');
+  return `http/${sha256(JSON.stringify([type, key])).slice(0, 32)}`;
+}
+
+/** Other parameters are left to `authorize`, which may read a token from one. */
+export function waitIn(query: URLSearchParams, verb: string): { until?: string[]; withinMs?: number } {
+  const [until, within] = [query.getAll('until'), query.get('withinMs')];
+  if (until.length === 0) return within === null ? {} : refuse('withinMs', 'needs until');
+  if (verb !== 'ask') refuse('until', 'applies only to ask');
+  const withinMs = Number(within ?? MAX_WAIT_MS);
+  if (!Number.isInteger(withinMs) || withinMs < 1 || withinMs > MAX_WAIT_MS)
+    refuse('withinMs', `must be an integer between 1 and ${MAX_WAIT_MS}`);
+  return { until, withinMs };
+}
+
+export function lastEventIdIn({ headers }: Request): number | undefined {
+  const id = headers.get('last-event-id');
+  if (!id) return undefined;
+  return /^\d{1,15}$/.test(id) ? Number(id) : refuse('Last-Event-ID', 'must be a revision');
+}
+
+export function decodedSegment(segment: string): string {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return refuse('path', 'must be percent-encoded UTF-8');
+  }
+}

@@ -1,0 +1,31 @@
+// Builds the handler's responses. An error shows its message only if that was written for the sender of the event.
+import { ERRORS, type ErrorCode, TroupeError } from '../../schemas/errors.ts';
+
+export const HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const;
+
+export function json(body: unknown, status = 200, headers: Record<string, string> = {}): Response {
+  return new Response(JSON.stringify(body), {
+    status,
+    headers: { ...HEADERS, 'content-type': 'application/json', ...headers },
+  });
+}
+
+/** The messages of these errors can contain an exception of the machine, or the names of subjects and replicas. */
+export function isPrivate(code: ErrorCode): boolean {
+  return ERRORS[code].http >= 500 || code === 'STEP_FAILED' || code === 'UNREACHABLE';
+}
+
+export function errorResponse(error: unknown, headers: Record<string, string> = {}): Response {
+  const { code, message, details } = error instanceof TroupeError ? error : new TroupeError('INTERNAL', '');
+  const { http, about } = ERRORS[code];
+  const applied = details.applied === true || undefined;
+  const shown =
+    code === 'INTERNAL'
+      ? 'an internal error; see the log of the server'
+      : code === 'TIMEOUT' && applied
+        ? 'the event was applied, but its result is not available'
+        : about;
+  const wait: Record<string, string> =
+    http === 429 || http === 503 ? { 'retry-after': `${details.retryAfterSeconds ?? 1}` } : {};
+  return json({ code, message: isPrivate(code) ? shown : message, applied }, http, { ...wait, ...headers });
+}

@@ -1,0 +1,91 @@
+// Reduces the record of an actor to its public snapshot. It is computed at each read and never stored, so the running
+// release decides what is public, even for an actor that an earlier release stored. Pure.
+import type { StateValue } from 'xstate';
+import {
+  inputOf,
+  isOutdated,
+  readContext,
+  readStored,
+  resultOf,
+  type State,
+  stateOf,
+  upgradeStep,
+} from '../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { type ActorRecord, inNewestVersion } from '../../actors/runtime/index.ts';
+import { type ActorId, keyOf } from '../../messaging/identity.ts';
+import { idOf } from '../../schemas/custom/actor-name.ts';
+import type { PublicSnapshot } from '../../schemas/custom/public-snapshot.ts';
+import { plainJson } from '../../schemas/custom/tagged-values.ts';
+import { isPlainObject } from '../../schemas/json.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+
+/** One actor of a kind. */
+export interface Target {
+  readonly definition: ActorDefinition;
+  readonly id: ActorId;
+}
+
+/** One revision of an actor's key. Without a record, the actor does not exist. */
+export interface Version {
+  readonly revision: number;
+  readonly record?: ActorRecord | undefined;
+}
+
+/** Throws what the kind's `publicContext` throws. */
+export function publicSnapshot(target: Target, { revision, record }: Version, nowMs: number): PublicSnapshot {
+  const { definition } = target;
+  const found = record ? storedState(target, record, nowMs) : initialState(target, nowMs);
+  if (!found) return { revision, exists: false, status: 'stopped', value: {}, tags: [], context: {} };
+  const { state, object } = found;
+  const result = resultOf(state.machine);
+  const given = {
+    id: idOf(object),
+    value: state.value,
+    context: readContext(state.context, definition.isPlain),
+  };
+  const context = plainJson(definition.publicContext?.({ ...given, object, ...readStored(result) }) ?? {});
+  if (!isPlainObject(context)) throw new TypeError(`${object.kind}: publicContext must return an object`);
+  const { tags, isDone } = inChart(definition, state.value);
+  const status = result.error !== undefined ? 'error' : isDone ? 'done' : 'active';
+  return { revision, exists: record !== undefined, status, value: state.value, tags, context };
+}
+
+type Found = { readonly state: State; readonly object: KubeObject };
+
+/** An idle actor is upgraded only before its next message, so this shows what that upgrade will store. */
+function storedState({ definition, id }: Target, stored: ActorRecord, nowMs: number): Found {
+  const record = inNewestVersion(stored, definition, keyOf(id));
+  const { object } = record;
+  try {
+    if (isOutdated(record, definition)) return { state: upgradeStep(record, definition, nowMs), object };
+  } catch {
+    // During a rolling update, a newer release can store a state that this one lacks.
+  }
+  return { state: stateOf(record, definition), object };
+}
+
+function initialState({ definition, id }: Target, nowMs: number): Found | undefined {
+  if (!definition.initialSpec) return undefined;
+  const { apiVersion, kind, codec } = definition.kind;
+  const metadata = { name: id.name, ...(id.namespace && { namespace: id.namespace }) };
+  try {
+    const decoded = codec.decode({ apiVersion, kind, metadata, spec: definition.initialSpec(id) });
+    if (decoded._tag === 'Left') return undefined;
+    const object = decoded.right as KubeObject;
+    return { state: definition.stepper!.start(inputOf(object, definition), nowMs, idOf(object)), object };
+  } catch {
+    // The machine needs a field that only a real creation sets.
+    return undefined;
+  }
+}
+
+function inChart({ machine }: ActorDefinition, value: unknown): { tags: string[]; isDone: boolean } {
+  try {
+    const { tags, status } = machine.resolveState({ value: value as StateValue, context: {} });
+    return { tags: [...tags], isDone: status === 'done' };
+  } catch {
+    // The state is one of a newer release.
+    return { tags: [], isDone: false };
+  }
+}
