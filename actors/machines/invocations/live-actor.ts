@@ -2,8 +2,9 @@
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
 
 import { type AnyEventObject, createActor } from 'xstate';
+import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { EffectScope } from '../definition/definition.ts';
-import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
+import type { Ref, StoredMachine } from '../record/stored-machine.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
@@ -93,7 +94,8 @@ export class LiveActor {
   }
 
   private handle(ref: Ref): object {
-    const id = this.host.stored()?.actors?.[ref]?.id ?? `x:${ROOT}`;
+    const id =
+      this.host.stored()?.actors?.[ref]?.id ?? idOf({ metadata: { name: this.host.scope.self.name } });
     const unsupported = () => {
       throw new Error(`an invocation cannot subscribe to the stored actor "${id}"; send it events instead`);
     };
