@@ -60,6 +60,6 @@ export { EDITED, isOutdated, releaseDigest, UpgradeNeeded, unknownState } from '
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';
 export { invokesOf } from './xstate/invoke-identity.ts';
-export { readContext, readStored, showStored } from './xstate/json.ts';
+export { readContext, readStored, showStored, toJson } from './xstate/json.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

@@ -37,5 +37,12 @@ export { toNodeListener } from '../http/node-adapter.ts';
 export type { Access, HandlerLimits, HandlerOptions } from '../http/options.ts';
 export type { Logger } from '../logger.ts';
 export type { App } from './app.ts';
+export {
+  type CallOptions,
+  defineHandlers,
+  type HandlersKind,
+  type HandlersOptions,
+} from './handlers/define-handlers.ts';
+export type { HandlerContext } from './handlers/machine.ts';
 export type { ServeOptions } from './options.ts';
 export { serve } from './serve.ts';

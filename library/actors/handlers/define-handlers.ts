@@ -1,0 +1,160 @@
+// `defineHandlers`: a kind that is written as state and async functions, and a typed client for it.
+import type { AnyStateMachine } from 'xstate';
+import { type RetryPolicy, toJson } from '../../../actors/machines/index.ts';
+import { type ActorDefinition, defineKind, type UserKindOptions } from '../../../actors/resources/index.ts';
+import type { TypedKind } from '../../../client/handle.ts';
+import type { Client } from '../../../client/index.ts';
+import type { AskOptions } from '../../../client/types.ts';
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import { systemRandom } from '../../../messaging/system/index.ts';
+import type { Plain } from '../../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import {
+  type CallEvent,
+  type CallResult,
+  type HandlerFunction,
+  type HandlersContext,
+  handlersMachine,
+  RETURNED,
+} from './machine.ts';
+
+const KIND_OPTIONS = [
+  'kind',
+  'group',
+  'plural',
+  'requestIds',
+  'concurrency',
+  'crashLimit',
+  'expireAfter',
+] as const;
+const OWN_OPTIONS = ['state', 'handlers', 'retry', 'publicState'] as const;
+
+type KindOptions = Pick<
+  UserKindOptions<undefined, AnyStateMachine, unknown, unknown>,
+  (typeof KIND_OPTIONS)[number]
+>;
+
+export interface HandlersOptions<State, Handlers> extends KindOptions {
+  /** The state of a new actor. A field that a later release adds is also given to the actors that exist. */
+  readonly state: State;
+  /** Each takes at most one input. An actor runs one at a time. */
+  readonly handlers: Handlers & Readonly<Record<string, HandlerFunction<NoInfer<State>>>>;
+  /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
+  readonly retry?: RetryPolicy;
+  /** What callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
+  readonly publicState?: (state: NoInfer<State>) => object;
+}
+
+type InputOf<Handler> = Handler extends (context: never, ...input: infer Input) => unknown ? Input : never;
+type OutputOf<Handler> = Handler extends (...args: never) => infer Output ? Plain<Awaited<Output>> : never;
+
+export type CallOptions = Omit<AskOptions, 'until'>;
+
+/** A method for each handler. It resolves to the handler's result, once its changes are committed. */
+export type Methods<Handlers> = {
+  readonly [Name in keyof Handlers]: (
+    ...args: [] extends InputOf<Handlers[Name]>
+      ? [input?: InputOf<Handlers[Name]>[0 & keyof InputOf<Handlers[Name]>], options?: CallOptions]
+      : [input: InputOf<Handlers[Name]>[0], options?: CallOptions]
+  ) => Promise<OutputOf<Handlers[Name]>>;
+};
+
+type Phase = 'idle' | 'running';
+type EventOf<Handlers> = {
+  [Name in keyof Handlers & string]: CallEvent<
+    Name,
+    InputOf<Handlers[Name]>[0 & keyof InputOf<Handlers[Name]>]
+  >;
+}[keyof Handlers & string];
+type RepliesOf<Handlers> = { [Name in keyof Handlers]: () => Partial<CallResult<OutputOf<Handlers[Name]>>> };
+type ObjectOf<State> = KubeObject<unknown, unknown> & { status: { phase: Phase; state: Plain<State> } };
+
+export type HandlersKind<State, Handlers> = ActorDefinition &
+  TypedKind<ObjectOf<State>, EventOf<Handlers>, RepliesOf<Handlers>, Phase | typeof RETURNED> & {
+    /**
+     * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
+     * `details.name`; and those of `ask` with `until`.
+     */
+    of(app: Pick<Client, 'actor'>, id: ActorAddress): Methods<Handlers>;
+  };
+
+/**
+ * Defines a kind whose actors have state and async handlers in place of a machine. A handler can run again after a
+ * crash, so pass its `key` to whatever it calls. Errors: `INVALID`.
+ *
+ * @example
+ * const Counter = defineHandlers({
+ *   kind: 'Counter',
+ *   state: { count: 0 },
+ *   handlers: { add: async ({ state }, amount: number) => (state.count += amount) },
+ * });
+ * await Counter.of(app, 'visits').add(1);
+ */
+export function defineHandlers<State extends object, Handlers extends Record<string, HandlerFunction<State>>>(
+  options: HandlersOptions<State, Handlers>,
+): HandlersKind<State, Handlers> {
+  checkOptions(options);
+  const { state, handlers, retry = {}, publicState, ...kindOptions } = options;
+  const byName = <Value>(make: (name: string) => Value) =>
+    Object.fromEntries(Object.keys(handlers).map((name) => [name, make(name)]));
+  const stateOf = (context: HandlersContext) => ({ ...state, ...context.state });
+  const resultOf = ({ context, event }: { context: HandlersContext; event: CallEvent }) =>
+    context.results.find(({ call }) => call === event.call) ?? {};
+  const definition = defineKind({
+    ...kindOptions,
+    machine: handlersMachine(state, handlers, retry),
+    status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),
+    replies: byName(() => resultOf),
+    publicContext: ({ context }) => publicState?.(stateOf(context)) ?? {},
+  }) as ActorDefinition;
+  const of = (app: Pick<Client, 'actor'>, id: ActorAddress) => {
+    const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
+    const random = systemRandom();
+    const methods = byName((type) => async (input?: unknown, callOptions: CallOptions = {}) => {
+      const call = callOptions.requestId ?? random.token(14);
+      const reply = await actor.ask({ type, input, call }, { ...callOptions, until: RETURNED });
+      return outputOf(reply as Partial<CallResult>);
+    });
+    return methods as Methods<Record<string, HandlerFunction<State>>> as Methods<Handlers>;
+  };
+  return { ...definition, of };
+}
+
+function outputOf({ call, output, error }: Partial<CallResult>): unknown {
+  if (call === undefined) throw appliedWithoutResult('the actor no longer has its result');
+  if (error) throw new TroupeError('STEP_FAILED', error.message, { details: { name: error.name } });
+  return output;
+}
+
+function checkOptions(options: {
+  kind: string;
+  state: unknown;
+  handlers: object;
+  publicState?: unknown;
+}): void {
+  const refuse = (text: string) =>
+    new TroupeError('INVALID', `${options?.kind ?? 'defineHandlers'}: ${text}`);
+  const known: readonly string[] = [...OWN_OPTIONS, ...KIND_OPTIONS];
+  const unknown = Object.keys(options ?? {}).find((name) => !known.includes(name));
+  if (unknown) throw refuse(`unknown option "${unknown}"; the options are ${known.join(', ')}`);
+  if (!isPlainObject(options?.state)) throw refuse('state must be a plain object');
+  try {
+    toJson(options.state, 'state', () => {});
+  } catch (error) {
+    throw refuse((error as Error).message);
+  }
+  const handlers = Object.entries(options.handlers ?? {});
+  if (handlers.length === 0) throw refuse('handlers must be an object with at least one function');
+  for (const [name, handler] of handlers) {
+    if (typeof handler !== 'function') throw refuse(`the handler "${name}" must be a function`);
+    // With a method `then`, awaiting the result of `of` would call it.
+    if (!/^[A-Za-z_]\w*$/.test(name) || name === 'then') throw refuse(`"${name}" cannot name a handler`);
+    if (handler.length > 2)
+      throw refuse(`the handler "${name}" takes several inputs; pass them as one object`);
+  }
+  if (options.publicState !== undefined && typeof options.publicState !== 'function')
+    throw refuse('publicState must be a function');
+}
