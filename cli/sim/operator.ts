@@ -29,6 +29,7 @@ export interface OperatorFlags extends RunFlags {
   readonly timeout?: string;
   readonly parallel?: string;
   readonly nodes?: string;
+  readonly serviceAccount?: string;
 }
 
 const VERDICTS = {
@@ -40,7 +41,8 @@ const MAX_PRINTED_DIFFERENCES = 20;
 
 const HELP = `
 The operator gets KUBECONFIG, and the same path in place of {kubeconfig} in its arguments.
-Fault types: ${OPERATOR_FAULT_TYPES.join(', ')}.
+Fault types: ${OPERATOR_FAULT_TYPES.slice(0, 6).join(', ')},
+${OPERATOR_FAULT_TYPES.slice(6).join(', ')}.
 
 Exit codes: 0 if every run ends like an undisturbed one, 1 if one differs, 2 for invalid input or no verdict.
 
@@ -70,6 +72,10 @@ export function declareOperator(sim: Command): void {
       '--ignore <field>',
       'do not compare this Kind or Kind:field.path; may be repeated',
       collectRepeated,
+    )
+    .option(
+      '--service-account <name>',
+      "NAMESPACE/NAME whose permissions the operator gets, or none (default: from the manifests' bindings)",
     )
     .option('--seed <number>', 'seed of the faults and the clusters (default: 1)')
     .option('--idle <duration>', 'idle time after which the expected state passes (default: 2s)')
@@ -103,6 +109,7 @@ export async function runOperator(
       steps,
       cluster: { nodes: integerFlag('nodes', flags.nodes, 0, 100) },
       seed: firstSeed(flags),
+      serviceAccount: flags.serviceAccount,
       only: flags.only,
       ignore: flags.ignore,
       idleMs: durationFlag('idle', flags.idle),
@@ -150,8 +157,11 @@ async function readStep(session: Session, step: string, flags: RunFlags): Promis
 
 /** Names the flag instead of the library's option. */
 function flagError(error: unknown): UsageError | undefined {
-  const match = /^options\.(only|ignore|settle|timeout)(?:Ms)?: (.*)/.exec((error as Error).message);
-  return match ? new UsageError(`invalid argument for "--${match[1]}" flag: ${match[2]}`) : undefined;
+  const match = /^options\.(only|ignore|settle|timeout|serviceAccount)(?:Ms)?: (.*)/.exec(
+    (error as Error).message,
+  );
+  const flag = match?.[1]?.replace('Account', '-account');
+  return match ? new UsageError(`invalid argument for "--${flag}" flag: ${match[2]}`) : undefined;
 }
 
 function durationFlag(flag: string, text: string | undefined): number | undefined {
@@ -163,19 +173,30 @@ function durationFlag(flag: string, text: string | undefined): number | undefine
   );
 }
 
-function runLines({ fault, outcome, step, differences }: OperatorRunResult, seed: number): string[] {
+function runLines(
+  { fault, outcome, step, differences, denials = [] }: OperatorRunResult,
+  seed: number,
+): string[] {
   if (outcome === 'passed') return [];
   if (outcome === 'not-reached') return [`Not reached: ${fault.id}`];
   const omitted = differences.length - MAX_PRINTED_DIFFERENCES;
   return [
     `${outcome === 'failed' ? 'DIFFERS' : 'NEVER IDLE'}${step > 0 ? ` after step ${step}` : ''}: ${fault.description}`,
+    ...denials.map((denial) => `  RBAC: the operator ${denial}`),
     ...differences.slice(0, MAX_PRINTED_DIFFERENCES).map((difference) => `  ${differenceText(difference)}`),
     ...(omitted > 0 ? [`  and ${omitted} more; use -o json to see them`] : []),
     `  To repeat it: add --seed ${seed} --only ${shellWord(fault.id)}`,
   ];
 }
 
-function terminalReport({ verdict, seed, runs, varyingFields, warnings }: OperatorReport): string {
+function terminalReport({
+  verdict,
+  seed,
+  serviceAccount,
+  runs,
+  varyingFields,
+  warnings,
+}: OperatorReport): string {
   const count = (outcome: string): number => runs.filter((run) => run.outcome === outcome).length;
   const totals = `${count('passed')} of ${runs.length} faults passed, ${count('failed')} failed`;
   return [
@@ -184,7 +205,7 @@ function terminalReport({ verdict, seed, runs, varyingFields, warnings }: Operat
       ...varyingFields.map((field) => `Varies without faults: ${field}`),
       ...warnings.map((warning) => `Warning: ${warning}`),
     ],
-    [`${VERDICTS[verdict].word}: ${totals} (seed ${seed})`],
+    [`${VERDICTS[verdict].word}: ${totals} (seed ${seed}${serviceAccount ? `, as ${serviceAccount}` : ''})`],
   ]
     .filter((lines) => lines.length > 0)
     .map((lines) => `${lines.map(oneLine).join('\n')}\n`)

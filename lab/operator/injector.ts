@@ -1,6 +1,6 @@
 // Counts an operator's requests and watch events, and decides which of them a run's fault hits. It does no I/O.
 import { isWatch, requestAttributes } from '../../gateway/attributes.ts';
-import { type OperatorFault, type OperatorFaultType, verbOf } from './faults.ts';
+import { type OperatorFault, type OperatorFaultType, supersededKey, verbOf } from './faults.ts';
 
 const VERBS = ['create', 'update', 'patch', 'delete', 'deletecollection', 'list', 'watch'];
 /** Their requests depend on elapsed time or store nothing, so they cannot be counted. */
@@ -26,6 +26,8 @@ export class FaultInjector {
   hits = 0;
   #attempts = 0;
   #isExpired = false;
+  /** The key of each object's last event since the operator's last write, by target and UID. */
+  readonly #lastEvents = new Map<string, string>();
 
   constructor(fault: OperatorFault | undefined) {
     this.fault = fault;
@@ -49,11 +51,21 @@ export class FaultInjector {
     return fault.type === 'conflict' ? 409 : 429;
   }
 
-  /** Counts a successful request or a watch event. Returns the type of the fault that hits it, if any. */
-  count(target: string): OperatorFaultType | undefined {
+  /** Call it when a write is sent. The events that follow may depend on the operator having seen those before. */
+  noteWrite(): void {
+    this.#lastEvents.clear();
+  }
+
+  /** Counts a successful request, or a watch event of the object `uid`. Returns the type of the fault that hits it. */
+  count(target: string, uid?: string): OperatorFaultType | undefined {
     const { fault } = this;
     const count = (this.traffic.get(target) ?? 0) + 1;
     this.traffic.set(target, count);
+    if (uid) {
+      const previous = this.#lastEvents.get(`${target} ${uid}`);
+      if (previous) this.traffic.set(previous, 1);
+      this.#lastEvents.set(`${target} ${uid}`, supersededKey(target, count));
+    }
     if (target !== fault?.target || count !== fault.occurrence) return undefined;
     if (fault.type === 'conflict' || fault.type === 'throttle') return undefined;
     this.hits += 1;

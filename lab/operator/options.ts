@@ -20,6 +20,11 @@ export interface OperatorTestOptions {
   /** Each step runs when the operator is idle. States are compared after the start and after each step. */
   readonly steps?: readonly OperatorStep[];
   readonly cluster?: Pick<ClusterOptions, 'nodes' | 'images' | 'disabledControllers' | 'loadBalancerPool'>;
+  /**
+   * `NAMESPACE/NAME` of the ServiceAccount whose permissions the operator gets, or `none` for an administrator's.
+   * Default: the account that the manifests give access to their custom resources, if there is exactly one.
+   */
+  readonly serviceAccount?: string;
   /** Default 1. */
   readonly seed?: number;
   /** Fault types or fault IDs. Default: all faults. */
@@ -62,6 +67,10 @@ const RULE = fields<OperatorTestOptions>({
     disabledControllers: unchecked,
     loadBalancerPool: unchecked,
   }),
+  serviceAccount: must(
+    'NAME, NAMESPACE/NAME or none',
+    (name) => typeof name === 'string' && /^([a-z0-9-]+\/)?[a-z0-9.-]+$/.test(name),
+  ),
   seed: integer(0),
   only: strings(
     `fault IDs or the types ${OPERATOR_FAULT_TYPES.join(', ')}`,

@@ -12,10 +12,15 @@ import { connect } from 'node:tls';
 import { issueApiCertificates } from '../../daemon/gateway/certificates.ts';
 import { kubeconfigText } from '../../daemon/gateway/kubeconfig.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
-import { verbOf } from './faults.ts';
+import { impersonationHeaders } from './account.ts';
+import { ANY_VERSION_LISTS, verbOf } from './faults.ts';
+import { HeldEvents, type WatchEvent } from './held-events.ts';
 import { type FaultInjector, targetOf } from './injector.ts';
 
 const HOST = '127.0.0.1';
+const MAX_DENIALS = 20;
+/** Other answers with 403 come from admission, and an administrator gets them too. */
+const RBAC_DENIAL = /User "[^"]*" (cannot .*)|(is attempting to grant RBAC permissions.*)/s;
 
 const STATUSES: Readonly<Record<number, readonly [reason: string, message: string]>> = {
   409: [
@@ -43,9 +48,13 @@ export class FaultProxy {
   requests = 0;
   /** Kills the operator. It is called before the operator can see the response to its write. */
   onRestart = (): void => {};
-  /** Set while watch events are delayed. Delivers them. */
-  releaseEvents: (() => void) | undefined;
+  /** What RBAC has denied the operator. */
+  readonly denials = new Set<string>();
   readonly #injector: FaultInjector;
+  readonly #identity: Record<string, string[]>;
+  #held: HeldEvents | undefined;
+  #holdsEveryWatch = false;
+  #staleVersion: string | undefined;
   readonly #agent = new Agent({ keepAlive: true });
   readonly #sockets = new Set<Duplex>();
   readonly #pending = new Set<ServerResponse>();
@@ -53,8 +62,35 @@ export class FaultProxy {
   #upstream!: Upstream;
   #server: Server | undefined;
 
-  constructor(injector: FaultInjector) {
+  /** With an `account`, the operator has only the permissions of that ServiceAccount. */
+  constructor(injector: FaultInjector, account?: string) {
     this.#injector = injector;
+    this.#identity = account ? impersonationHeaders(account) : {};
+  }
+
+  get isHoldingEvents(): boolean {
+    return this.#held !== undefined;
+  }
+
+  /** Holds the events of all watches. After `releaseEvents`, the operator gets only the last one of each object. */
+  skipEvents(): void {
+    this.#held = new HeldEvents(true);
+    this.#holdsEveryWatch = true;
+  }
+
+  /**
+   * Acts like an API server whose cache is at `revision`, until `releaseEvents`. As in Kubernetes, only lists with
+   * `resourceVersion=0` and the watches that continue them are served from that cache.
+   */
+  serveStale(revision: number): void {
+    this.#staleVersion = String(revision);
+  }
+
+  releaseEvents(): void {
+    this.#held?.release();
+    this.#held = undefined;
+    this.#holdsEveryWatch = false;
+    this.#staleVersion = undefined;
   }
 
   /** Whether the operator is waiting for a response. Streams do not count once they have started. */
@@ -92,7 +128,6 @@ export class FaultProxy {
   }
 
   [Symbol.dispose](): void {
-    this.releaseEvents?.();
     this.#server?.close();
     for (const socket of this.#sockets) socket.destroy();
     this.#agent.destroy();
@@ -111,8 +146,17 @@ export class FaultProxy {
       else sendStatus(response, rejection);
       return;
     }
-    const { 'accept-encoding': _, ...headers } = request.headers;
-    const forwarded = httpsRequest({ ...this.#upstream, agent: this.#agent, method, path, headers });
+    if (target && method !== 'GET') this.#injector.noteWrite();
+    const version = url.searchParams.get('resourceVersion');
+    const acceptsStale = target && verbOf(target) === 'list' && version === '0';
+    const { 'accept-encoding': _, ...headers } = { ...request.headers, ...this.#identity };
+    const forwarded = httpsRequest({
+      ...this.#upstream,
+      agent: this.#agent,
+      method,
+      path: (acceptsStale && this.#stalePath(url)) || path,
+      headers,
+    });
     this.#pending.add(response);
     response.once('close', () => {
       this.#pending.delete(response);
@@ -120,11 +164,40 @@ export class FaultProxy {
       if (!forwarded.destroyed && (method === 'GET' || !request.complete)) forwarded.destroy();
     });
     forwarded.on('error', () => response.destroy());
-    forwarded.on('response', (answer) => this.#respond(target, answer, response));
+    forwarded.on('response', (answer) => this.#respond(target, version, answer, response));
     request.pipe(forwarded);
   }
 
-  #respond(target: string | undefined, answer: IncomingMessage, response: ServerResponse): void {
+  /** The list to send instead of one that accepts any version, while the cache is stale. */
+  #stalePath({ pathname, searchParams }: URL): string | undefined {
+    this.#injector.count(ANY_VERSION_LISTS);
+    if (this.#staleVersion === undefined) return undefined;
+    this.#injector.hits += 1;
+    this.#held ??= new HeldEvents(false);
+    searchParams.set('resourceVersion', this.#staleVersion);
+    searchParams.set('resourceVersionMatch', 'Exact');
+    return `${pathname}?${searchParams}`;
+  }
+
+  #noteDenial(answer: IncomingMessage): void {
+    const chunks: Buffer[] = [];
+    answer.on('data', (chunk) => chunks.push(chunk));
+    answer.on('end', () => {
+      const text = Buffer.concat(chunks).toString();
+      const message =
+        answer.headers['content-type']?.includes('json') && text ? JSON.parse(text).message : '';
+      const [, verb, escalation] = RBAC_DENIAL.exec(String(message)) ?? [];
+      const denial = (verb ?? escalation)?.replace(/\s+/g, ' ');
+      if (denial && this.denials.size < MAX_DENIALS) this.denials.add(denial);
+    });
+  }
+
+  #respond(
+    target: string | undefined,
+    version: string | null,
+    answer: IncomingMessage,
+    response: ServerResponse,
+  ): void {
     this.#pending.delete(response);
     const { statusCode = 502, headers } = answer;
     const isCounted = target !== undefined && statusCode < 300;
@@ -139,28 +212,36 @@ export class FaultProxy {
       return;
     }
     response.writeHead(statusCode, headers).flushHeaders();
-    if (isWatch) this.#relayEvents(target, answer, response).catch(() => response.destroy());
+    if (statusCode === 403) this.#noteDenial(answer);
+    if (isWatch) this.#relayEvents(target, version, answer, response).catch(() => response.destroy());
     else pipeline(answer, response, () => {});
   }
 
   /** The gateway sends one JSON event on each line. */
-  async #relayEvents(target: string, answer: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #relayEvents(
+    target: string,
+    version: string | null,
+    answer: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> {
     if (!response.destroyed) this.#watches.set(response, target);
     const lines = createInterface({ input: answer });
     answer.on('error', () => response.destroy());
     lines.on('error', () => response.destroy());
+    const send = (event: WatchEvent): void => {
+      if (!response.writableEnded) response.write(`${JSON.stringify(event)}\n`);
+    };
     for await (const line of lines) {
-      const isChange = !['BOOKMARK', 'ERROR'].includes((JSON.parse(line) as { type: string }).type);
-      const hit = isChange ? this.#injector.count(target) : undefined;
+      const event = JSON.parse(line) as WatchEvent;
+      const isChange = !['BOOKMARK', 'ERROR'].includes(event.type);
+      const hit = isChange ? this.#injector.count(target, event.object.metadata?.uid) : undefined;
       if (hit === 'watch-break') return void response.destroy();
       if (hit === 'watch-expire') return void response.end(expiredLine());
-      if (hit === 'watch-delay') {
-        await new Promise<void>((resolve) => {
-          this.releaseEvents = resolve;
-        });
-        this.releaseEvents = undefined;
-      }
-      await new Promise((resolve) => response.write(`${line}\n`, resolve));
+      if (hit) this.#held = new HeldEvents(hit === 'watch-skip');
+      const held = this.#held;
+      const isBehind = hit || this.#holdsEveryWatch || version === this.#staleVersion;
+      if (held && (isBehind || held.isHolding(send))) held.add(send, event);
+      else await new Promise((resolve) => response.write(`${line}\n`, resolve));
     }
     response.end();
   }
@@ -170,6 +251,8 @@ export class FaultProxy {
     this.requests += 1;
     const upstream = connect(this.#upstream);
     const headers = rawHeaders.map((text, index) => (index % 2 === 0 ? `${text}: ` : `${text}\r\n`));
+    for (const [name, values] of Object.entries(this.#identity))
+      headers.push(...values.map((value) => `${name}: ${value}\r\n`));
     upstream.write(`${method} ${url} HTTP/1.1\r\n${headers.join('')}\r\n`);
     upstream.write(head);
     pipeline(socket, upstream, socket, () => upstream.destroy());

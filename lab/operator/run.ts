@@ -48,13 +48,16 @@ export class OperatorRun {
   #cluster!: Cluster;
   #process: OperatorProcess | undefined;
   #requestsAtStart = 0;
+  /** The revision of the store right after each step, before the operator has reacted. Step 0 is the manifests. */
+  readonly #revisions: number[] = [];
+  #revision = 1;
   #hasChanged = true;
   #fingerprint = '';
 
-  constructor(settings: Settings, fault?: OperatorFault) {
+  constructor(settings: Settings, fault?: OperatorFault, account?: string) {
     this.#settings = settings;
     this.injector = new FaultInjector(fault);
-    this.#proxy = new FaultProxy(this.injector);
+    this.#proxy = new FaultProxy(this.injector, account);
     this.#proxy.onRestart = () => void this.#process?.kill();
   }
 
@@ -77,10 +80,45 @@ export class OperatorRun {
     this.#launch();
   }
 
+  /** What RBAC has denied the operator. */
+  get denials(): string[] {
+    return [...this.#proxy.denials];
+  }
+
   async perform(step: OperatorStep): Promise<void> {
+    await this.#write(step);
+    this.#revisions.push(this.#revision);
+  }
+
+  /** The operator starts again when the cluster has had `idleMs` for its own work, such as garbage collection. */
+  async performWhileDown(step: OperatorStep): Promise<void> {
+    this.injector.hits += 1;
+    await this.#process!.kill();
+    await this.perform(step);
+    await this.#cluster.advance(this.#settings.idleMs);
+    this.#launch();
+  }
+
+  /** The operator gets no watch events until the next `settle`, and then only the last one of each object. */
+  async performUnseen(step: OperatorStep): Promise<void> {
+    this.injector.hits += 1;
+    this.#proxy.skipEvents();
+    await this.perform(step);
+    await this.#cluster.advance(this.#settings.idleMs);
+  }
+
+  /** Restarts the operator against an API server whose cache is as it was right after the step. */
+  async restartStale(step: number): Promise<void> {
+    await this.#process!.kill();
+    this.#proxy.serveStale(this.#revisions[step]!);
+    this.#launch();
+  }
+
+  async #write(step: OperatorStep): Promise<void> {
     if ('apply' in step) {
       for (const object of objectsOf(step.apply)) {
-        await this.#cluster.apply(object, { fieldValidation: 'Strict' });
+        const [applied] = await this.#cluster.apply(object, { fieldValidation: 'Strict' });
+        this.#noteWritten(applied?.object);
         // Lets the cluster serve a new kind before the objects that use it.
         if (object.kind === 'CustomResourceDefinition') await this.#cluster.advance(TICK_MS);
       }
@@ -88,8 +126,14 @@ export class OperatorRun {
     }
     for (const object of objectsOf(step.delete)) {
       const group = object.apiVersion.includes('/') ? `.${object.apiVersion.split('/')[0]}` : '';
-      await this.#cluster.delete(`${object.kind.toLowerCase()}${group}`, pathOf(object));
+      this.#noteWritten(await this.#cluster.delete(`${object.kind.toLowerCase()}${group}`, pathOf(object)));
     }
+  }
+
+  /** The view can be behind the reply to a write. */
+  #noteWritten(reply: unknown): void {
+    const written = Number((reply as Partial<KubeObject> | undefined)?.metadata?.resourceVersion ?? 0);
+    this.#revision = Math.max(written, this.#cluster.hosts[0]!.kernel.view.revision);
   }
 
   /**
@@ -111,7 +155,7 @@ export class OperatorRun {
       if (this.#pollState() || this.#restartIfEnded() || hits !== this.injector.hits) quietMs = 0;
       hits = this.injector.hits;
       if (this.#proxy.isBusy || this.#process!.isBusy) continue;
-      if (this.#proxy.releaseEvents) {
+      if (this.#proxy.isHoldingEvents) {
         quietMs = 0;
         delayedMs += TICK_MS;
         if (delayedMs >= idleMs) this.#proxy.releaseEvents();
@@ -176,7 +220,7 @@ export class OperatorRun {
   }
 }
 
-function objectsOf(manifests: OperatorManifests): readonly KubeObject[] {
+export function objectsOf(manifests: OperatorManifests): readonly KubeObject[] {
   if (typeof manifests !== 'string') return manifests as KubeObject[];
   return parseDocuments(manifests, 'the manifests').map(({ value }) => value as KubeObject);
 }

@@ -1,10 +1,11 @@
 // Tests an operator: two undisturbed runs, then one run for each fault, whose states are compared with theirs.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { operatorAccount } from './account.ts';
 import { Expectation, type OperatorDifference } from './expectation.ts';
-import { type OperatorFault, parseFault, planFaults, type Traffic } from './faults.ts';
+import { type OperatorFault, parseFault, planFaults, RBAC_RUN, STEP, type Traffic } from './faults.ts';
 import { type OperatorTestOptions, type Settings, settingsOf } from './options.ts';
 import { canSeeThreads } from './process.ts';
-import { type Checkpoint, OperatorRun, type Reference } from './run.ts';
+import { type Checkpoint, OperatorRun, objectsOf, type Reference } from './run.ts';
 
 export interface OperatorRunResult {
   readonly fault: Pick<OperatorFault, 'id' | 'type' | 'description'>;
@@ -15,12 +16,16 @@ export interface OperatorRunResult {
   readonly differences: readonly OperatorDifference[];
   /** How often the operator exited by itself. */
   readonly exits: number;
+  /** What RBAC denied it. Absent if nothing. */
+  readonly denials?: readonly string[];
 }
 
 export interface OperatorReport {
   /** `inconclusive`: no run failed, but one timed out or no fault was reached. */
   readonly verdict: 'passed' | 'failed' | 'inconclusive';
   readonly seed: number;
+  /** The ServiceAccount whose permissions the operator had under faults. Absent: an administrator's. */
+  readonly serviceAccount?: string;
   readonly runs: readonly OperatorRunResult[];
   /** The fields whose values were not compared, because they differ between undisturbed runs. */
   readonly varyingFields: readonly string[];
@@ -43,6 +48,9 @@ const CLUSTER_CERTIFICATES = /^ConfigMap \S+\/(kube-root-ca\.crt|extension-apise
 export async function testOperator(options: OperatorTestOptions): Promise<OperatorReport> {
   const settings = settingsOf(options);
   const { seed, ignore = [], onProgress } = settings;
+  const manifests = objectsOf(settings.manifests ?? []);
+  const later = (settings.steps ?? []).flatMap((step) => ('apply' in step ? objectsOf(step.apply) : []));
+  const { account, warning } = operatorAccount(settings.serviceAccount, manifests, [...manifests, ...later]);
   onProgress?.('running without faults');
   const [first, second] = (await inParallel(['first', 'second'], settings, runUndisturbed)) as [
     Checkpoint[],
@@ -54,17 +62,31 @@ export async function testOperator(options: OperatorTestOptions): Promise<Operat
   }));
   const traffic = first.map((checkpoint, step) => commonTraffic(checkpoint.traffic, second[step]!.traffic));
   const faults = selectFaults(traffic, settings);
-  const runs = await inParallel(faults, settings, (fault, own) => {
-    onProgress?.(`fault ${faults.indexOf(fault) + 1} of ${faults.length}`);
-    return runFault(fault, references, own);
-  });
+  const testsRbac = account !== undefined && (!settings.only?.length || settings.only.includes('rbac'));
+  const runs = testsRbac ? [await runFault(RBAC_RUN, references, settings, account)] : [];
+  // A permission that is missing without a fault would fail every other run too.
+  if (runs.every(({ outcome }) => outcome === 'passed')) {
+    const run = (fault: OperatorFault, own: Settings) => {
+      onProgress?.(`fault ${faults.indexOf(fault) + 1} of ${faults.length}`);
+      return runFault(fault, references, own, account);
+    };
+    runs.push(...(await inParallel(faults, settings, run)));
+  }
+  const tolerated = new Set(
+    runs.flatMap(({ outcome, denials = [] }) => (outcome === 'passed' ? denials : [])),
+  );
   const varying = new Set(references.flatMap(({ expectation }) => [...expectation.varying]));
   return {
     verdict: verdictOf(runs),
     seed,
+    ...(account && { serviceAccount: account }),
     runs,
     varyingFields: [...varying].filter((field) => !CLUSTER_CERTIFICATES.test(field)).sort(),
-    warnings: canSeeThreads() ? [] : ['without /proc, an operator that waits for a CPU counts as idle'],
+    warnings: [
+      ...(canSeeThreads() ? [] : ['without /proc, an operator that waits for a CPU counts as idle']),
+      ...(warning ? [warning] : []),
+      ...[...tolerated].map((denial) => `the final state is the same, but the operator ${denial}`),
+    ],
   };
 }
 
@@ -89,9 +111,10 @@ async function runFault(
   fault: OperatorFault,
   references: readonly Reference[],
   settings: Settings,
+  account: string | undefined,
 ): Promise<OperatorRunResult> {
   const { id, type, description } = fault;
-  await using run = new OperatorRun(settings, fault);
+  await using run = new OperatorRun(settings, fault, account);
   const result = (
     outcome: OperatorRunResult['outcome'],
     step: number,
@@ -102,10 +125,13 @@ async function runFault(
     step,
     differences,
     exits: run.exits,
+    ...(run.denials.length > 0 && { denials: run.denials }),
   });
   await run.start(id);
-  for (const [step, reference] of references.entries()) {
-    if (step > 0) await run.perform(settings.steps![step - 1]!);
+  if (type === 'rbac') run.injector.hits += 1;
+  for await (const step of performSteps(run, fault, settings)) {
+    if (step === undefined) return result('not-reached', fault.occurrence);
+    const reference = references[step]!;
     const checkpoint = await run.settle(reference).catch((error: unknown) => {
       if (!hasCode(error, 'TIMEOUT')) throw error;
     });
@@ -120,6 +146,38 @@ async function runFault(
   return result(run.injector.hits > 0 ? 'passed' : 'not-reached', references.length - 1);
 }
 
+/**
+ * Performs the steps, with the faults that belong to one. Yields the number of each step whose end is compared, or
+ * undefined if the cluster refuses a step because of the fault.
+ */
+async function* performSteps(
+  run: OperatorRun,
+  { type, target, occurrence }: OperatorFault,
+  { steps = [] }: Settings,
+): AsyncIterable<number | undefined> {
+  yield 0;
+  for (const [index, step] of steps.entries()) {
+    const hit = target === STEP && occurrence === index + 1 ? type : undefined;
+    if (hit === 'watch-skip' && occurrence < steps.length) {
+      await run.performUnseen(step);
+      continue;
+    }
+    try {
+      await (hit === 'downtime' ? run.performWhileDown(step) : run.perform(step));
+    } catch (error) {
+      // The step needs the operator: its webhook, or something that it creates in the step before.
+      const isAffected =
+        hit === 'downtime' || (type === 'watch-skip' && target === STEP && occurrence === index);
+      if (!isAffected || !(error instanceof TroupeError)) throw error;
+      return yield undefined;
+    }
+    yield index + 1;
+  }
+  if (type !== 'watch-stale' || occurrence > steps.length) return;
+  await run.restartStale(occurrence);
+  yield steps.length;
+}
+
 /** What both runs did, and so a third is likely to do. */
 function commonTraffic(first: Traffic, second: Traffic): Traffic {
   const shared = [...first].filter(([target]) => second.has(target));
@@ -127,7 +185,7 @@ function commonTraffic(first: Traffic, second: Traffic): Traffic {
 }
 
 function selectFaults(traffic: readonly Traffic[], { only, seed }: Settings): OperatorFault[] {
-  if (![...traffic.at(-1)!.keys()].some((target) => !/^(list|watch):/.test(target)))
+  if (![...traffic.at(-1)!.keys()].some((target) => !/^(list|list-any|watch|superseded):/.test(target)))
     throw new TroupeError(
       'SETUP',
       'the operator wrote nothing; the manifests must give it something to reconcile',

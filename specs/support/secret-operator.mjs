@@ -29,8 +29,15 @@ async function call(...args) {
   return response.statusCode === 404 ? undefined : value;
 }
 
-async function reconcile(name) {
+async function reconcile(name, seen) {
   const [source, copy] = [await call('GET', `configmaps/${name}`), await call('GET', `secrets/${name}`)];
+  // Acts on the event instead of the current state: a marked ConfigMap asks for a rotation, which cannot be undone.
+  if (mode === 'edge' && seen?.data.text === 'rotate')
+    await call('PUT', `secrets/${name}`, {
+      ...copy,
+      stringData: { rotations: `${copy.data.rotations ?? ''}x` },
+    });
+  if (mode === 'edge' && copy) return undefined;
   if (!source) return copy && call('DELETE', `secrets/${name}`);
   const stringData = {
     ...source.data,
@@ -42,9 +49,9 @@ async function reconcile(name) {
 }
 
 let queue = Promise.resolve();
-function enqueue(name) {
+function enqueue(name, seen) {
   queue = queue
-    .then(() => reconcile(name))
+    .then(() => reconcile(name, seen))
     .catch(() => (mode === 'crash' ? process.exit(1) : mode === 'no-retry' || setTimeout(enqueue, 20, name)));
 }
 
@@ -58,10 +65,14 @@ const known = new Set();
 for (let version; ; await sleep(20)) {
   try {
     if (!version) {
-      const { items, metadata } = await call('GET', 'configmaps?labelSelector=copy');
+      const { items, metadata } = await call('GET', 'configmaps?labelSelector=copy&resourceVersion=0');
       version = metadata.resourceVersion;
       for (const item of items) known.add(item.metadata.name);
-      for (const name of known) enqueue(name);
+      for (const name of known)
+        enqueue(
+          name,
+          items.find((item) => item.metadata.name === name),
+        );
     }
     const input = await send('GET', `configmaps?labelSelector=copy&watch=true&resourceVersion=${version}`);
     for await (const line of createInterface({ input })) {
@@ -70,7 +81,7 @@ for (let version; ; await sleep(20)) {
       if (type === 'ERROR') break;
       version = object.metadata.resourceVersion;
       known.add(object.metadata.name);
-      enqueue(object.metadata.name);
+      enqueue(object.metadata.name, object);
     }
   } catch {
     if (mode === 'no-rewatch') await sleep(3_600_000);

@@ -28,11 +28,14 @@ test('a correct operator passes every type of fault, with random values and a de
       'throttle:list:configmaps:1',
       'restart:update:secrets:1',
       'conflict',
+      'downtime:step:1',
+      'watch-skip:step:1',
+      'watch-stale:step:1',
       ...watchFaults,
     ],
   });
   expect(report.runs.filter(({ outcome }) => outcome !== 'passed')).toEqual([]);
-  expect(new Set(report.runs.map(({ fault }) => fault.type)).size).toBe(7);
+  expect(new Set(report.runs.map(({ fault }) => fault.type)).size).toBe(10);
   expect(report).toMatchObject({ verdict: 'passed', varyingFields: ['Secret default/a: data.password'] });
 });
 
@@ -46,6 +49,59 @@ test.concurrent.each([
     verdict: 'failed',
     runs: [{ step: 1, differences: [{ object: 'Secret default/a', path: 'data.text', message }] }],
   });
+});
+
+test.concurrent('an operator without a finalizer misses a deletion while it is down', async () => {
+  expect(await run('correct', { steps: [{ delete: source('') }], only: ['downtime'] })).toMatchObject({
+    verdict: 'failed',
+    runs: [{ step: 1, differences: [{ object: 'Secret default/a', message: 'expected 0, found 1' }] }],
+  });
+});
+
+test.concurrent('an operator that acts on events misses a skipped one, and repeats a stale one', async () => {
+  const steps = [{ apply: source('rotate') }, { apply: source('first') }];
+  const { runs } = await run('edge', { steps, only: ['watch-skip', 'watch-stale:step:1'] });
+  expect(runs.map(({ fault, differences }) => [fault.id, differences.map(({ path }) => path)])).toEqual([
+    ['watch-skip:step:1', ['data.rotations']],
+    ['watch-stale:step:1', ['data.rotations']],
+  ]);
+});
+
+test.concurrent('an event that the next one supersedes within a step is skipped', async () => {
+  const steps = [{ apply: [...source('rotate'), ...source('first')] }];
+  expect(await run('edge', { steps, only: ['watch-skip:watch:configmaps:1'] })).toMatchObject({
+    runs: [{ outcome: 'failed', differences: [{ path: 'data.rotations' }] }],
+  });
+});
+
+test.concurrent.each([
+  [['get', 'create', 'update'], { verdict: 'passed', runs: [{ outcome: 'passed' }, { outcome: 'passed' }] }],
+  [
+    ['get', 'create'],
+    {
+      verdict: 'failed',
+      runs: [
+        { step: 1, denials: ['cannot update resource "secrets" in API group "" in the namespace "default"'] },
+      ],
+    },
+  ],
+])('the operator has the permissions of its account: %j on Secrets', async (verbs, expected) => {
+  const rbac = { apiVersion: 'rbac.authorization.k8s.io/v1', metadata: { name: 'copier' } };
+  const rules = [
+    { apiGroups: [''], resources: ['configmaps'], verbs: ['get', 'list', 'watch'] },
+    { apiGroups: [''], resources: ['secrets'], verbs },
+  ];
+  const binding = {
+    roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'copier' },
+    subjects: [{ kind: 'ServiceAccount', name: 'copier', namespace: 'default' }],
+  };
+  const manifests = [
+    ...source('first'),
+    { ...rbac, kind: 'Role', rules },
+    { ...rbac, kind: 'RoleBinding', ...binding },
+  ];
+  const report = await run('no-retry', { manifests, serviceAccount: 'copier', only: ['rbac', 'downtime'] });
+  expect(report).toMatchObject({ serviceAccount: 'default/copier', ...expected });
 });
 
 test.concurrent('an operator that exits after an error is started again', async () => {
@@ -93,6 +149,7 @@ describe('troupe sim operator', () => {
   test.each([
     ['', "the operator's command is required"],
     ['--only reboot -- true', 'must be fault IDs or the types lost-response'],
+    ['--service-account web -- true', 'neither create nor bind the ServiceAccount default/web'],
     ['--step site.yaml -- true', 'must be apply=PATH or delete=PATH'],
     ['-- ./no-such-program', 'the operator could not be started'],
     ['-- false', 'the operator exited with code 1'],

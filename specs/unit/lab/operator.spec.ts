@@ -1,7 +1,10 @@
 // The comparison of an operator's final states, and the plan of its faults.
 import fc from 'fast-check';
+import { operatorAccount } from '../../../lab/operator/account.ts';
 import { differenceText, Expectation } from '../../../lab/operator/expectation.ts';
-import { parseFault, planFaults } from '../../../lab/operator/faults.ts';
+import { ANY_VERSION_LISTS, parseFault, planFaults } from '../../../lab/operator/faults.ts';
+import { lastOfEachObject } from '../../../lab/operator/held-events.ts';
+import { FaultInjector } from '../../../lab/operator/injector.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 
 const object = (kind: string, metadata: object, rest: object = {}): any => ({
@@ -78,4 +81,53 @@ test('the plan restarts the operator after each write, and an ID with its seed n
   ]);
   expect(plan.map(({ id }) => parseFault(id, 7))).toEqual(plan);
   expect(planFaults([traffic], 8)).not.toEqual(plan);
+});
+
+test('the plan skips only events that another follows before a write, and has the faults of each step', () => {
+  const injector = new FaultInjector(undefined);
+  for (const uid of ['a', 'b', 'b']) injector.count('watch:pods', uid);
+  injector.noteWrite();
+  injector.count('watch:pods', 'a');
+  injector.count(ANY_VERSION_LISTS);
+  const plan = planFaults([new Map(), injector.traffic, injector.traffic], 1);
+  expect(plan.map(({ id }) => id).filter((id) => /skip|step/.test(id))).toEqual([
+    'watch-skip:watch:pods:2',
+    'watch-stale:step:0',
+    'downtime:step:1',
+    'watch-skip:step:1',
+    'watch-stale:step:1',
+    'downtime:step:2',
+    'watch-stale:step:2',
+  ]);
+  expect(plan.map(({ id }) => parseFault(id, 1))).toEqual(plan);
+});
+
+test('skipped events leave what a new list would show', () => {
+  const events = 'ADDED a,MODIFIED b,ADDED c,MODIFIED a,DELETED c,DELETED b'.split(',').map((text) => {
+    const [type = '', uid] = text.split(' ');
+    return { type, object: object('Pod', { uid }) };
+  });
+  expect(lastOfEachObject(events).map(({ type, object }) => `${type} ${object.metadata.uid}`)).toEqual([
+    'ADDED a',
+    'DELETED b',
+  ]);
+});
+
+test("the operator's account is the one with access to the custom resources", () => {
+  const rbac = { apiVersion: 'rbac.authorization.k8s.io/v1' };
+  const grant = (name: string, group: string) => [
+    object('ClusterRole', { name }, { ...rbac, rules: [{ apiGroups: [group] }] }),
+    object(
+      'RoleBinding',
+      { name },
+      { ...rbac, roleRef: { kind: 'ClusterRole', name }, subjects: [{ kind: 'ServiceAccount', name }] },
+    ),
+  ];
+  const crds = [object('CustomResourceDefinition', {}, { spec: { group: 'example.dev' } })];
+  const manifests = [...grant('database', ''), ...grant('manager', 'example.dev')];
+  expect(operatorAccount(undefined, manifests, crds)).toEqual({ account: 'default/manager' });
+  expect(operatorAccount('none', manifests, crds)).toEqual({});
+  expect(operatorAccount(undefined, manifests, []).warning).toContain(
+    'one of default/database, default/manager',
+  );
 });
