@@ -87,6 +87,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       context,
       world,
       bucket: host.kernel.bucket,
+      view: host.kernel.view,
       reloadGateway: async () => gateway?.reload(),
     });
     void keepCredentialRenewed({

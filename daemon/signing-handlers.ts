@@ -1,13 +1,25 @@
 // The request handlers of a host that holds the cluster's signing keys: they admit joining computers, renew and revoke
-// credentials, sign tokens and rotate keys. Hosts without the keys do not run them.
+// credentials, sign tokens and rotate keys. A host with only the user's signing key signs for pods and programs.
 import { JoinHandler } from '../actors/cluster/joining/join-handler.ts';
-import type { RevocationEntry } from '../actors/cluster/joining/revocation.ts';
+import { type RevocationEntry, revocationsOf, revokedKey } from '../actors/cluster/joining/revocation.ts';
 import { TrustHandler } from '../actors/cluster/joining/trust-handler.ts';
+import { readPlainRecord, type View } from '../actors/runtime/index.ts';
+import { APPLICATION_API, applicationApiOf } from '../messaging/application-account.ts';
 import { pushAccountClaims } from '../messaging/nats/index.ts';
-import { buildTrustConfig, type Seeds, sealText, systemJwt, userJwt } from '../messaging/nats/trust.ts';
+import {
+  applicationSigner,
+  buildTrustConfig,
+  type Revocations,
+  type Seeds,
+  sealText,
+  systemJwt,
+  userJwt,
+} from '../messaging/nats/trust.ts';
 import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../messaging/permissions.ts';
 import type { Bucket, World } from '../messaging/ports.ts';
+import { exponential, retryUntilAborted } from '../messaging/retry.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
+import { publicConnection, readSigningKey, startApplicationSigning } from './application-signing.ts';
 import type { Context } from './context.ts';
 import { readMembership, serverUrls } from './members/list.ts';
 import { ensureSystemCreds, readSeeds, serverPaths } from './nats-server/index.ts';
@@ -16,6 +28,9 @@ import { readAuthority } from './nats-server/trust-files.ts';
 import { KeyHolder } from './rotation/key-holder.ts';
 import { readPlan, statePaths } from './state-directory.ts';
 
+const PROBE_MS = 5_000;
+const PROBE_DELAY = exponential(1_000, 60_000);
+
 export interface SigningHandlerOptions {
   /** The state directory that may contain the keys. */
   readonly directory: string | undefined;
@@ -23,6 +38,7 @@ export interface SigningHandlerOptions {
   readonly context: Context;
   readonly world: World;
   readonly bucket: Bucket;
+  readonly view: View;
   /** Makes this host's gateway use the current keys and revocations. */
   readonly reloadGateway: () => Promise<void>;
 }
@@ -31,16 +47,20 @@ export interface SigningHandlerOptions {
  * The handlers call `share` to encrypt the signing keys for a joining host's public key, `sealTo`. Returns undefined if
  * this host has no signing keys. Errors: `SETUP` if they cannot be read.
  */
-export function startSigningHandlers({
-  directory,
-  host,
-  context,
-  world,
-  bucket,
-  reloadGateway,
-}: SigningHandlerOptions): { stop(): void } | undefined {
-  const nats = directory === undefined ? undefined : statePaths(directory).nats;
-  if (!nats || !readSeeds(nats)) return undefined;
+export function startSigningHandlers(options: SigningHandlerOptions): { stop(): void } | undefined {
+  const { directory, context } = options;
+  if (directory === undefined) return undefined;
+  const paths = statePaths(directory);
+  if (readSeeds(paths.nats)) return startWithClusterKeys(options, paths.nats);
+  const { natsSigner } = readPlan(paths) ?? {};
+  if (!natsSigner) return undefined;
+  const signer = () => readSigningKey(natsSigner, context);
+  const connection = () => publicConnection(context);
+  return startApplicationSigning({ ...options, cluster: context.cluster, signer, connection });
+}
+
+function startWithClusterKeys(options: SigningHandlerOptions, nats: string): { stop(): void } {
+  const { directory, host, context, world, bucket, reloadGateway } = options;
   // Read at each use, because a rotation replaces them.
   const seeds = () => readSeeds(nats)!;
   const ca = () => context.ca && (readAuthority(serverPaths(nats))?.certificate ?? context.ca);
@@ -61,18 +81,8 @@ export function startSigningHandlers({
       permissions: HOST_SYSTEM_PERMISSIONS,
       expiresAt,
     });
-  const publishRevocations = async (revoked: readonly RevocationEntry[]) => {
-    const accountJwts = await accountsRevoking(seeds(), cluster, revoked);
-    const creds = await ensureSystemCreds(nats);
-    const options = {
-      ...world,
-      servers: memberServers() ?? servers,
-      ca: ca(),
-      name: 'host (revoking)',
-      creds,
-    };
-    return pushAccountClaims(options, accountJwts);
-  };
+  const connection = () => ({ servers: memberServers() ?? servers, ca: ca() });
+  const { publishRevocations, ...application } = startAccounts(options, nats, connection);
   const shared = {
     ...world,
     host,
@@ -90,6 +100,7 @@ export function startSigningHandlers({
   const handlers = [
     new JoinHandler({ ...shared, signSystem, ca, encryptKeysFor: share, encryptKeyFilesFor }),
     new TrustHandler(shared),
+    application,
     new KeyHolder({ ...shared, cluster, directory: directory!, reloadGateway }),
   ];
   const stop = () => {
@@ -98,15 +109,63 @@ export function startSigningHandlers({
   return { stop };
 }
 
-/** The JWTs of the accounts that differ from the ones that the servers started with. */
+/** Signs the users of the application account, and keeps the account JWTs on the servers up to date. */
+function startAccounts(
+  options: SigningHandlerOptions,
+  nats: string,
+  connection: () => { servers: readonly string[]; ca?: string },
+) {
+  const { world, bucket, context } = options;
+  const { cluster } = context;
+  const seeds = () => readSeeds(nats)!;
+  const push = async (accountJwts: readonly string[]) => {
+    const creds = await ensureSystemCreds(nats);
+    return pushAccountClaims({ ...world, ...connection(), name: 'host (revoking)', creds }, accountJwts);
+  };
+  const accountJwts = (revoked: readonly RevocationEntry[]): Promise<[string, ...string[]]> =>
+    accountsRevoking(seeds(), cluster, revoked, signing.pods.revocations());
+  const storedRevocations = async () => revocationsOf((await readPlainRecord(bucket, revokedKey))?.record);
+  const publishRevocations = async (revoked: readonly RevocationEntry[]) => {
+    // A rotation publishes too, and pods then need credentials from the new key.
+    signing.pods.updateSoon();
+    return push(await accountJwts(revoked));
+  };
+  const signing = startApplicationSigning({
+    ...options,
+    cluster,
+    signer: () => applicationSigner(seeds()),
+    secret: seeds().account,
+    connection,
+    publishRevocations: async () => push((await accountJwts(await storedRevocations())).slice(0, 1)),
+  });
+  const stopping = new AbortController();
+  // COMPAT(0.3.0): servers that an earlier release configured have no application account.
+  void retryUntilAborted({ clock: world.clock, delayMs: PROBE_DELAY }, stopping.signal, async () => {
+    if ((await applicationApiOf(world.bus, PROBE_MS)) === APPLICATION_API) return;
+    await publishRevocations(await storedRevocations()).catch((error) => {
+      world.trace.log('warn', 'cannot add the application account', { error: String(error) });
+      throw error;
+    });
+  });
+  const stop = () => {
+    stopping.abort();
+    signing.stop();
+  };
+  return { publishRevocations, stop };
+}
+
+/** The JWTs of the accounts that can differ from the servers' initial ones, the application account's first. */
 async function accountsRevoking(
   seeds: Seeds,
   cluster: string,
   revoked: readonly RevocationEntry[],
-): Promise<string[]> {
+  pods: Revocations,
+): Promise<[string, ...string[]]> {
   const upTo = Object.fromEntries(revoked.map((one) => [one.publicKey, one.upTo]));
-  const { account, systemAccount, accounts } = await buildTrustConfig(seeds, cluster, upTo);
+  const config = await buildTrustConfig(seeds, cluster, upTo, pods);
+  const { account, systemAccount, applicationAccount, accounts } = config;
   // Besides a rotation, only a host's revocation changes the system account.
   const isSystemChanged = seeds.systemSigner || seeds.standby || revoked.some(({ role }) => role === 'host');
-  return (isSystemChanged ? [account, systemAccount] : [account]).map((key) => accounts[key]!);
+  const others = isSystemChanged ? [account, systemAccount] : [account];
+  return [accounts[applicationAccount!]!, ...others.map((key) => accounts[key]!)];
 }

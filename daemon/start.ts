@@ -6,6 +6,7 @@ import type { Clock, Durability } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import type { Node } from '../schemas/node.ts';
+import { readSigningKey } from './application-signing.ts';
 import { preflight } from './checks/preflight.ts';
 import { connectWithContext } from './connect.ts';
 import { type Context, loadContext, saveContext } from './context.ts';
@@ -89,6 +90,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
     await recoverStoreChange({ directory: paths.nats, cluster: plan.cluster, clock: options.clock });
   checkMemberPlan(paths, plan);
   const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(paths))) : undefined;
+  if (plan.natsSigner) readSigningKey(plan.natsSigner, external);
   logWarnings(options.progress, await preflight(options.directory, plan, options.clock));
   createStateDirectory(paths.directory);
   // A member keeps running after a failed start, because the others may be waiting for it to form a quorum.

@@ -67,6 +67,8 @@ export interface ClusterPlan {
     /** The servers' CA certificate, as PEM. */
     readonly ca: string;
   };
+  /** On the user's own servers: the account for pods, and the absolute path of a signing key of it. */
+  readonly natsSigner?: { readonly account: string; readonly keyFile: string };
   /** The role in which this computer joined a cluster. Absent on the computer that created the cluster. */
   readonly joined?: { readonly role: 'host' | 'node'; readonly name: string };
   readonly syncAlways: boolean;

@@ -23,14 +23,16 @@ import type { Bucket, World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { sha256 } from '../messaging/system/digest.ts';
 import { RBAC_API_VERSION } from '../schemas/access/rbac.ts';
-import { hasCode } from '../schemas/errors.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { type ApplicationRequest, SIGN_APPLICATION, type SignedApplication } from './application-signing.ts';
 import type { Context } from './context.ts';
 import { requestSigner } from './join/signer.ts';
 
 /** An expired credential stays in the list for this long. */
 const KEEP_EXPIRED_MS = 7 * 86_400_000;
 
-export interface CredentialRequest extends Pick<Credential, 'username' | 'groups' | 'role' | 'service'> {
+export interface CredentialRequest
+  extends Pick<Credential, 'username' | 'groups' | 'role' | 'service' | 'grant'> {
   readonly ttlMs: number;
   /** Issues a NATS `.creds` file in place of a bearer token. */
   readonly isNats?: boolean;
@@ -86,7 +88,11 @@ export class UserCredentials {
 
   /** Marks the credential as revoked first, so that hosts reject it even if a later step fails. Idempotent. */
   async revoke(credential: Credential): Promise<void> {
-    const { id, publicKey } = credential;
+    const { id, publicKey, isExternal } = credential;
+    if (isExternal) {
+      const fix = `revoke the user ${publicKey} with your operator's key`;
+      throw new TroupeError('SETUP', `credential "${id}" belongs to an account of your own servers: ${fix}`);
+    }
     await updatePlainRecord(await this.bucket(), credentialKey(id), () =>
       credentialRecord({ ...credential, isRevoked: true }),
     );
@@ -103,14 +109,20 @@ export class UserCredentials {
     id,
     expiresAt,
     service,
-  }: Credential): Promise<{ secret: string; publicKey: string }> {
+    grant,
+  }: Credential): Promise<{ secret: string; publicKey: string; isExternal?: true }> {
     const { publicKey, seed } = newUser();
-    const signed = await requestSigner({ ...this.world, context: this.context }, 'user', {
-      id,
-      publicKey,
-      expiresAt,
-      service,
-    });
+    const connection = { ...this.world, context: this.context };
+    if (grant) {
+      const request: ApplicationRequest = { id, publicKey, expiresAt, grant };
+      const { jwt, isRevocable } = (await requestSigner(
+        connection,
+        SIGN_APPLICATION,
+        request,
+      )) as SignedApplication;
+      return { publicKey, secret: credsText(jwt, seed), isExternal: isRevocable ? undefined : true };
+    }
+    const signed = await requestSigner(connection, 'user', { id, publicKey, expiresAt, service });
     return { publicKey, secret: credsText((signed as SignedToken).jwt, seed) };
   }
 

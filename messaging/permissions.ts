@@ -55,8 +55,8 @@ export function permissionsOf({ role, name, hostedKinds }: Member, cluster: stri
       return {
         // A node may publish to requesters' inboxes, whose names are unguessable. NATS' `allow_responses` would be
         // unsafe: the node could send itself a request with any reply subject, and then publish there. It also
-        // publishes under its own inbox, to cancel a stream of replies.
-        publish: [subjects.fromNode(name).all, subjects.beat(name), `${PRIVILEGED_INBOX}.>`, inbox],
+        // publishes under its own inbox, to cancel a stream of replies. `_R_` is the inbox of another account.
+        publish: [subjects.fromNode(name).all, subjects.beat(name), `${PRIVILEGED_INBOX}.>`, '_R_.>', inbox],
         subscribe: [
           `${subjects.nodeAll(name).slice(0, -1)}>`,
           ...NODE_FACT_KINDS.map((plural) => subjects.facts(plural)),

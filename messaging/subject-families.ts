@@ -31,6 +31,11 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.from.<node>.tunnel',
     about: "Opens a stream that carries one pod's TLS connection to a gateway of the Kubernetes API.",
   },
+  credential: {
+    form: 'troupe.<cluster>.from.<node>.credential, and troupe.<cluster>.node.<node>.credential.<uid>',
+    about:
+      "A node requests a pod's NATS credential from a signing host, which notifies it when that is outdated.",
+  },
   drain: {
     form: 'troupe.<cluster>.from.<node>.drain.<uid>, then troupe.<cluster>.from.<other>.drained.<node>.<uid>',
     about:
@@ -74,7 +79,7 @@ export const SUBJECTS = {
   trust: {
     form: 'troupe.<cluster>.trust.<verb>',
     about:
-      'For administrators: `token` and `user` sign a credential, `revoke` revokes one. Served by signing hosts.',
+      'For administrators: `token`, `user` and `application.sign` sign a credential, `revoke` revokes one. Served by signing hosts.',
   },
   keys: {
     form: 'troupe.<cluster>.keys.<host>.<verb>, and troupe.<cluster>.node.<node>.keys.renew',

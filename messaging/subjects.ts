@@ -49,6 +49,12 @@ function credentialSubjects(root: string) {
     /** A node or host renews its credential under its own name. */
     renewal: (role: string, name: string) => `${root}.from.${toToken(name)}.renew.${role}`,
     renewals: `${root}.from.*.renew.*`,
+    /** A node requests the NATS credential of one of its pods. */
+    podCredential: (node: string) => `${root}.from.${toToken(node)}.credential`,
+    podCredentials: `${root}.from.*.credential`,
+    /** Notifies a node that it must request that credential again. */
+    podCredentialChanged: (node: string, uid: string) =>
+      `${root}.node.${toToken(node)}.credential.${toToken(uid)}`,
   };
 }
 

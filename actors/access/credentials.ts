@@ -3,6 +3,7 @@
 import { ISSUED_TOKEN_PREFIX } from '../../messaging/access.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
+import type { NatsGrant } from '../../schemas/access/nats-grant.ts';
 import { AUTHENTICATED, type UserInfo } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -27,6 +28,10 @@ export type Credential = {
   readonly role?: { readonly kind: string; readonly name: string; readonly namespace?: string };
   /** Set for a service that hosts kinds. */
   readonly service?: ServiceGrant;
+  /** Set for a program in the application account. */
+  readonly grant?: NatsGrant;
+  /** Set if only the operator of the NATS servers can revoke it. */
+  readonly isExternal?: true;
   readonly isRevoked?: true;
 };
 

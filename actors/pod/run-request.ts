@@ -1,7 +1,9 @@
 // Builds the `run` request that a Pod actor sends to its node.
 
 import { keyOf } from '../../messaging/identity.ts';
+import { declaredGrant } from '../../schemas/access/nats-grant.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { HAS_NATS_IDENTITY } from '../../schemas/protocols/nats-identity.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { serviceAccountNameOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../machines/index.ts';
@@ -10,10 +12,18 @@ import type { EffectScope } from '../machines/index.ts';
 /** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */
 export function runRequestBody(scope: EffectScope<Pod>): object {
   const { fence } = scope;
-  const object = withHandler(scope);
+  const object = withNatsIdentity(withHandler(scope), scope);
   const split = splitAutomount(object.spec!);
   if (!split) return { pod: object, fence };
   return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
+}
+
+/** Marks the agent's copy of a pod whose ServiceAccount declares a NATS identity. */
+function withNatsIdentity(pod: Pod, { view, self: { namespace } }: EffectScope<Pod>): Pod {
+  const key = keyOf({ plural: 'serviceaccounts', namespace, name: serviceAccountNameOf(pod.spec) });
+  if (!declaredGrant(view.get(key)?.record.object)) return pod;
+  const annotations = { ...pod.metadata.annotations, [HAS_NATS_IDENTITY]: 'true' };
+  return { ...pod, metadata: { ...pod.metadata, annotations } };
 }
 
 /** Agents pass `runtimeClassName` to the runtime as its handler, so they get the handler of the class in that field. */

@@ -12,6 +12,7 @@ import { timestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
 import type { Session } from '../session.ts';
+import { flagName } from '../up/remembered-flags.ts';
 import { parseTtl, prepareDirectory, writeNatsFiles } from './create.ts';
 
 export interface ServiceFlags {
@@ -21,6 +22,10 @@ export interface ServiceFlags {
   readonly sends?: readonly string[];
   readonly publish?: readonly string[];
   readonly stream?: readonly string[];
+  readonly subscribe?: readonly string[];
+  readonly bucket?: readonly string[];
+  readonly readOnlyBucket?: readonly string[];
+  readonly service?: readonly string[];
   readonly allNamespaces?: boolean;
   readonly ttl?: string;
   readonly nats?: string;
@@ -41,8 +46,12 @@ export function declareServiceFlags(on: Command): Command {
     .option('--owns <kinds>', 'create: kinds of the children that its actors write, such as pods', add)
     .option('--watches <kinds>', 'create: kinds that its actors read', add)
     .option('--sends <kinds>', 'create: kinds of other services that its actors send events to', add)
-    .option('--publish <subjects>', 'create: subjects that its actors publish to; wildcards are allowed', add)
-    .option('--stream <names>', 'create: JetStream streams that its kinds consume', add)
+    .option('--publish <subjects>', 'create: subjects that it publishes to; wildcards are allowed', add)
+    .option('--stream <names>', 'create: streams that it consumes; without --kind, also STREAM/CONSUMER', add)
+    .option('--subscribe <subjects>', 'create without --kind: subjects that it subscribes to', add)
+    .option('--bucket <names>', 'create without --kind: key-value buckets that it reads and writes', add)
+    .option('--read-only-bucket <names>', 'create without --kind: key-value buckets that it only reads', add)
+    .option('--service <names>', 'create without --kind: Services whose subjects it sends requests to', add)
     .option(
       '-A, --all-namespaces',
       'create: allow all namespaces and cluster-scoped kinds, in place of --namespace',
@@ -61,10 +70,6 @@ export async function createServiceCredential(
   name: string,
   flags: ServiceFlags,
 ): Promise<void> {
-  if (!/^[a-z0-9]([-a-z0-9.]{0,61}[a-z0-9])?$/.test(name))
-    throw usageError(
-      `invalid name ${JSON.stringify(name)}: use up to 63 lower-case letters, digits, "-" and "."`,
-    );
   const service = parseGrant(session, flags);
   const ttlMs = parseTtl(flags.ttl, 'credential');
   const { nats, printPermissions = false } = flags;
@@ -90,7 +95,8 @@ export async function createServiceCredential(
 
 function parseGrant(session: Session, flags: ServiceFlags): ServiceGrant {
   const { kind = [], owns = [], watches = [], sends = [], publish = [], stream = [], allNamespaces } = flags;
-  if (kind.length === 0) throw usageError('create needs --kind, such as --kind orders.example.dev');
+  const stray = (['subscribe', 'bucket', 'readOnlyBucket', 'service'] as const).find((flag) => flags[flag]);
+  if (stray) throw usageError(`${flagName(stray)} cannot be used with --kind: create a second credential`);
   if (allNamespaces && session.globals.namespace)
     throw usageError('--all-namespaces and --namespace cannot be used together');
   for (const subject of publish) {

@@ -17,6 +17,7 @@ import type { Bucket } from '../../messaging/ports.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { timestamp } from '../../schemas/time.ts';
+import { createApplicationCredential } from '../access/create-application.ts';
 import { createServiceCredential, declareServiceFlags, type ServiceFlags } from '../access/create-service.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -34,6 +35,9 @@ Examples:
   # Let a service host Orders in the namespace shop, with ConfigMaps as their children
   troupe credential create orders --kind orders.example.dev --owns configmaps -n shop --nats ./orders
   troupe credential revoke service/orders
+
+  # Let any NATS client consume the stream ORDERS and publish its results
+  troupe credential create worker --stream ORDERS --publish 'shipments.>' --nats ./worker
 
   # Invalidate every copy of the administrator's kubeconfig and NATS credentials
   troupe credential revoke admin`;
@@ -61,7 +65,8 @@ export const command: CommandDefinition<CredentialFlags> = {
     }
     if (action === 'create') {
       if (names.length !== 1) throw new UsageError('create needs the name of one service', 'credential');
-      return createServiceCredential(session, directory, names[0]!, flags);
+      const create = flags.kind ? createServiceCredential : createApplicationCredential;
+      return create(session, directory, parseServiceName(names[0]!), flags);
     }
     if (action === 'list') {
       if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'credential');
@@ -74,6 +79,12 @@ export const command: CommandDefinition<CredentialFlags> = {
     return revoke(session, directory, names.map(parseMemberName));
   },
 };
+
+function parseServiceName(name: string): string {
+  if (/^[a-z0-9]([-a-z0-9.]{0,61}[a-z0-9])?$/.test(name)) return name;
+  const rule = 'use up to 63 lower-case letters, digits, "-" and "."';
+  throw new UsageError(`invalid name ${JSON.stringify(name)}: ${rule}`, 'credential');
+}
 
 interface MemberName {
   readonly role: string;
@@ -133,7 +144,8 @@ async function revokeUser(session: Session, connected: ConnectedWorld, username:
 /** `name` is that of the service, for all its credentials, or the ID of one. */
 async function revokeService(session: Session, credentials: UserCredentials, name: string): Promise<void> {
   const found = (await credentials.list()).filter(
-    ({ id, username, service }) => service && (id === name || username === `service/${name}`),
+    ({ id, username, service, grant }) =>
+      (service || grant) && (id === name || username === `service/${name}`),
   );
   if (found.length === 0) throw new TroupeError('NOT_FOUND', `no service "${name}" has a credential`);
   for (const credential of found) {
@@ -182,7 +194,7 @@ async function listCredentialRows(bucket: Bucket, now: number): Promise<Row[]> {
     .filter(({ role }) => role !== 'user');
   const services = (await listPlainRecords(bucket, CREDENTIALS))
     .map(credentialFromRecord)
-    .filter((one) => one.service);
+    .filter((one) => one.service || one.grant);
   const selfIssued = (await listKeyHolders(bucket))
     .flatMap(({ credentials }) => credentials)
     .filter(({ role }) => role !== 'system');

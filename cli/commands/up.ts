@@ -51,6 +51,7 @@ import { declareRetention } from '../up/retention-flags.ts';
 import { declareServices } from '../up/service-flags.ts';
 import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
 import { guardCleanup } from '../up/signals.ts';
+import { declareSigner } from '../up/signer-flags.ts';
 import { declareStore } from '../up/store-flags.ts';
 import { commandName, contextFileFlag, memberHints, nextStepHints, nodeLine } from '../up/summary.ts';
 
@@ -82,6 +83,7 @@ const FLAG_GROUPS = [
   declareServices,
   declareApi,
   declareAudit,
+  declareSigner,
 ];
 
 function declare(on: Command): void {

@@ -22,6 +22,7 @@ import type { ForgetFlags } from './remembered-flags.ts';
 import { parseReplicasFlag } from './replicas.ts';
 import { parseFactRetention, parseHistoryRetention, type RetentionFlags } from './retention-flags.ts';
 import { parseLoadBalancerPool, parseServiceRangeFlags, type ServiceFlags } from './service-flags.ts';
+import { parseSignerFlags, type SignerFlags } from './signer-flags.ts';
 
 export interface SettingFlags
   extends ApiFlags,
@@ -34,7 +35,8 @@ export interface SettingFlags
     ProxyFlags,
     RegistryFlags,
     RetentionFlags,
-    ServiceFlags {
+    ServiceFlags,
+    SignerFlags {
   readonly criSocket?: string;
   readonly registryMirror?: string[];
   readonly replicas?: string;
@@ -66,6 +68,7 @@ export function parseSettings(
     historyRetention: parseHistoryRetention(flags, command),
     clusterLimits: parseClusterLimits(flags, command),
     services: parseServiceRangeFlags(flags, command),
+    natsSigner: parseSignerFlags(flags, command),
     loadBalancerPool: parseLoadBalancerPool(flags, command),
   };
 }

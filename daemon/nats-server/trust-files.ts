@@ -188,7 +188,8 @@ export async function prepareTls(
   const authority = readAuthority(keys) ?? (await createAuthority(keys, cluster, now));
   const { certificate, key } = paths;
   const before = readCertificateAndKey(certificate, key);
-  const isNew = !before || !isCertificateUsable(before.certificate, authority, names, now, RENEW_BEFORE_MS);
+  const needed = withFallbackName(names);
+  const isNew = !before || !isCertificateUsable(before.certificate, authority, needed, now, RENEW_BEFORE_MS);
   if (isNew) {
     // A server without the CA key cannot renew its certificate, so it gets a long-lived one.
     const validForMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
@@ -288,6 +289,14 @@ export function readAuthority(paths: ServerPaths): NatsAuthority | undefined {
   return { ...current, certificate };
 }
 
+/**
+ * nats.js verifies the name `localhost` when it connects to an IP address. This CA signs only the cluster's NATS
+ * servers, which trust each other, so a name that they all have lets no other server pass as one of them.
+ */
+function withFallbackName(names: readonly string[]): string[] {
+  return [...new Set([...names, 'localhost'])];
+}
+
 async function writeServerCertificate(
   paths: ServerPaths,
   authority: NatsAuthority,
@@ -295,7 +304,12 @@ async function writeServerCertificate(
   now: number,
   validForMs: number,
 ): Promise<void> {
-  const { certificate, key } = await newServerCertificate(authority, names, now, validForMs);
+  const { certificate, key } = await newServerCertificate(
+    authority,
+    withFallbackName(names),
+    now,
+    validForMs,
+  );
   writePrivate(paths.key, key);
   writePrivate(paths.certificate, [certificate, ...(authority.chain ?? [])].join(''));
 }

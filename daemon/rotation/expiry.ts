@@ -67,7 +67,7 @@ export async function credentialWarnings(bucket: Bucket, now: number): Promise<C
     .sort((left, right) => left.expiresAt - right.expiresAt);
   const longest = new Map(active.map((credential) => [credential.username, credential]));
   const users = [...longest.values()].flatMap((one) => {
-    const fix = `troupe ${one.service ? 'credential' : 'kubeconfig'} create`;
+    const fix = `troupe ${one.service || one.grant ? 'credential' : 'kubeconfig'} create`;
     return check(`the credential of "${one.username}"`, one, now, fix);
   });
   return [...computers, ...users];

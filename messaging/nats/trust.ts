@@ -1,5 +1,6 @@
-// NATS decentralized authentication: an operator, the system account, the cluster's account, and the users that a
-// signing key of that account issues. Seeds are secrets. They are passed in and out as text, and callers store them.
+// NATS decentralized authentication: an operator, the system account, the cluster's account, the application account,
+// and the users that their signing keys issue. Seeds are secrets. They are passed in and out as text, and callers store
+// them.
 import {
   type Account,
   createAccount,
@@ -18,8 +19,10 @@ import {
   type User,
 } from '@nats-io/jwt';
 import { TroupeError } from '../../schemas/errors.ts';
+import { APPLICATION_API } from '../application-account.ts';
 import type { Permissions } from '../permissions.ts';
-import { isKeyPair, privateKeyOf, withNativeCrypto } from './user-key.ts';
+import { subjectsOf } from '../subjects.ts';
+import { derivedSeed, isKeyPair, privateKeyOf, withNativeCrypto } from './user-key.ts';
 
 /** The keys that sign JWTs, as NKey seeds. A rotation replaces them together. */
 export interface SigningSeeds {
@@ -46,6 +49,8 @@ export interface TrustConfig {
   readonly operator: string;
   readonly systemAccount: string;
   readonly account: string;
+  /** Absent in the files of earlier releases. */
+  readonly applicationAccount?: string;
   /** Account JWTs by public key. */
   readonly accounts: Readonly<Record<string, string>>;
 }
@@ -67,6 +72,8 @@ export interface UserClaims {
 export interface CredsInfo {
   readonly name: string;
   readonly publicKey: string;
+  /** The public key of the user's account. */
+  readonly account: string;
   readonly expiresAt: number | undefined;
   readonly issuedAt: number;
   /** The user's inbox prefix, if the user may not subscribe to all inboxes. */
@@ -120,23 +127,66 @@ export function userKeysFromSeed(seed: string, where: string): UserKeys {
   }
 }
 
+/** True for the public key (`A…`) or the seed (`SA…`) of an account, with a valid checksum. */
+export function isAccountKey(text: string): boolean {
+  try {
+    return (text.startsWith('S') ? keysOf(text) : fromPublic(text)).getPublicKey().startsWith('A');
+  } catch {
+    return false;
+  }
+}
+
 /** Maps the public key of a user to a time in epoch seconds. JWTs issued for that user up to that time are revoked. */
 export type Revocations = Readonly<Record<string, number>>;
 
+/** An account, and the seed of the key that signs its users. */
+export interface AccountSigner {
+  readonly account: string;
+  readonly seed: string;
+}
+
+/** The keys of the application account derive from those of the cluster's, so they are shared and rotated with them. */
+const applicationSeed = (seed: string) => derivedSeed('A', seed, 'application account');
+
+export function applicationSigner({ account, signer }: Seeds): AccountSigner {
+  return { account: keysOf(applicationSeed(account)).getPublicKey(), seed: applicationSeed(signer) };
+}
+
+/** `podRevocations` apply to the application account only. */
 export async function buildTrustConfig(
   seeds: Seeds,
   cluster: string,
   revocations: Revocations = {},
+  podRevocations: Revocations = {},
 ): Promise<TrustConfig> {
   const [operator, system, account] = [seeds.operator, seeds.system, seeds.account].map(keysOf);
-  const trusted = (name: keyof SigningSeeds) =>
-    [seeds[name], seeds.standby?.[name]].flatMap((seed) => (seed ? keysOf(seed).getPublicKey() : []));
+  const trusted = (name: keyof SigningSeeds, derive = (seed: string) => seed) =>
+    [seeds[name], seeds.standby?.[name]].flatMap((seed) => (seed ? keysOf(derive(seed)).getPublicKey() : []));
   const [systemKey, accountKey] = [system!.getPublicKey(), account!.getPublicKey()];
   const options = { signer: operator! };
   // Revocations apply to both accounts, because hosts are users of both.
   const systemClaims = { limits: ACCOUNT, signing_keys: trusted('systemSigner'), revocations };
   const systemJwt = await encodeAccount('SYS', system!, systemClaims, options);
-  const claims = { limits: { ...ACCOUNT, ...JETSTREAM }, signing_keys: trusted('signer'), revocations };
+  const application = keysOf(applicationSeed(seeds.account));
+  const applicationKey = application.getPublicKey();
+  const limits = { ...ACCOUNT, ...JETSTREAM };
+  const api = { name: 'JetStream', subject: '$JS.API.>', type: 'service' } as const;
+  const services = { name: 'Services', subject: subjectsOf(cluster).services, type: 'service' } as const;
+  const claims = {
+    limits,
+    signing_keys: trusted('signer'),
+    revocations,
+    exports: [services],
+    imports: [{ ...api, account: applicationKey, local_subject: `${APPLICATION_API}.>` }],
+  };
+  const applicationClaims = {
+    limits,
+    signing_keys: trusted('signer', applicationSeed),
+    revocations: { ...revocations, ...podRevocations },
+    exports: [{ ...api, response_type: 'Stream' as const }],
+    imports: [{ ...services, account: accountKey }],
+  };
+  const appsJwt = await encodeAccount(`${cluster}-apps`, application, applicationClaims, options);
   const identity = seeds.operatorIdentity ? keysOf(seeds.operatorIdentity) : operator!;
   const operatorClaims = {
     system_account: systemKey,
@@ -148,7 +198,8 @@ export async function buildTrustConfig(
     operator: await encodeOperator(`troupe-${cluster}`, identity, operatorClaims),
     systemAccount: systemKey,
     account: accountKey,
-    accounts: { [systemKey]: systemJwt, [accountKey]: accountJwt },
+    applicationAccount: applicationKey,
+    accounts: { [systemKey]: systemJwt, [accountKey]: accountJwt, [applicationKey]: appsJwt },
   };
 }
 
@@ -162,7 +213,7 @@ export function operatorTrust(operatorJwt: string): string {
 /** Equal for two account JWTs that differ only in their issue time and revocations. */
 export function accountTrust(accountJwt: string): string {
   const { iss, nats } = claimsIn<Account>(accountJwt);
-  return JSON.stringify([iss, nats.signing_keys ?? [], nats.limits]);
+  return JSON.stringify([iss, nats.signing_keys ?? [], nats.limits, nats.imports, nats.exports]);
 }
 
 /** Reads the revocations from an account JWT. */
@@ -198,21 +249,27 @@ export function sealText(text: string, sealTo: string): { text: string; by: stri
  * it.
  */
 export function userJwt(seeds: Seeds, claims: UserClaims): Promise<string> {
-  return signedUser(claims, seeds.account, { signer: keysOf(seeds.signer) });
+  return signedUser(claims, keysOf(seeds.account), { signer: keysOf(seeds.signer) });
 }
 
 /** Issues a JWT for a user of the system account. */
 export function systemJwt(seeds: Seeds, claims: UserClaims): Promise<string> {
-  return signedUser(claims, seeds.system, seeds.systemSigner ? { signer: keysOf(seeds.systemSigner) } : {});
+  const options = seeds.systemSigner ? { signer: keysOf(seeds.systemSigner) } : {};
+  return signedUser(claims, keysOf(seeds.system), options);
+}
+
+/** Issues a JWT for a user of the application account. */
+export function applicationJwt({ account, seed }: AccountSigner, claims: UserClaims): Promise<string> {
+  return signedUser(claims, fromPublic(account), { signer: keysOf(seed) });
 }
 
 function signedUser(
   claims: UserClaims,
-  account: string,
+  account: KeyPair,
   options: { signer?: KeyPair } = {},
 ): Promise<string> {
   const { name, publicKey, permissions, expiresAt } = claims;
-  return encodeUser(name, userKey(publicKey), keysOf(account), permissions && jwtPermissions(permissions), {
+  return encodeUser(name, userKey(publicKey), account, permissions && jwtPermissions(permissions), {
     ...options,
     ...(expiresAt !== undefined && { exp: Math.ceil(expiresAt / 1_000) }),
   });
@@ -226,13 +283,14 @@ export function credsText(jwt: string, seed: string): string {
 export function readCreds(text: string, where: string): CredsInfo & { jwt: string; seed: string } {
   const [jwt, seed] = [...text.matchAll(/-{3,}BEGIN[^\n]*-{3,}\s+(\S+)\s+-{3,}END/g)].map(([, body]) => body);
   try {
-    const { name, sub: publicKey, exp, iat, nats } = claimsIn(jwt!);
+    const { name, sub: publicKey, iss, exp, iat, nats } = claimsIn(jwt!);
     if (!isKeyPair(privateKeyOf(seed!), publicKey)) throw new Error('the seed does not match the user JWT');
     return {
       jwt: jwt!,
       seed: seed!,
       name,
       publicKey,
+      account: nats.issuer_account ?? iss,
       expiresAt: exp === undefined ? undefined : exp * 1_000,
       issuedAt: iat * 1_000,
       inboxPrefix: nats.sub?.allow?.find((subject) => /^_INBOX[^.]*\.>$/.test(subject))?.slice(0, -2),

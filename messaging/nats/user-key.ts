@@ -1,6 +1,6 @@
 // Handles NKeys with Node's crypto. The NATS client's JavaScript implementation blocks the process for 30 ms on each
 // connection or signature, which is a hundred times longer.
-import { createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto';
+import { createPrivateKey, createPublicKey, hkdfSync, type KeyObject, sign } from 'node:crypto';
 import type { KeyPair } from '@nats-io/jwt';
 
 const BASE32 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
@@ -24,8 +24,8 @@ export function withNativeCrypto(pair: KeyPair): KeyPair {
   const key = privateKeyOf(seed);
   const secret = decodeBase32(seed).subarray(2, 34);
   return Object.assign(pair, {
-    getPublicKey: () => encodeKey(seed[1]!, publicBytes(key)),
-    getPrivateKey: () => Buffer.from(encodeKey('P', Buffer.concat([secret, publicBytes(key)]))),
+    getPublicKey: () => encodeKey([typeBits(seed[1]!)], publicBytes(key)),
+    getPrivateKey: () => Buffer.from(encodeKey([typeBits('P')], Buffer.concat([secret, publicBytes(key)]))),
     sign: (input: Uint8Array) => sign(null, input, key),
   });
 }
@@ -34,9 +34,17 @@ function publicBytes(key: KeyObject): Buffer {
   return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32);
 }
 
+/** The seed of an account (`A`) or a user (`U`), which everyone with the same secret and purpose derives. */
+export function derivedSeed(type: 'A' | 'U', secret: string, purpose: string): string {
+  const prefix = [typeBits('S') | (typeBits(type) >> 5), (typeBits(type) & 31) << 3];
+  return encodeKey(prefix, Buffer.from(hkdfSync('sha256', secret, 'nkey', purpose, 32)));
+}
+
+const typeBits = (type: string) => BASE32.indexOf(type) << 3;
+
 /** An NKey is its type, its bytes and their CRC-16 (XMODEM, low byte first), in base32. */
-function encodeKey(type: string, key: Buffer): string {
-  const bytes = [BASE32.indexOf(type) << 3, ...key];
+function encodeKey(prefix: readonly number[], key: Buffer): string {
+  const bytes = [...prefix, ...key];
   let crc = 0;
   for (const byte of bytes) {
     crc ^= byte << 8;

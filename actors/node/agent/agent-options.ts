@@ -10,7 +10,7 @@ import type { HealthServers } from '../ports/health-check.ts';
 import type { PendingConnections } from '../ports/pending-connections.ts';
 import type { PodRequests } from '../ports/pod-requests.ts';
 import type { Prober } from '../ports/prober.ts';
-import type { ApiRelay, PacketRules } from '../ports/proxy.ts';
+import type { ApiRelay, NatsRelay, PacketRules } from '../ports/proxy.ts';
 import type { Runtime } from '../ports/runtime.ts';
 import type { Storage } from '../ports/storage.ts';
 import type { Volumes } from '../ports/volumes.ts';
@@ -70,6 +70,8 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly packetRules?: PacketRules;
   /** Relays pods' connections to the Kubernetes API. Default: pods reach only an exposed API. */
   readonly apiRelay?: ApiRelay;
+  /** Default: pods get no NATS identity. */
+  readonly natsRelay?: NatsRelay;
   /** Mounts ServiceAccount tokens. Default: nothing is automounted, and projected tokens are placeholders. */
   readonly mountsTokens?: boolean;
   /** Enforces NetworkPolicies. Default: none, for a node that carries no packets. */

@@ -113,6 +113,7 @@ class RunningAgent implements Agent {
       storage: new Attachments({ ...own, driver: options.storage, client }),
       references: this.references,
       requestToken: options.mountsTokens ? client.requestToken : undefined,
+      natsIdentities: options.natsRelay && { client, bus, relay: options.natsRelay },
       services: this.services,
       drainEndpoints: (pod: Pod, sandbox: SandboxInfo | undefined, maxMs: number) =>
         this.networking.drainPod(pod, sandbox, maxMs),

@@ -2,16 +2,18 @@
 // `announce` publishes a fact.
 
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Clock, Trace } from '../../../messaging/ports.ts';
+import type { Bus, Clock, Trace } from '../../../messaging/ports.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { TokenRequest, TokenRequestSpec } from '../../../schemas/service-account.ts';
 import { type EventDetails, Stepper } from '../../machines/index.ts';
 import type { InvolvedObject } from '../../resources/index.ts';
 import type { Cgroups, Files } from '../ports/computer.ts';
 import type { Prober } from '../ports/prober.ts';
+import type { NatsRelay } from '../ports/proxy.ts';
 import type { References } from '../ports/references.ts';
 import type { ServiceView } from '../ports/services.ts';
 import type { Volumes } from '../ports/volumes.ts';
+import type { AgentClient } from './api/agent-client.ts';
 import type { Announce } from './api/fact-publisher.ts';
 import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';
@@ -60,6 +62,8 @@ export interface NodeScope {
   readonly requestToken?: (account: ActorId, spec: TokenRequestSpec) => Promise<TokenRequest>;
   /** The token caches of the node's pods. */
   readonly podTokens?: Set<{ replaceUnlessSignedBy(keyId: string): number }>;
+  /** Absent on a node whose pods get no NATS identity. */
+  readonly natsIdentities?: { readonly client: AgentClient; readonly bus: Bus; readonly relay: NatsRelay };
   /** Services of the cluster, with their endpoints. */
   readonly services: ServiceView;
   /**

@@ -62,3 +62,9 @@ export interface ApiRelay {
   open(podCIDR: string): Promise<Target>;
   close(): void;
 }
+
+/** Lets pods reach NATS servers that listen on this computer's loopback address. */
+export interface NatsRelay {
+  /** Resolves to the URL at which pods reach the server. Errors: `SETUP` if they cannot. */
+  urlForPods(url: string): Promise<string>;
+}

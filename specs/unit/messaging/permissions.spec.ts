@@ -4,7 +4,13 @@ import { HOST_SYSTEM_PERMISSIONS, inboxPrefixOf, permissionsOf } from '../../../
 
 test('a node may publish under its own name, and subscribe to its requests, its replies, facts and drains', () => {
   expect(permissionsOf({ role: 'node', name: 'n1.lab' }, 'dev')).toEqual({
-    publish: ['troupe.dev.from.n1_lab.>', 'troupe.dev.beat.n1_lab', '_INBOX.>', '_INBOX_node_n1_lab.>'],
+    publish: [
+      'troupe.dev.from.n1_lab.>',
+      'troupe.dev.beat.n1_lab',
+      '_INBOX.>',
+      '_R_.>',
+      '_INBOX_node_n1_lab.>',
+    ],
     subscribe: [
       'troupe.dev.node.n1_lab.>',
       'troupe.dev.fact.pods.>',

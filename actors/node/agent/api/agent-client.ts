@@ -8,6 +8,10 @@ import { type ActorId, shardOf } from '../../../../messaging/identity.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { type Subjects, subjectsOf } from '../../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import type {
+  PodCredentialReply,
+  PodCredentialRequest,
+} from '../../../../schemas/protocols/nats-identity.ts';
 import type { TokenRequest, TokenRequestSpec } from '../../../../schemas/service-account.ts';
 import type { AgentLimits } from '../limits.ts';
 
@@ -54,6 +58,12 @@ export class AgentClient {
   /** Requests the NetworkPolicy rules for this node's pods from any host. */
   policies(): Promise<unknown> {
     return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readHedgeMs);
+  }
+
+  /** Requests the NATS credential of one of this node's pods from a signing host. */
+  podCredential(pod: PodCredentialRequest): Promise<PodCredentialReply> {
+    const subject = this.subjects.podCredential(this.node);
+    return this.request(subject, pod, {}, CLIENT_LIMITS.writeHedgeMs) as Promise<PodCredentialReply>;
   }
 
   /** Publishes a pod's fact for the hosts to forward. */

@@ -88,7 +88,9 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
   const { node, pod, container, downwardContext, references, recordEvent } = scope;
   try {
     const read = references.get.bind(references);
-    const services = await serviceEnvironment(scope);
+    let services = await serviceEnvironment(scope);
+    const nats = scope.natsVariables();
+    if (nats) services = new Map([...services, ...(await nats)]);
     const env = await buildEnvironment({
       pod: await withCurrentMetadata(scope),
       container,

@@ -38,6 +38,8 @@ export interface ContainerScope {
   watchReadinessOnly(): void;
   /** Runs a lifecycle hook of the run `id`. Repeated calls share one execution. */
   hook(name: HookName, id: string, withinSeconds: number): Promise<string | undefined>;
+  /** The variables of the pod's NATS identity, if it has one. Throws a `ConfigProblem` until it has a credential. */
+  natsVariables(): Promise<ReadonlyMap<string, string>> | undefined;
   /** The volume mounts of this run. Throws a `ConfigProblem` if a mount is invalid. */
   mounts(attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]>;
 }

@@ -326,6 +326,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       onTerminated: (ok: boolean) => this.onContainerTerminated(name, ok),
       awaitNetworkPolicies: () => node.enforcePolicies?.(this),
       ensureFolder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
+      natsVariables: () => this.volumes.natsIdentity.variables(),
       mounts: mountsFor(this, containerOf(pod, name)),
     };
   }

@@ -15,6 +15,7 @@ import { RealFirewall } from '../../drivers/firewall/real.ts';
 import { realHealthServers } from '../../drivers/health/real.ts';
 import { realRequests } from '../../drivers/nats-proxy/real.ts';
 import { RealApiRelay } from '../../drivers/network/api-relay.ts';
+import { RealNatsRelay } from '../../drivers/network/nats-relay.ts';
 import { NodeRules } from '../../drivers/network/node-rules.ts';
 import { type ProxyChoice, selectPacketRules } from '../../drivers/network/packet-rules.ts';
 import { acquirePodCidrLock } from '../../drivers/network/pod-cidr-lock.ts';
@@ -126,7 +127,9 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this computer can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
+  const natsRelay = new RealNatsRelay(signal);
   const agent = await startAgent({
+    natsRelay,
     world,
     cluster,
     node,
@@ -151,6 +154,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     ...(networking?.parts ?? { podRoutes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
       await network?.open(podCIDR);
+      if (network) natsRelay.setPodCidr(podCIDR);
       lock?.release();
       await waitForNetwork(runtime, clock, signal);
     },

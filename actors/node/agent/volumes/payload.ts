@@ -61,7 +61,7 @@ function filesOf(projection: VolumeProjection, defaultMode: number, view: Payloa
  * As in Kubernetes, a token is private if the pod says who reads it: the `runAsUser` that all its containers share, or
  * its `fsGroup`, which gets read access to every file of the volume.
  */
-function tokenAccess({ spec }: Pod, defaultMode: number): Pick<VolumeFile, 'mode' | 'user'> {
+export function tokenAccess({ spec }: Pod, defaultMode = DEFAULT_MODE): Pick<VolumeFile, 'mode' | 'user'> {
   const { containers, initContainers = [], ephemeralContainers = [], securityContext = {} } = spec!;
   const [user, ...others] = [...containers, ...initContainers, ...ephemeralContainers].map(
     (container) => container.securityContext?.runAsUser ?? securityContext.runAsUser,

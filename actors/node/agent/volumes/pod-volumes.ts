@@ -17,6 +17,7 @@ import { PodAttachments } from '../storage/pod-attachments.ts';
 import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
 import { nestedMountPoints, volumeMounts } from './mounts.ts';
+import { PodNatsIdentity } from './nats-identity.ts';
 import type { PodVolumesOptions } from './options.ts';
 import { payloadOf } from './payload.ts';
 import { type VolumeUsage, watchSizes } from './size-watch.ts';
@@ -53,6 +54,7 @@ export interface MountRequest {
 export class PodVolumes {
   /** An adopted pod can restart while no host is reachable, and gets a new token later. */
   isAdopted = false;
+  readonly natsIdentity: PodNatsIdentity;
   private readonly options: PodVolumesOptions;
   private readonly sourceWatcher: VolumeSourceWatcher;
   private readonly tokens: PodTokens;
@@ -67,6 +69,7 @@ export class PodVolumes {
   constructor(options: PodVolumesOptions) {
     this.options = options;
     this.sourceWatcher = new VolumeSourceWatcher(options.node.references, () => this.onSourceChange());
+    this.natsIdentity = new PodNatsIdentity(options);
     this.attachments = new PodAttachments(options);
     this.tokens = new PodTokens(options, () => this.onSourceChange());
   }
@@ -91,6 +94,7 @@ export class PodVolumes {
   /** Resumes the volumes that a previous agent set up, retrying with back-off. */
   async resume(): Promise<void> {
     const { node, signal } = this.options;
+    this.natsIdentity.resume();
     const prepare = () => (this.isStopped ? undefined : this.prepare());
     await retryUntilAborted({ clock: node.clock, delayMs: RETRY_DELAY }, signal(), prepare);
   }
@@ -107,6 +111,7 @@ export class PodVolumes {
     const mounts = await volumeMounts(node.volumes, { pod: this.pod, container, env });
     const run = { uid: this.uid, container: container.name, attempt };
     mounts.push(await mountTerminationLog(node.volumes, container, run));
+    mounts.push(...this.natsIdentity.mountsBeside(mounts));
     const isCovered = mounts.some(({ containerPath }) => containerPath === HOSTS);
     return isCovered ? mounts : [...mounts, await this.hosts(request)];
   }
@@ -175,6 +180,7 @@ export class PodVolumes {
     this.isStopped = true;
     this.sourceWatcher.stop();
     this.tokens.stop();
+    this.natsIdentity.stop();
     this.attachments.stop();
   }
 

@@ -72,7 +72,7 @@ export class RealApiRelay implements ApiRelay {
 }
 
 /** Other computers can route to the bridge address. `hostNetwork` pods use any address of this computer. */
-function isOnThisNode(source: string, podCIDR: string): boolean {
+export function isOnThisNode(source: string, podCIDR: string): boolean {
   if (source !== '' && contains(podCIDR, `${source}/32`)) return true;
   return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === source));
 }

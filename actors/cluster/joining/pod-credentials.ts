@@ -1,0 +1,242 @@
+// Issues the NATS credentials of pods to their nodes, and revokes them. It runs on every signing host.
+//
+// A pod has one user key for each grant that its ServiceAccount has declared, and one record for each key, which is
+// stored before the credential leaves the host. A key is valid while its pod runs and the account declares that grant.
+// The revocation list is therefore a function of the view, and a host that was down computes the same list.
+import {
+  applicationInbox,
+  applicationPermissions,
+  grantSizeProblem,
+} from '../../../messaging/application-account.ts';
+import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
+import { fromToken, keyOf } from '../../../messaging/identity.ts';
+import type { Permissions } from '../../../messaging/permissions.ts';
+import type { Bucket, Bus, Clock, Message, Timer, Trace } from '../../../messaging/ports.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import { sha256 } from '../../../messaging/system/digest.ts';
+import {
+  annotationProblems,
+  declaredGrant,
+  declaredLifetimeMs,
+  type NatsGrant,
+} from '../../../schemas/access/nats-grant.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { decodeOrThrow } from '../../../schemas/or-throw.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
+import {
+  type PodCredential,
+  type PodCredentialReply,
+  PodCredentialRequest,
+} from '../../../schemas/protocols/nats-identity.ts';
+import { serviceAccountNameOf } from '../../access/service-account/automount.ts';
+import { plainRecord, updatePlainRecord, type View } from '../../runtime/index.ts';
+
+const RECORDS = 'podcredentials';
+/** Changes within this time share one update. */
+const BATCH_MS = 1_000;
+/** While records exist, lost notifications and failed updates are repeated this often. */
+const REPEAT_MS = 15_000;
+/** The account's JWT must fit in one message. Beyond this, the credentials that expire first are left to expire. */
+const MAX_REVOCATIONS = 5_000;
+/** The servers' clocks may be behind this host's. */
+const KEEP_EXPIRED_MS = 60_000;
+
+type Issued = {
+  readonly pod: PodCredentialRequest;
+  readonly publicKey: string;
+  /** The hash of the grant. */
+  readonly grant: string;
+  /** Identifies the key that signed the newest credential. */
+  readonly signer: string;
+  /** When the last credential for this key expires, in epoch milliseconds. */
+  readonly expiresAt: number;
+};
+
+declare module '../../../schemas/kind-types.ts' {
+  interface PlainKinds {
+    podcredentials: KubeObject<Issued>;
+  }
+}
+
+/** The holder of the application account's signing key. */
+export interface PodSigner {
+  /** Changes when the signing key does. */
+  id(): string;
+  /** The same `keyName` gives the same user key. */
+  sign(user: {
+    readonly keyName: string;
+    readonly name: string;
+    readonly permissions: Permissions;
+    readonly expiresAt: number;
+  }): Promise<{ publicKey: string; creds: string }>;
+  connection(): Pick<PodCredential, 'servers' | 'ca' | 'tlsFirst'>;
+  /** Sends {@link PodCredentials.revocations} to the servers. Absent if this host cannot change the account. */
+  publishRevocations?(): Promise<unknown>;
+}
+
+export interface PodCredentialOptions {
+  readonly cluster: string;
+  readonly bus: Bus;
+  readonly bucket: Bucket;
+  readonly view: View;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly signer: PodSigner;
+}
+
+export class PodCredentials {
+  private readonly options: PodCredentialOptions;
+  private readonly stops: (() => void)[];
+  private timer: (Timer & { readonly isSoon: boolean }) | undefined;
+  private updating = Promise.resolve();
+  /** The revocations that this host has sent to the servers. */
+  private published = '{}';
+  private isStopped = false;
+
+  constructor(options: PodCredentialOptions) {
+    const { bus, view, cluster } = options;
+    this.options = options;
+    const serve = (message: Message) =>
+      void this.issue(message)
+        .then((reply) => message.respond(encode(reply)))
+        .catch((error) => respondError(message, asTroupeError(error)));
+    const requests = bus.subscribe(subjectsOf(cluster).podCredentials, serve, { queue: 'q' });
+    const unwatch = view.onChange(() => this.updateSoon(), ['pods', 'serviceaccounts', RECORDS]);
+    this.stops = [() => requests.unsubscribe(), unwatch];
+    this.updateSoon();
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.timer?.cancel();
+    for (const stop of this.stops) stop();
+  }
+
+  /** The keys that are no longer valid, each with the time in epoch seconds up to which it can have been issued. */
+  revocations(): Record<string, number> {
+    const revoked = this.issued()
+      .filter((one) => one.grant !== this.currentGrant(one.pod))
+      .sort((left, right) => right.expiresAt - left.expiresAt)
+      .slice(0, MAX_REVOCATIONS);
+    return Object.fromEntries(revoked.map((one) => [one.publicKey, Math.ceil(one.expiresAt / 1_000)]));
+  }
+
+  updateSoon(): void {
+    if (this.timer?.isSoon || this.options.view.count(RECORDS) === 0) return;
+    this.schedule(BATCH_MS);
+  }
+
+  private async issue({ subject, data }: Message): Promise<PodCredentialReply> {
+    const { view, bucket, clock, signer, cluster } = this.options;
+    const { namespace, name, uid } = decodeOrThrow(
+      PodCredentialRequest,
+      decode(data),
+      'a credential request',
+    );
+    const ref = { namespace, name, uid };
+    // NATS permissions let a node publish under its own name only.
+    const node = fromToken(subject.split('.').at(-2)!);
+    await view.reach(await bucket.lastRevision());
+    const pod = this.podOf(ref);
+    if (pod?.spec?.nodeName !== node)
+      throw new TroupeError('FORBIDDEN', `pod "${name}" is not bound to node "${node}"`);
+    const account = this.accountOf(pod);
+    const grant = declaredGrant(account);
+    if (!account || !grant) return {};
+    // An earlier release stored annotations without checking them.
+    const [problem = grantSizeProblem(grant, cluster)] = annotationProblems(account.metadata);
+    if (problem)
+      throw new TroupeError('INVALID', `ServiceAccount "${account.metadata.name}" is invalid: ${problem}`);
+    const lifetimeMs = declaredLifetimeMs(account.metadata.annotations);
+    const expiresAt = clock.now() + lifetimeMs;
+    const keyName = `${uid}-${hashOf(grant)}`;
+    const permissions = applicationPermissions(grant, cluster, uid);
+    const user = { keyName, name: `pod/${namespace}/${name}`.slice(0, 100), permissions, expiresAt };
+    const { publicKey, creds } = await signer.sign(user);
+    const issued = { pod: ref, publicKey, grant: hashOf(grant), signer: signer.id() };
+    await updatePlainRecord(bucket, { plural: RECORDS, namespace: '', name: keyName }, (before) => {
+      const spec = { ...issued, expiresAt: Math.max(expiresAt, before?.object.spec?.expiresAt ?? 0) };
+      const metadata = { name: keyName };
+      return plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'PodCredential', metadata, spec });
+    });
+    return { credential: { ...signer.connection(), creds, inboxPrefix: applicationInbox(uid), lifetimeMs } };
+  }
+
+  private issued(): Issued[] {
+    return [...this.options.view.all(RECORDS)].map(({ record }) => record.object.spec!);
+  }
+
+  private podOf({ namespace, name, uid }: PodCredentialRequest): Pod | undefined {
+    const pod = this.options.view.get(keyOf({ plural: 'pods', namespace, name }))?.record.object;
+    return pod?.metadata.uid === uid ? pod : undefined;
+  }
+
+  /** Undefined once the pod has terminated. */
+  private accountOf({ metadata: { namespace = '' }, spec, status }: Pod): KubeObject | undefined {
+    if (isTerminalPhase(status?.phase)) return undefined;
+    const key = keyOf({ plural: 'serviceaccounts', namespace, name: serviceAccountNameOf(spec) });
+    return this.options.view.get(key)?.record.object;
+  }
+
+  /** The hash of the grant that the pod has now. */
+  private currentGrant(ref: PodCredentialRequest): string | undefined {
+    const pod = this.podOf(ref);
+    const grant = pod && declaredGrant(this.accountOf(pod));
+    return grant && hashOf(grant);
+  }
+
+  private schedule(delayMs: number): void {
+    this.timer?.cancel();
+    if (this.isStopped) return;
+    const timer = this.options.clock.after(delayMs, () => {
+      this.timer = undefined;
+      this.updating = this.updating.then(() => this.update());
+    });
+    this.timer = { cancel: () => timer.cancel(), isSoon: delayMs === BATCH_MS };
+  }
+
+  private async update(): Promise<void> {
+    const { view, signer, clock, trace } = this.options;
+    try {
+      // The clients of a replaced credential reconnect when it is revoked, and should find the new one then.
+      if (this.notifyNodes()) await clock.sleep(BATCH_MS);
+      const revocations = JSON.stringify(this.revocations());
+      if (revocations !== this.published) await signer.publishRevocations?.();
+      this.published = revocations;
+      await this.deleteExpired();
+    } catch (error) {
+      trace.log('warn', 'cannot revoke the NATS credentials of pods', { error: String(error) });
+    }
+    if (!this.timer && view.count(RECORDS) > 0) this.schedule(REPEAT_MS);
+  }
+
+  /** Notifies the nodes of pods that lack a credential for their grant from the current key. True if there are any. */
+  private notifyNodes(): boolean {
+    const { bus, cluster, signer } = this.options;
+    const [issued, signerId] = [this.issued(), signer.id()];
+    const isCurrent = (one: Issued) => one.signer === signerId && one.grant === this.currentGrant(one.pod);
+    const upToDate = new Set(issued.filter(isCurrent).map(({ pod }) => pod.uid));
+    const outdated = issued.filter(({ pod }) => !upToDate.has(pod.uid) && this.currentGrant(pod));
+    for (const { pod } of outdated) {
+      const node = this.podOf(pod)!.spec!.nodeName!;
+      bus.publish(subjectsOf(cluster).podCredentialChanged(node, pod.uid), encode({}));
+    }
+    return outdated.length > 0;
+  }
+
+  private async deleteExpired(): Promise<void> {
+    const { view, bucket, clock } = this.options;
+    for (const { key, record, revision } of [...view.all(RECORDS)]) {
+      if (record.object.spec!.expiresAt + KEEP_EXPIRED_MS > clock.now()) continue;
+      await bucket.delete(key, revision).catch((error) => {
+        if (!hasCode(error, 'STALE_REVISION')) throw error;
+      });
+    }
+  }
+}
+
+function hashOf(grant: NatsGrant): string {
+  return sha256(JSON.stringify(grant)).slice(0, 32);
+}

@@ -1,0 +1,143 @@
+// The NATS identity of one pod: requests its credential, keeps the files up to date on tmpfs, and provides the mount and
+// the variables of its containers.
+import type { Subscription, Timer } from '../../../../messaging/ports.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
+import { hasCode } from '../../../../schemas/errors.ts';
+import { HAS_NATS_IDENTITY, type PodCredential } from '../../../../schemas/protocols/nats-identity.ts';
+import type { Mount } from '../../ports/runtime.ts';
+import type { VolumeFile } from '../../ports/volumes.ts';
+import { ConfigProblem } from '../container/security.ts';
+import type { PodVolumesOptions } from './options.ts';
+import { tokenAccess } from './payload.ts';
+import { memoryFolder } from './sources.ts';
+
+const MOUNT_PATH = '/var/run/secrets/troupe.dev/nats';
+/** A client gets at least the other half of the lifetime, and so does an outage of the signing hosts. */
+const RENEW_AT = 0.5;
+const RETRY_FIRST_MS = 500;
+const RETRY_MAX_MS = 30_000;
+const PUBLIC_MODE = 0o644;
+const NO_SIGNER = 'no host with a signing key responds (on your own NATS servers, see --nats-signing-key)';
+
+type Variables = ReadonlyMap<string, string>;
+
+export class PodNatsIdentity {
+  private readonly options: PodVolumesOptions;
+  /** Undefined until a host has replied. Empty if the pod's account no longer declares an identity. */
+  private current: Variables | undefined;
+  /** Renewals run in order, so that an older credential cannot replace a newer one. */
+  private renewing: Promise<unknown> = Promise.resolve();
+  private subscription: Subscription | undefined;
+  private timer: Timer | undefined;
+  private failures = 0;
+  private isStopped = false;
+
+  constructor(options: PodVolumesOptions) {
+    this.options = options;
+  }
+
+  /** Resolves once the files exist. Undefined if the pod has no identity. Errors: a `ConfigProblem`. */
+  variables(): Promise<Variables> | undefined {
+    if (!this.isDeclared) return undefined;
+    return this.current?.size ? Promise.resolve(this.current) : this.renew();
+  }
+
+  /** The mount for a container with these other mounts. A container's own mount at the path takes precedence. */
+  mountsBeside(others: readonly Mount[]): Mount[] {
+    if (!this.current?.size || others.some(({ containerPath }) => containerPath === MOUNT_PATH)) return [];
+    const hostPath = this.options.node.volumes.absolute(this.folder);
+    return [{ containerPath: MOUNT_PATH, hostPath, readonly: true, propagation: 'private' }];
+  }
+
+  /** Continues to renew the credential of a pod that a previous agent started. */
+  resume(): void {
+    if (this.isDeclared) this.renewInBackground();
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.timer?.cancel();
+    this.subscription?.unsubscribe();
+  }
+
+  private get isDeclared(): boolean {
+    const { node, pod } = this.options;
+    return node.natsIdentities !== undefined && pod().metadata.annotations?.[HAS_NATS_IDENTITY] !== undefined;
+  }
+
+  /** No volume can have this name. */
+  private get folder(): string {
+    return `${memoryFolder(this.options.pod().metadata.uid!)}/nats.identity`;
+  }
+
+  private renewInBackground(): void {
+    this.renew().catch(({ message }: Error) => {
+      if (this.isStopped) return;
+      this.options.recordEvent('Warning', 'FailedNatsCredential', message);
+      this.renewAfter(backOff(this.failures++, RETRY_FIRST_MS, RETRY_MAX_MS));
+    });
+  }
+
+  private renewAfter(delayMs: number): void {
+    this.timer?.cancel();
+    if (!this.isStopped) this.timer = this.options.node.clock.after(delayMs, () => this.renewInBackground());
+  }
+
+  private renew(): Promise<Variables> {
+    const renewed = this.renewing
+      .then(() => this.request())
+      .catch((error: Error) => {
+        const hasNoSigner = hasCode(error, 'UNAVAILABLE') && error.message.endsWith('no responders');
+        throw new ConfigProblem(`cannot get a NATS credential: ${hasNoSigner ? NO_SIGNER : error.message}`);
+      });
+    this.renewing = renewed.catch(() => {});
+    return renewed;
+  }
+
+  private async request(): Promise<Variables> {
+    if (this.isStopped) return new Map();
+    const { node, pod } = this.options;
+    const { client, bus, relay } = node.natsIdentities!;
+    const { namespace = 'default', name, uid = '' } = pod().metadata;
+    const changed = client.subjects.podCredentialChanged(node.node, uid);
+    this.subscription ??= bus.subscribe(changed, () => this.renewInBackground());
+    const { credential } = await client.podCredential({ namespace, name, uid });
+    this.failures = 0;
+    if (!credential) {
+      // The account may declare an identity again while the pod runs.
+      this.renewAfter(RETRY_MAX_MS);
+      this.current = new Map();
+      return this.current;
+    }
+    const url = (await Promise.all(credential.servers.map((server) => relay.urlForPods(server)))).join(',');
+    if (this.isStopped) return new Map();
+    const group = pod().spec?.securityContext?.fsGroup;
+    await node.volumes.makeDirectory(this.folder, { mode: 0o755, group });
+    await node.volumes.publish(this.folder, this.filesOf(credential, url), group);
+    this.renewAfter(credential.lifetimeMs * RENEW_AT);
+    this.current = variablesOf(credential, url);
+    return this.current;
+  }
+
+  private filesOf(credential: PodCredential, url: string): Map<string, VolumeFile> {
+    const { creds, ca, tlsFirst, inboxPrefix } = credential;
+    const paths = { creds: `${MOUNT_PATH}/user.creds`, ca: ca && `${MOUNT_PATH}/ca.pem` };
+    const context = { url, ...paths, inbox_prefix: inboxPrefix, tls_first: tlsFirst };
+    const file = (text: string) => ({ content: new TextEncoder().encode(text), mode: PUBLIC_MODE });
+    const files = new Map<string, VolumeFile>([
+      ['user.creds', { ...file(creds), ...tokenAccess(this.options.pod()) }],
+      ['context.json', file(`${JSON.stringify(context, null, 2)}\n`)],
+    ]);
+    return ca ? files.set('ca.pem', file(ca)) : files;
+  }
+}
+
+function variablesOf({ ca, inboxPrefix }: PodCredential, url: string): Variables {
+  const variables = new Map([
+    ['NATS_URL', url],
+    ['NATS_CREDS', `${MOUNT_PATH}/user.creds`],
+    ['NATS_INBOX_PREFIX', inboxPrefix],
+    ['NATS_CONTEXT', `${MOUNT_PATH}/context.json`],
+  ]);
+  return ca ? variables.set('NATS_CA', `${MOUNT_PATH}/ca.pem`) : variables;
+}

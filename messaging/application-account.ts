@@ -1,0 +1,107 @@
+// The application account: the NATS account of pods and other programs, and of their streams.
+//
+// NATS checks neither the reply subject of a request nor the deliver subject of a consumer. Whoever may send one
+// JetStream request can therefore make the server publish to any subject of the account, with a body and headers that
+// they stored before. So no permission protects a store in the same account, and these users get an account without it.
+import { GRANT_PARTS, type NatsGrant } from '../schemas/access/nats-grant.ts';
+import { hasCode } from '../schemas/errors.ts';
+import type { Permissions } from './permissions.ts';
+import type { Bus } from './ports.ts';
+import { subjectsOf } from './subjects.ts';
+
+/** The prefix under which the cluster's account imports the JetStream API of the application account. */
+export const APPLICATION_API = '$JS.troupe-apps.API';
+const OWN_API = '$JS.API';
+
+/**
+ * A client sends its JWT in one protocol line, of which servers accept 4,096 bytes by default. This is what remains for
+ * the permissions after base64, the other claims and the client's options.
+ */
+const MAX_PERMISSION_BYTES = 2_000;
+
+/**
+ * The prefix of the JetStream API for the streams of pods: that of the application account, or the cluster's own if it
+ * imports none. Errors: `UNAVAILABLE` and `TIMEOUT` while that cannot be told.
+ */
+export async function applicationApiOf(bus: Pick<Bus, 'request'>, timeoutMs: number): Promise<string> {
+  const isServed = (api: string) =>
+    bus.request(`${api}.INFO`, new Uint8Array(), { timeoutMs }).then(
+      () => true,
+      (error) => {
+        if (hasCode(error, 'UNAVAILABLE', 'FORBIDDEN')) return false;
+        throw error;
+      },
+    );
+  if (await isServed(APPLICATION_API)) return APPLICATION_API;
+  // Nothing responds while JetStream starts either, so only a failure after a reply shows that there is no import.
+  await bus.request(`${OWN_API}.INFO`, new Uint8Array(), { timeoutMs });
+  return (await isServed(APPLICATION_API)) ? APPLICATION_API : OWN_API;
+}
+
+/** The prefix of the reply subjects of one pod or credential. */
+export function applicationInbox(id: string): string {
+  return `_INBOX.${id}`;
+}
+
+/** The permissions for a valid grant. `id` is the UID of a pod or the ID of a credential. */
+export function applicationPermissions(grant: NatsGrant, cluster: string, id: string): Permissions {
+  const inbox = `${applicationInbox(id)}.>`;
+  const buckets = [...grant.buckets, ...grant.readOnlyBuckets];
+  const usesJetStream = grant.streams.length + buckets.length > 0;
+  const publish = [
+    // NATS allows everything if the list is empty.
+    inbox,
+    ...grant.publish,
+    // The names of inboxes are unguessable. `allow_responses` would be unsafe: a user could send itself a request with
+    // any reply subject, and then publish there.
+    ...(grant.subscribe.length > 0 ? ['_INBOX.>', '_R_.>'] : []),
+    ...(usesJetStream ? [`${OWN_API}.INFO`, `${OWN_API}.STREAM.NAMES`, '$JS.FC.>'] : []),
+    ...grant.streams.flatMap(streamSubjects),
+    ...buckets.flatMap((bucket) => readSubjects(`KV_${bucket}`)),
+    ...grant.buckets.map((bucket) => `$KV.${bucket}.>`),
+    ...grant.services.flatMap((service) => {
+      const subject = subjectsOf(cluster).service(...(service.split('/') as [string, string]));
+      return [subject, `${subject}.>`];
+    }),
+  ];
+  return { publish: [...new Set(publish)], subscribe: [inbox, ...grant.subscribe] };
+}
+
+/** Says why the grant does not fit in a credential, if it does not. */
+export function grantSizeProblem(grant: NatsGrant, cluster: string): string | undefined {
+  const longestId = '0'.repeat(36);
+  const bytes = Buffer.byteLength(JSON.stringify(applicationPermissions(grant, cluster, longestId)));
+  if (bytes <= MAX_PERMISSION_BYTES) return undefined;
+  const count = GRANT_PARTS.reduce((sum, part) => sum + grant[part].length, 0);
+  const fix = 'use wildcards, or name consumers in place of whole streams';
+  return `${count} values need ${bytes} bytes of NATS permissions, and the limit is ${MAX_PERMISSION_BYTES}: ${fix}`;
+}
+
+function streamSubjects(value: string): string[] {
+  const [stream, consumer] = value.split('/') as [string, string?];
+  const one = `${stream}.${consumer ?? '*'}`;
+  const pull = [
+    `${OWN_API}.STREAM.INFO.${stream}`,
+    `${OWN_API}.CONSUMER.INFO.${one}`,
+    `${OWN_API}.CONSUMER.MSG.NEXT.${one}`,
+    // The two forms of an acknowledgement: nine tokens, and more with a domain and an account.
+    `$JS.ACK.${one}.*.*.*.*.*`,
+    `$JS.ACK.*.*.${one}.*.*.*.>`,
+  ];
+  return consumer ? pull : [...pull, ...readSubjects(stream), `${OWN_API}.CONSUMER.DURABLE.CREATE.${one}`];
+}
+
+/** Reading a stream directly, and through consumers that need no acknowledgements. */
+function readSubjects(stream: string): string[] {
+  return [
+    `STREAM.INFO.${stream}`,
+    `STREAM.MSG.GET.${stream}`,
+    `DIRECT.GET.${stream}`,
+    `DIRECT.GET.${stream}.>`,
+    `CONSUMER.CREATE.${stream}`,
+    `CONSUMER.CREATE.${stream}.>`,
+    `CONSUMER.INFO.${stream}.*`,
+    `CONSUMER.DELETE.${stream}.*`,
+    `CONSUMER.MSG.NEXT.${stream}.*`,
+  ].map((verb) => `${OWN_API}.${verb}`);
+}

@@ -1,0 +1,350 @@
+// The NATS identities of pods and programs, with real containers, a real nats-server and plain nats.js clients.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { jetstream, jetstreamManager } from '@nats-io/jetstream';
+import {
+  createAccount,
+  createOperator,
+  createUser,
+  encodeAccount,
+  encodeOperator,
+  encodeUser,
+  fmtCreds,
+} from '@nats-io/jwt';
+import { Kvm } from '@nats-io/kv';
+import { connect, credsAuthenticator, headers, type NatsConnection } from '@nats-io/transport-node';
+import { APPLICATION_API, grantSizeProblem } from '../../messaging/application-account.ts';
+import { grantFrom } from '../../schemas/access/nats-grant.ts';
+import { busybox, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
+import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
+
+jest.setTimeout(90_000);
+
+const DENIED = /Permissions Violation/;
+const STORE = 'KV_troupe_spec';
+const LIMITS = { conn: -1, subs: -1, data: -1, payload: -1, imports: -1, exports: -1, wildcards: true };
+const STORAGE = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 };
+
+let cluster: RealCluster;
+let directory: string;
+const connections: NatsConnection[] = [];
+
+beforeAll(() => {
+  directory = mkdtempSync('/tmp/troupe-identity-');
+});
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+async function removeCluster(): Promise<void> {
+  for (const connection of connections.splice(0)) await connection.close();
+  expect(await cluster?.remove()).toEqual([]);
+}
+
+async function dial(servers: string, creds: string, inboxPrefix?: string): Promise<NatsConnection> {
+  const authenticator = credsAuthenticator(Buffer.from(creds));
+  const connection = await connect({ servers, authenticator, inboxPrefix, reconnect: false });
+  connections.push(connection);
+  return connection;
+}
+
+async function program(line: string): Promise<NatsConnection> {
+  const [name, ...flags] = line.split(' ');
+  const made = await cluster.troupe(
+    'credential',
+    'create',
+    name!,
+    ...flags,
+    '--nats',
+    join(directory, name!),
+  );
+  expect(made.stderr).toMatch(/^credential "\w+" issued/);
+  const { url, creds, inbox_prefix } = JSON.parse(readFileSync(made.stdout.trim(), 'utf8'));
+  return dial(url, readFileSync(creds, 'utf8'), inbox_prefix);
+}
+
+async function shell(pod: string, script: string): Promise<string> {
+  const { stdout, stderr } = await cluster.troupe('exec', pod, '--', 'sh', '-c', script);
+  expect(stderr).toBe('');
+  return stdout;
+}
+
+/** Connects with the values that the pod has now. */
+async function asPod(pod: string): Promise<NatsConnection> {
+  const [url, inbox, ...creds] = (
+    await shell(pod, 'echo $NATS_URL; echo $NATS_INBOX_PREFIX; cat $NATS_CREDS')
+  ).split('\n');
+  return dial(url!, creds.join('\n'), inbox);
+}
+
+function declare(name: string, values: Record<string, string>) {
+  const annotations = Object.fromEntries(
+    Object.entries(values).map(([key, value]) => [`nats.troupe.dev/${key}`, value]),
+  );
+  return cluster.client.apply({ apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name, annotations } });
+}
+
+async function startPod(name: string, serviceAccountName: string): Promise<void> {
+  const script = 'mkdir /www; echo hello >/www/index.html; httpd -p 80 -h /www; exec sleep 3600';
+  const pod = busybox(name, ['sh', '-c', script], { serviceAccountName });
+  await cluster.client.create({ ...pod, metadata: { name, labels: { app: name } } });
+  await cluster.client.pod(name).until(({ status }) => status?.phase === 'Running');
+}
+
+async function subscribeError(connection: NatsConnection, subject: string): Promise<string> {
+  return String(await connection.subscribe(subject).closed);
+}
+
+describe("on Troupe's own server", () => {
+  let admin: NatsConnection;
+  let worker: NatsConnection;
+
+  beforeAll(async () => {
+    cluster = await startRealCluster({ runtime: 'containerd' });
+    const { server, creds } = JSON.parse(readFileSync(join(cluster.directory, 'context.json'), 'utf8'));
+    admin = await dial(server, readFileSync(creds, 'utf8'));
+    const { streams, consumers } = await jetstreamManager(admin, { apiPrefix: APPLICATION_API });
+    for (const name of ['ORDERS', 'PAYROLL']) {
+      await streams.add({ name, subjects: [`${name.toLowerCase()}.>`] });
+      for (const durable_name of ['worker', 'other'])
+        await consumers.add(name, { durable_name, ack_policy: 'explicit' });
+    }
+    for (const name of ['cache', 'config'])
+      await new Kvm(jetstream(admin, { apiPrefix: APPLICATION_API })).create(name);
+    await cluster.client.create({
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { name: 'key' },
+      stringData: { a: 'b' },
+    });
+    await declare('worker', {
+      streams: 'ORDERS/worker',
+      subscribe: 'quotes.*',
+      buckets: 'cache',
+      'read-only-buckets': 'config',
+    });
+    await startPod('worker', 'worker');
+    worker = await asPod('worker');
+  });
+  afterAll(removeCluster);
+
+  test('a pod reaches the loopback server, and uses what its account declares', async () => {
+    const script = 'cat $NATS_CONTEXT; sleep 1 | nc $(echo $NATS_URL | cut -d/ -f3 | tr : " ") | head -c 4';
+    const [, context, greeting] = /^(.*})\n(.*)$/s.exec(await shell('worker', script))!;
+    expect([JSON.parse(context!).creds, greeting]).toEqual([
+      '/var/run/secrets/troupe.dev/nats/user.creds',
+      'INFO',
+    ]);
+
+    const producer = await program('producer --publish orders.>,quotes.* --bucket config');
+    await jetstream(producer).publish('orders.new', 'one');
+    const message = await (await jetstream(worker).consumers.get('ORDERS', 'worker')).next();
+    expect([message!.string(), await message!.ackAck()]).toEqual(['one', true]);
+
+    worker.subscribe('quotes.*', { callback: (_, request) => void request.respond('9') });
+    await worker.flush();
+    expect((await producer.request('quotes.tea')).string()).toBe('9');
+
+    const config = await new Kvm(worker).open('config');
+    const watch = (await config.watch())[Symbol.asyncIterator]();
+    await (await new Kvm(producer).open('config')).put('mode', 'fast');
+    expect((await watch.next()).value.string()).toBe('fast');
+    await expect(config.put('mode', 'slow')).rejects.toThrow(DENIED);
+    const cache = await new Kvm(worker).open('cache');
+    await cache.put('a', '1');
+    expect((await cache.get('a'))!.string()).toBe('1');
+  });
+
+  test('everything else is denied', async () => {
+    const copy = JSON.stringify({
+      name: 'ORDERS',
+      sources: [{ name: STORE }],
+      republish: { src: '>', dest: 'quotes.x' },
+    });
+    for (const subject of [
+      'orders.new',
+      'troupe.spec.api.get.secrets.default.key',
+      '$KV.troupe_spec.secrets.default.key',
+      '$SYS.REQ.SERVER.PING',
+      ...[
+        'CREATE.COPY',
+        'CREATE.ORDERS',
+        'UPDATE.ORDERS',
+        'UPDATE.KV_cache',
+        'DELETE.ORDERS',
+        'SNAPSHOT.ORDERS',
+        `MSG.GET.${STORE}`,
+      ].map((verb) => `$JS.API.STREAM.${verb}`),
+      ...[
+        'MSG.NEXT.ORDERS.other',
+        'MSG.NEXT.PAYROLL.worker',
+        'CREATE.ORDERS.mine',
+        `CREATE.${STORE}`,
+        'LIST.KV_cache',
+      ].map((verb) => `$JS.API.CONSUMER.${verb}`),
+      '$JS.ACK.ORDERS.other.1.1.1.1.0',
+    ])
+      await expect(worker.request(subject, copy)).rejects.toThrow(DENIED);
+    for (const subject of ['>', '*.>', '_INBOX.>', '_INBOX.*.>', 'troupe.>', 'orders.>', '$KV.>', '_R_.>'])
+      expect(await subscribeError(worker, subject)).toMatch(DENIED);
+  });
+
+  test("reply and deliver subjects reach neither the store nor Troupe's subjects", async () => {
+    const seen: string[] = [];
+    const forged = ['$KV.troupe_spec.forged', 'troupe.spec.api.delete.secrets.default.key'];
+    const spies = forged.map((subject) =>
+      admin.subscribe(subject, { callback: () => void seen.push(subject) }),
+    );
+    await admin.flush();
+    const rollup = headers();
+    rollup.set('Nats-Rollup', 'all');
+    await worker.request('$KV.cache.record', '{}', { headers: rollup, timeout: 5_000 });
+    for (const reply of [
+      ...forged,
+      `$JS.API.STREAM.DELETE.${STORE}`,
+      `${APPLICATION_API}.STREAM.DELETE.PAYROLL`,
+    ]) {
+      worker.publish('$JS.API.DIRECT.GET.KV_cache.$KV.cache.record', '', { reply });
+      worker.publish('$KV.cache.other', '', { reply });
+      const config = { deliver_subject: reply, ack_policy: 'none' };
+      await worker.request(
+        '$JS.API.CONSUMER.CREATE.KV_cache',
+        JSON.stringify({ stream_name: 'KV_cache', config }),
+      );
+    }
+    await admin.flush();
+    expect((await cluster.client.get('secrets', 'key')).metadata.name).toBe('key');
+    expect(seen).toEqual([]);
+    for (const spy of spies) spy.unsubscribe();
+  });
+
+  test('a stream of the application account cannot source or mirror the store', async () => {
+    const { streams } = await jetstreamManager(admin, { apiPrefix: APPLICATION_API });
+    await streams.add({ name: 'MIRROR', mirror: { name: STORE } });
+    await streams.add({ name: 'SOURCE', sources: [{ name: STORE }] });
+    for (const name of ['MIRROR', 'SOURCE']) {
+      const { state } = await until(`${name} has failed`, async () => {
+        const info = await streams.info(name);
+        return (info.mirror ?? info.sources![0])!.error ? info : undefined;
+      });
+      expect(state.messages).toBe(0);
+      await streams.delete(name);
+    }
+  });
+
+  test("a credential with a Service's subject can send requests to that Service only", async () => {
+    const metadata = { name: 'web', annotations: { 'troupe.dev/nats': 'http' } };
+    await cluster.client.create({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata,
+      spec: { selector: { app: 'worker' }, ports: [{ port: 80 }] },
+    });
+    const caller = await program('caller --service web');
+    const reply = await until('the Service replies', () =>
+      caller.request('troupe.spec.svc.default.web').catch(() => undefined),
+    );
+    expect(reply.string()).toBe('hello\n');
+    await expect(caller.request('troupe.spec.svc.default.other')).rejects.toThrow(DENIED);
+    expect((await cluster.troupe('credential', 'revoke', 'service/caller')).code).toBe(0);
+    await caller.closed();
+  });
+
+  test('the largest grant fits in the line with which a client connects', async () => {
+    const subjects = Array.from({ length: 400 }, (_, at) => `s${at}`);
+    const grant = () => grantFrom((part) => (part === 'publish' ? subjects : []), 'default');
+    while (grantSizeProblem(grant(), 'spec')) subjects.pop();
+    expect((await program(`large --publish ${subjects}`)).isClosed()).toBe(false);
+  });
+
+  test('a changed declaration replaces the credential, also after the agent has restarted', async () => {
+    await cluster.restarted('node', await cluster.kill('node'));
+    await until(
+      'the agent serves',
+      async () => (await cluster.troupe('exec', 'worker', '--', 'true')).code === 0 || undefined,
+    );
+    const before = await asPod('worker');
+    await declare('worker', { publish: 'orders.>' });
+    await before.closed();
+    worker = await asPod('worker');
+    expect((await jetstream(worker).publish('orders.new')).seq).toBe(2);
+    await expect(worker.request('$KV.cache.a')).rejects.toThrow(DENIED);
+  });
+
+  test('the credential ends with the pod', async () => {
+    const creds = await shell('worker', 'cat $NATS_CREDS');
+    await cluster.client.delete('pods', 'worker');
+    await worker.closed();
+    await expect(dial(admin.getServer(), creds)).rejects.toThrow(/Authorization Violation/);
+  });
+});
+
+describe("on the user's own operator-mode server", () => {
+  const [operator, own, apps, signingKey, user] = [
+    createOperator(),
+    createAccount(),
+    createAccount(),
+    createAccount(),
+    createUser(),
+  ];
+  let server: UserNats;
+  let flags: string[];
+
+  beforeAll(async () => {
+    const system = createAccount();
+    const limits = { ...LIMITS, ...STORAGE };
+    const signer = { signer: operator };
+    const accounts = [
+      [system, await encodeAccount('SYS', system, { limits: LIMITS }, signer)],
+      [own, await encodeAccount('TROUPE', own, { limits }, signer)],
+      [
+        apps,
+        await encodeAccount('APPS', apps, { limits, signing_keys: [signingKey.getPublicKey()] }, signer),
+      ],
+    ] as const;
+    server = await userNats(`${JETSTREAM}
+operator: "${await encodeOperator('own', operator)}"
+system_account: ${system.getPublicKey()}
+resolver: MEMORY
+resolver_preload { ${accounts.map(([key, jwt]) => `${key.getPublicKey()}: "${jwt}"`).join(', ')} }`);
+    writeFileSync(join(directory, 'troupe.creds'), fmtCreds(await encodeUser('troupe', user, own), user));
+    writeFileSync(join(directory, 'apps.nk'), signingKey.getSeed());
+    flags = [
+      '--server',
+      server.url,
+      '--creds',
+      join(directory, 'troupe.creds'),
+      '--nats-signing-key',
+      join(directory, 'apps.nk'),
+    ];
+    cluster = await startRealCluster({
+      runtime: 'containerd',
+      flags: [...flags, '--nats-account', apps.getPublicKey()],
+    });
+  });
+  afterAll(async () => {
+    await removeCluster();
+    await server[Symbol.asyncDispose]();
+  });
+
+  test('the signing key issues short-lived credentials, which are renewed in place', async () => {
+    await declare('echo', { subscribe: 'echo', lifetime: '10s' });
+    await startPod('echo', 'echo');
+    const caller = await program('outside --publish echo');
+    const first = await until('the pod connects', () => asPod('echo').catch(() => undefined));
+    expect(String(await first.closed())).toMatch(/expired/i);
+    await until('the renewed credential replies', async () => {
+      const renewed = await asPod('echo');
+      renewed.subscribe('echo', { callback: (_, request) => void request.respond(request.data) });
+      await renewed.flush();
+      return (await caller.request('echo', 'hi')).string() === 'hi' || undefined;
+    });
+    expect((await cluster.troupe('credential', 'revoke', 'service/outside')).stderr).toMatch(
+      /revoke the user U\w+ with your operator's key/,
+    );
+  });
+
+  test("the cluster's own account is refused", async () => {
+    const other = ['--directory', join(directory, 'other'), '--runtime', 'simulated', '-d'];
+    const { stderr } = await troupe(['up', ...other, ...flags, '--nats-account', own.getPublicKey()]);
+    expect(stderr).toContain('--nats-account must not be the account of --creds');
+  });
+});
