@@ -79,7 +79,8 @@ export const SUBJECTS = {
   trust: {
     form: 'troupe.<cluster>.trust.<verb>',
     about:
-      'For administrators: `token`, `user` and `application.sign` sign a credential, `revoke` revokes one. Served by signing hosts.',
+      'For administrators: `token`, `user` and `application.sign` sign a credential, `revoke` revokes one. ' +
+      'Served by signing hosts.',
   },
   keys: {
     form: 'troupe.<cluster>.keys.<host>.<verb>, and troupe.<cluster>.node.<node>.keys.renew',

@@ -1,4 +1,4 @@
-// Validates the NATS annotations of a ServiceAccount, and lets a user add only what an RBAC rule has given to that user.
+// Validates the NATS annotations of a ServiceAccount, and lets a user add only what an RBAC rule gives that user.
 import { grantSizeProblem } from '../../../messaging/application-account.ts';
 import {
   annotationProblems,

@@ -1,5 +1,5 @@
-// The NATS identity of one pod: requests its credential, keeps the files up to date on tmpfs, and provides the mount and
-// the variables of its containers.
+// The NATS identity of one pod: requests its credential, keeps the files up to date on tmpfs, and provides the mount
+// and the variables of its containers.
 import type { Subscription, Timer } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
