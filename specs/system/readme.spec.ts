@@ -23,10 +23,7 @@ function run(program: string, args: readonly string[], cwd: string): Promise<str
 }
 
 const DOCUMENTS: [document: string, expectedOutput: string[]][] = [
-  [
-    'README.md',
-    ['web 10.244.', 'dev.troupe.pod.deleting pods.default.web', 'dev.troupe.pod.deleted pods.default.web'],
-  ],
+  ['README.md', ['paid']],
   ['docs/guides/embedding.md', ['Succeeded']],
   [
     'docs/guides/services.md',
@@ -48,12 +45,18 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 test('all programs compile', async () => {
   for (const [document] of DOCUMENTS) {
     const programs = programsOf(document);
-    expect(programs).toHaveLength({ 'README.md': 2, 'docs/guides/embedding.md': 7 }[document] ?? 1);
+    expect(programs).toHaveLength({ 'docs/guides/embedding.md': 7 }[document] ?? 1);
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
   const tsconfig = {
     extends: join(ROOT, 'tsconfig.json'),
-    compilerOptions: { paths: { troupe: [join(ROOT, 'dist/types/index.d.ts')] }, types: ['node'] },
+    compilerOptions: {
+      paths: {
+        troupe: [join(ROOT, 'dist/types/index.d.ts')],
+        'troupe/actors': [join(ROOT, 'dist/types/library/actors/index.d.ts')],
+      },
+      types: ['node'],
+    },
     include: ['*.ts'],
   };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
@@ -62,8 +65,11 @@ test('all programs compile', async () => {
 
 // The later programs of the embedding guide run in embedded-api.spec.ts.
 test.each(DOCUMENTS)('the first program in %s prints the expected output', async (document, expected) => {
-  const library = JSON.stringify(pathToFileURL(join(ROOT, 'dist/index.js')));
-  const { code } = transformSync(programsOf(document)[0]!.replace("'troupe'", library), {
+  const built = (path: string) => JSON.stringify(pathToFileURL(join(ROOT, 'dist', path)));
+  const program = programsOf(document)[0]!
+    .replace("'troupe'", built('index.js'))
+    .replace("'troupe/actors'", built('library/actors/index.js'));
+  const { code } = transformSync(program, {
     jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
   });
   writeFileSync(fileOf(document, '.mjs'), code);

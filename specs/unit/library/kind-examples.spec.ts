@@ -6,8 +6,10 @@ import { audit } from '../../../examples/kinds/saga-audit.ts';
 import { Sandbox } from '../../../examples/kinds/sandbox.ts';
 import { defineKind, deleteSelf, startCluster } from '../../../index.ts';
 
-test('the README shows the sandbox example', () => {
-  expect(readFileSync('README.md', 'utf8')).toContain(readFileSync('examples/kinds/sandbox.ts', 'utf8'));
+test('the guide shows the sandbox example', () => {
+  expect(readFileSync('docs/guides/sandbox.md', 'utf8')).toContain(
+    readFileSync('examples/kinds/sandbox.ts', 'utf8'),
+  );
 });
 
 test('a sandbox replaces a deleted or failed pod, and takes no pod from a client', async () => {
