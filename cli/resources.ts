@@ -5,6 +5,7 @@ import { hasCode } from '../schemas/errors.ts';
 import { BUILT_IN, type Kind, type KindTable } from '../schemas/kinds.ts';
 import { errorText, UsageError } from './errors.ts';
 import type { Session } from './session.ts';
+import { suggestionText } from './suggestions.ts';
 
 /** The named objects of one kind, or all of them if `names` is empty. */
 export interface Selection {
@@ -82,8 +83,11 @@ export function resolveKindName(word: string, table = BUILT_IN): Kind {
   try {
     return kindNamed(word, table);
   } catch (error) {
-    if (hasCode(error, 'UNSUPPORTED')) throw new UsageError(error.message);
-    throw error;
+    if (!hasCode(error, 'UNSUPPORTED')) throw error;
+    const plurals = table.preferred.map(({ resource, plural }) => resource ?? plural);
+    const singulars = table.preferred.map(({ singular }) => singular);
+    const suggestion = suggestionText(word, plurals) || suggestionText(word, singulars);
+    throw new UsageError(error.message + suggestion);
   }
 }
 

@@ -1,14 +1,16 @@
 // Turns a command line into an exit code: parses it with commander, runs the command, and prints errors as kubectl
 // does. Only main.ts touches the process.
 
-import { Command, CommanderError, Option } from 'commander';
+import { Command, CommanderError, Help, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
+import { optionsOf, readCommandLine, verbsOf } from './command-line.ts';
 import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
 import { AlreadyReportedError, errorText, UsageError, unreachableText } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
+import { suggestionText } from './suggestions.ts';
 import { COMMANDS } from './table.ts';
 
 /** Runs one command line, given without the program name. Resolves to the exit code and never throws. */
@@ -19,23 +21,46 @@ export async function run(
 ): Promise<number> {
   const world = { ...given, io: withPrintableOutput(given.io) };
   const outcome = { code: 0, errorCode: () => 1 };
-  const { stderr } = world.io;
+  const { stdout, stderr } = world.io;
+  // It is not a global option, so that commands can have a --version of their own.
+  if (argv[0] === '--version') {
+    stdout.write(`troupe ${world.version}\n`);
+    return 0;
+  }
+  const program = new Command('troupe');
   try {
-    const program = await buildProgram(argv, world, rows, outcome);
-    await program.parseAsync(argv.length === 0 ? ['--help'] : expandOptionalValues(argv, program), {
-      from: 'user',
-    });
+    await declareProgram(program, argv, world, rows, outcome);
+    if (argv[0] === '__complete') {
+      const { complete } = await import('./completion/candidates.ts');
+      await complete(program, argv.slice(1), world);
+    } else {
+      const words = argv.length === 0 ? ['--help'] : expandOptionalValues(argv, program);
+      await program.parseAsync(words, { from: 'user' });
+    }
   } catch (error) {
     if (error instanceof AlreadyReportedError) return outcome.errorCode();
-    if (error instanceof CommanderError) {
-      if (error.exitCode === 0) return 0;
-      stderr.write(`${errorText(toUsageError(error, argv, rows))}\n`);
-      return outcome.errorCode();
-    }
-    stderr.write(`${errorText(error)}\n`);
+    if (error instanceof CommanderError && error.exitCode === 0) return 0;
+    const shown = error instanceof CommanderError ? toUsageError(error, argv, rows) : error;
+    stderr.write(
+      `${errorText(shown instanceof UsageError ? withSuggestion(shown, program, argv) : shown)}\n`,
+    );
     return outcome.errorCode();
   }
   return outcome.code;
+}
+
+/** Adds the closest flags or commands to an error about an unknown one. */
+function withSuggestion(error: UsageError, program: Command, argv: readonly string[]): UsageError {
+  const [, flag, verb] = /^unknown (?:flag: ([^=]*)|(?:command|action) "([^"]*)")/.exec(error.message) ?? [];
+  const { command } = readCommandLine(program, argv);
+  const flags = () => optionsOf(command).flatMap(({ long }) => long ?? []);
+  const text = flag
+    ? suggestionText(flag, command === program ? [...flags(), '--version'] : flags())
+    : suggestionText(
+        verb ?? '',
+        verbsOf(command).map(([word]) => word),
+      );
+  return text ? new UsageError(`${error.message}${text}${error.command ? '\n' : ''}`, error.command) : error;
 }
 
 /** As in kubectl, an optional flag value must follow `=`. In `--wait pod/web`, the pod is not the flag's value. */
@@ -55,22 +80,28 @@ function hasOptionalValue({ optional, required }: Option): boolean {
   return optional && !required;
 }
 
-async function buildProgram(
+async function declareProgram(
+  program: Command,
   argv: readonly string[],
   world: CliWorld,
   rows: readonly CommandRow[],
   outcome: { code: number; errorCode: () => number },
-): Promise<Command> {
-  const program = new Command('troupe');
+): Promise<void> {
   program
-    .description('Troupe runs containers on a cluster of machines: Kubernetes objects as actors over NATS.')
+    .description(
+      'Troupe runs durable actors and containers on NATS, and tests applications against failures.',
+    )
     .configureHelp({
       showGlobalOptions: true,
       sortOptions: true,
       helpWidth: 110,
       subcommandTerm: (sub) => sub.name(),
+      formatHelp: helpWithCommandsFirst,
     })
-    .addHelpText('after', "\nUse 'troupe <command> --help' for more information about a command.");
+    .addHelpText(
+      'after',
+      "\nUse 'troupe <command> --help' for more about a command, and 'troupe --version' for the version.",
+    );
   addGlobals(program);
   configureCommand(program, world);
   const grouped = groupCommands(rows).flatMap(([heading, members]) =>
@@ -98,7 +129,14 @@ async function buildProgram(
     // A subcommand has its own help, and runs as the first argument of its parent.
     for (const verb of command.commands) verb.action(() => execute([verb.name(), ...verb.args], verb));
   }
-  return program.commandsGroup(`${OTHER_GROUP}:`).helpCommand('help [command]', 'Show help for a command');
+  program.commandsGroup(`${OTHER_GROUP}:`).helpCommand('help [command]', 'Show help for a command');
+}
+
+/** commander's help, with the lists of options moved behind the lists of commands. */
+function helpWithCommandsFirst(command: Command, helper: Help): string {
+  const sections = Help.prototype.formatHelp.call(helper, command, helper).trimEnd().split('\n\n');
+  const isOptions = (section: string) => Number(/^[\w -]*Options:\n/.test(section));
+  return `${sections.sort((a, b) => isOptions(a) - isOptions(b)).join('\n\n')}\n`;
 }
 
 /** Declares the options that every command accepts, before or after its name. */
@@ -164,6 +202,8 @@ function toUsageError(
   const named = argv.find((word) => rows.some(({ name }) => name === word));
   const subject = /'([^']*)'/.exec(error.message)?.[1] ?? '';
   switch (error.code) {
+    case 'commander.help':
+      return new UsageError(unknownTopicText(argv));
     case 'commander.unknownCommand':
     case 'commander.excessArguments':
       if (named)
@@ -181,4 +221,10 @@ function toUsageError(
     default:
       return new UsageError(error.message.replace(/^error: /, ''), named);
   }
+}
+
+/** commander fails in the same way for `troupe help nonsense` and for options without a command. */
+function unknownTopicText(argv: readonly string[]): string {
+  const topic = argv.includes('help') ? argv[argv.indexOf('help') + 1] : undefined;
+  return topic ? `unknown command "${topic}" for "troupe"` : 'a command is required: see "troupe --help"';
 }

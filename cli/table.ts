@@ -184,6 +184,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/version.ts'),
   },
   {
+    name: 'completion',
+    summary: 'Print a completion script for bash, zsh or fish',
+    load: () => import('./commands/completion.ts'),
+  },
+  {
     name: 'demo',
     summary: 'Run an nginx pod on a temporary cluster',
     load: () => import('./commands/demo.ts'),

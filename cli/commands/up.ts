@@ -35,6 +35,7 @@ import type { Session } from '../session.ts';
 import { declareAudit } from '../up/audit-flags.ts';
 import { declareBackups } from '../up/backup-flags.ts';
 import { declareClusterLimits } from '../up/cluster-limit-flags.ts';
+import { groupFlags } from '../up/flag-groups.ts';
 import { declareLiveness } from '../up/liveness-flags.ts';
 import { declareNodeLimits } from '../up/node-flags.ts';
 import { Progress } from '../up/progress.ts';
@@ -112,6 +113,7 @@ function declare(on: Command): void {
     .option('--wait <duration>', 'maximum time to wait for readiness', '60s')
     .addOption(on.createOption('--supervise').hideHelp());
   declareSavedFlags(on);
+  groupFlags(on);
 }
 
 export const command: CommandDefinition<UpFlags> = {

@@ -1,0 +1,27 @@
+// The headings under which `troupe up --help` lists its flags.
+import type { Command, Option } from 'commander';
+
+/** In display order. A flag belongs to the first group that matches its name, and otherwise to the general options. */
+const GROUPS: readonly (readonly [heading: string, names: RegExp])[] = [
+  ['Multi-Machine', /^(listen|api-listen|join|token-file)$/],
+  ['NATS', /^(nats-.*|leafnode-.*|replicas)$/],
+  ['Store', /^(sync-always|accept-data-loss|encryption-.*|history-.*|fact-.*)$/],
+  ['Backup', /^backup-/],
+  ['Network', /^(node-ip|cluster-cidr|service-.*|load-balancer-.*|proxy-mode|ipvs-.*)$/],
+  ['Image', /registry|image/],
+  ['Node', /^(node(-label|-taint)?|cri-socket|container-.*|pod-.*|eviction-.*|.*-reserved)$/],
+  ['Control Plane', /^(max-.*|terminated-pod-.*|node-monitor-.*|node-eviction-.*)$/],
+  ['Audit', /^audit-/],
+];
+
+/** Call after all flags are declared. */
+export function groupFlags(on: Command): void {
+  const indexOf = (option: Option) =>
+    GROUPS.findIndex(([, names]) => names.test(option.name().replace(/^no-/, '')));
+  for (const option of on.options) {
+    const [heading] = GROUPS[indexOf(option)] ?? [];
+    if (heading) option.helpGroup(`${heading} Options:`);
+  }
+  // commander shows the groups in the order of their first flags.
+  (on.options as Option[]).sort((a, b) => indexOf(a) - indexOf(b));
+}
