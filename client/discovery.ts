@@ -2,7 +2,7 @@
 
 import { DISCOVERY, discoveredKind, type KindSummary } from '../schemas/discovery.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { BUILT_IN, type Kind, KindTable, SERVED_KINDS } from '../schemas/kinds.ts';
+import { BUILT_IN, type Kind, type KindTable, ServedKinds } from '../schemas/kinds.ts';
 import { callApi, type Requester } from './request.ts';
 import { kindNamed } from './target.ts';
 
@@ -25,7 +25,7 @@ export class Discovery {
     const table =
       text === this.#cache.text
         ? this.#cache.table
-        : new KindTable([...SERVED_KINDS, ...items.map(discoveredKind)]);
+        : new ServedKinds(items.map(discoveredKind));
     this.#cache = { text, table, at: this.#requester.clock.monotonic() };
     return table;
   }

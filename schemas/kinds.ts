@@ -1,142 +1,34 @@
-// The table of built-in kinds, and lookup by name or by an object's type.
+// Finds kinds by name or by an object's type.
 
-import { RBAC_KINDS } from './access/rbac.ts';
-import { signingRequestKind } from './access/signing-request.ts';
-import { autoscalerKind } from './autoscaler/kind.ts';
-import { configMapKind } from './config-map.ts';
+import { SERVED_KINDS } from './built-in-kinds.ts';
 import { definitionKind } from './custom/definition.ts';
 import { deadLetterKind } from './dead-letter.ts';
-import { DEVICE_KINDS } from './device-resources.ts';
-import { versionedPlural } from './discovery.ts';
-import { disruptionBudgetKind } from './disruption-budget.ts';
 import { eventKind } from './event.ts';
-import { admissionPolicyBindingKind, admissionPolicyKind } from './extension/admission-policy.ts';
-import { apiServiceKind } from './extension/api-service.ts';
-import { mutatingWebhookKind, validatingWebhookKind } from './extension/webhook-configuration.ts';
-import { flowSchemaKind } from './flow-control/flow-schema.ts';
-import { priorityLevelKind } from './flow-control/priority-level.ts';
-import type { Kind } from './kind.ts';
-import { groupOf, resourceOf } from './kind.ts';
-import { leaseKind } from './lease.ts';
-import { limitRangeKind } from './limit-range.ts';
-import { namespaceKind } from './namespace.ts';
-import { networkPolicyKind } from './network-policy.ts';
-import { nodeKind } from './node.ts';
+import { groupOf, type Kind, resourceOf } from './kind.ts';
 import type { KubeObject } from './object.ts';
-import { podKind } from './pod/kind.ts';
-import { priorityClassKind } from './priority-class.ts';
-import { resourceQuotaKind } from './resource-quota.ts';
-import { runtimeClassKind } from './runtime-class.ts';
-import { secretKind } from './secret.ts';
-import { endpointSliceKind } from './service/endpoint-slice.ts';
-import { endpointsKind } from './service/endpoints.ts';
-import { ingressKind } from './service/ingress.ts';
-import { ingressClassKind } from './service/ingress-class.ts';
-import { serviceKind } from './service/kind.ts';
-import { ipAddressKind, serviceCidrKind } from './service/service-cidr.ts';
-import { serviceAccountKind } from './service-account.ts';
-import { claimKind } from './volume/claim.ts';
-import { csiDriverKind } from './volume/csi-driver.ts';
-import { csiNodeKind } from './volume/csi-node.ts';
-import { volumeKind } from './volume/persistent-volume.ts';
-import { snapshotKind } from './volume/snapshot.ts';
-import { snapshotClassKind } from './volume/snapshot-class.ts';
-import { snapshotContentKind } from './volume/snapshot-content.ts';
-import { storageCapacityKind } from './volume/storage-capacity.ts';
-import { storageClassKind } from './volume/storage-class.ts';
-import { volumeAttachmentKind } from './volume/volume-attachment.ts';
-import { controllerRevisionKind } from './workload/controller-revision.ts';
-import { cronJobKind } from './workload/cron-job.ts';
-import { daemonSetKind } from './workload/daemon-set.ts';
-import { deploymentKind } from './workload/deployment.ts';
-import { jobKind } from './workload/job.ts';
-import { replicaSetKind } from './workload/replica-set.ts';
-import { replicationControllerKind } from './workload/replication-controller.ts';
-import { statefulSetKind } from './workload/stateful-set.ts';
-import { podTemplateKind } from './workload/template-kind.ts';
 
+export { KINDS, SERVED_KINDS } from './built-in-kinds.ts';
 export type { Kind } from './kind.ts';
-
-export const KINDS: readonly Kind[] = [
-  podKind,
-  nodeKind,
-  eventKind,
-  namespaceKind,
-  configMapKind,
-  secretKind,
-  serviceAccountKind,
-  disruptionBudgetKind,
-  priorityClassKind,
-  serviceKind,
-  endpointsKind,
-  endpointSliceKind,
-  deploymentKind,
-  replicaSetKind,
-  daemonSetKind,
-  jobKind,
-  statefulSetKind,
-  controllerRevisionKind,
-  cronJobKind,
-  leaseKind,
-  podTemplateKind,
-  mutatingWebhookKind,
-  validatingWebhookKind,
-  admissionPolicyKind,
-  admissionPolicyBindingKind,
-  apiServiceKind,
-  flowSchemaKind,
-  priorityLevelKind,
-  signingRequestKind,
-  runtimeClassKind,
-  serviceCidrKind,
-  ipAddressKind,
-  ...DEVICE_KINDS,
-  ingressKind,
-  ingressClassKind,
-  replicationControllerKind,
-  autoscalerKind,
-  limitRangeKind,
-  networkPolicyKind,
-  resourceQuotaKind,
-  volumeKind,
-  claimKind,
-  storageClassKind,
-  csiDriverKind,
-  csiNodeKind,
-  storageCapacityKind,
-  volumeAttachmentKind,
-  snapshotKind,
-  snapshotContentKind,
-  snapshotClassKind,
-  ...RBAC_KINDS,
-  definitionKind,
-  deadLetterKind,
-];
-
-/** The built-in kinds as clients address them: `KINDS`, and their other versions under versioned plurals. */
-export const SERVED_KINDS: readonly Kind[] = [
-  ...KINDS,
-  ...KINDS.flatMap(({ versions = [] }) => versions.slice(1)).map((kind) => ({
-    ...kind,
-    plural: versionedPlural(kind),
-  })),
-];
 
 /** If a name is ambiguous, the kind that is listed first wins. */
 export class KindTable {
-  readonly all: readonly Kind[];
+  readonly #all: readonly Kind[];
   readonly #byName = new Map<string, Kind>();
   readonly #byType = new Map<string, Kind>();
   readonly #byPath = new Map<string, Kind>();
 
   constructor(kinds: readonly Kind[]) {
-    this.all = kinds;
+    this.#all = kinds;
     for (const kind of kinds) {
       this.#byType.set(`${kind.apiVersion}/${kind.kind}`, kind);
       this.#byPath.set(`${kind.apiVersion}/${resourceOf(kind)}`, kind);
       for (const kindName of namesOfKind(kind))
         if (!this.#byName.has(kindName)) this.#byName.set(kindName, kind);
     }
+  }
+
+  get all(): readonly Kind[] {
+    return this.#all;
   }
 
   /** Each kind once, in its preferred version. */
@@ -160,7 +52,67 @@ export class KindTable {
   }
 }
 
-export const BUILT_IN = new KindTable(SERVED_KINDS);
+/** The built-in kinds that exist without a cluster. */
+const ESSENTIAL: readonly Kind[] = [eventKind, definitionKind, deadLetterKind];
+const ESSENTIAL_TABLE = new KindTable(ESSENTIAL);
+
+/** Every built-in kind that is not essential has such a group. */
+export function isKubernetesGroup(group: string): boolean {
+  return !group.includes('.') || group.endsWith('.k8s.io');
+}
+
+/** The group in a name such as `orders.example.dev` or `orders.v1.example.dev`. */
+const groupIn = (kindName: string) => /^[^.]*\.(?:v\d\w*\.)?(.*)$/.exec(kindName.toLowerCase())?.[1] ?? '';
+
+/**
+ * The built-in kinds, followed by `custom`. The library loads the list of built-in kinds when it is first read, and a
+ * lookup of an essential kind or in a group of the user's does not read it.
+ */
+export class ServedKinds extends KindTable {
+  readonly #custom: readonly Kind[];
+  #table: KindTable | undefined;
+
+  constructor(custom: readonly Kind[]) {
+    super([...ESSENTIAL, ...custom]);
+    this.#custom = custom;
+  }
+
+  get #whole(): KindTable {
+    this.#table ??= new KindTable([...SERVED_KINDS, ...this.#custom]);
+    return this.#table;
+  }
+
+  override get all(): readonly Kind[] {
+    return this.#whole.all;
+  }
+
+  override find(kindName: string): Kind | undefined {
+    if (!isKubernetesGroup(groupIn(kindName))) return super.find(kindName);
+    return ESSENTIAL_TABLE.find(kindName) ?? this.#whole.find(kindName);
+  }
+
+  override of(object: Pick<KubeObject, 'apiVersion' | 'kind'>): Kind | undefined {
+    if (this.#table) return this.#table.of(object);
+    const isOwn = !isKubernetesGroup(String(object.apiVersion).split('/')[0]!);
+    return isOwn ? super.of(object) : (ESSENTIAL_TABLE.of(object) ?? this.#whole.of(object));
+  }
+
+  override at(groupVersion: string, resource: string): Kind | undefined {
+    return this.#whole.at(groupVersion, resource);
+  }
+}
+
+export const BUILT_IN: KindTable = new ServedKinds([]);
+
+/** The plural of the one kind that is `confidential`. */
+export const SECRET_PLURAL = 'secrets';
+
+/** The built-in kind with this plural of keys and subjects. */
+export function kindOfPlural(plural: string): Kind | undefined {
+  const hasPlural = (kind: Kind) => kind.plural === plural;
+  const isOwn = !isKubernetesGroup(groupIn(plural.replaceAll('_', '.')));
+  return ESSENTIAL.find(hasPlural) ?? (isOwn ? undefined : SERVED_KINDS.find(hasPlural));
+}
 
 /**
  * The names of a kind, such as `pods`, `pod` and `po`, each also with its group or version: `pods.v1`,

@@ -1,7 +1,7 @@
 // How an error names an object: by its resource and API group, as Kubernetes does.
 import { TroupeError } from './errors.ts';
 import { groupOf, resourceOf } from './kind.ts';
-import { SERVED_KINDS } from './kinds.ts';
+import { kindOfPlural } from './kinds.ts';
 
 interface Named {
   /** The plural of keys and subjects, which includes the group of a custom kind. */
@@ -17,7 +17,7 @@ export function qualifiedName(id: Named): string {
 
 /** The `details` of a Status, in which `kind` is the resource. */
 export function detailsOf({ plural, name }: Named): { name: string; group?: string; kind: string } {
-  const builtIn = SERVED_KINDS.find((kind) => kind.plural === plural);
+  const builtIn = kindOfPlural(plural);
   const [kind, ...parts] = builtIn ? [resourceOf(builtIn), groupOf(builtIn)] : plural.split('_');
   const group = parts.join('.');
   return { name, ...(group && { group }), kind: kind! };

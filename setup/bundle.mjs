@@ -4,6 +4,7 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { dirname, join, relative } from 'node:path';
+import { bundleParts } from './library-parts.mjs';
 
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
 
@@ -18,7 +19,7 @@ const REQUIRE =
 
 /** Dependencies that an in-memory cluster may never use. Each loads when one of its exports is first read. */
 const DEFERRED =
-  /^(\s*(?:var )?import_\w+ = )(require\("(?:@grpc\/.+|@nats-io\/.+|croner|dns-packet|yaml)"\));$/gm;
+  /^(\s*(?:var )?import_\w+ = )(require\("(?:@grpc\/.+|@nats-io\/.+|croner|dns-packet|ipaddr\.js|yaml)"\));$/gm;
 
 /**
  * esbuild puts everything that an index.ts exports into each command that imports it. This plugin gives each importer
@@ -160,38 +161,38 @@ function rejectDynamicCommonJs({ inputs }) {
 }
 
 /**
- * One CommonJS file that evaluates each entry point on first use. Small modules re-export it, so that `troupe` and
- * `troupe/lab` share their classes, with `import` and with `require`.
+ * Two CommonJS files that evaluate each module on first use: core.cjs has what `troupe/actors` needs, and bundle.cjs the
+ * rest. Small modules re-export them, so that all entry points share their classes, with `import` and with `require`.
  */
 async function bundleLibrary(root, build) {
-  const outfile = join(root, 'dist/lib/bundle.cjs');
   const entries = Object.entries(LIBRARY_ENTRIES);
-  const contents = entries
-    .map(([name, path]) => `exports.${name} = () => require('./${path}.ts');`)
-    .join('\n');
-  const { metafile } = await build({
+  const options = {
     ...SHARED,
     absWorkingDir: root,
-    stdin: { contents, resolveDir: root },
-    outfile,
     format: 'cjs',
     packages: 'external',
     // Jest rejects import() unless Node runs with --experimental-vm-modules.
     supported: { 'dynamic-import': false },
     define: { 'import.meta.url': '__url', 'import.meta.dirname': '__dirname' },
     banner: { js: LIBRARY_BANNER },
-  });
-  const vendor = await bundleVendor(root, build, metafile);
-  const code = readFileSync(outfile, 'utf8')
-    .replace(DEFERRED, '$1__defer(() => $2);')
-    .replace(/\brequire\("([^"]+)"\)/g, (call, specifier) =>
-      vendor.specifiers.includes(specifier) ? `require("./vendor.cjs")["${specifier}"]()` : call,
-    );
-  writeFileSync(outfile, code);
+  };
+  const sources = entries.map(([, path]) => `${path}.ts`);
+  const parts = await bundleParts(build, options, sources, `${LIBRARY_ENTRIES.actors}.ts`);
+  const vendor = await bundleVendor(root, build, parts.metafile);
+  mkdirSync(join(root, 'dist/lib'), { recursive: true });
+  for (const [file, text] of parts.files) {
+    const code = text
+      .replace(DEFERRED, '$1__defer(() => $2);')
+      .replace(/\brequire\("([^"]+)"\)/g, (call, specifier) =>
+        vendor.specifiers.includes(specifier) ? `require("./vendor.cjs")["${specifier}"]()` : call,
+      );
+    writeFileSync(join(root, 'dist/lib', file), code);
+  }
   const write = (file, text) => writeFileSync(join(root, 'dist', file), `${text}\n`);
   for (const [name, path] of entries) {
-    const names = Object.keys(createRequire(outfile)(outfile)[name]()).join(', ');
-    const load = `require('./bundle.cjs').${name}()`;
+    const [file, source] = [`./${parts.fileOf(`${path}.ts`)}`, `${path}.ts`];
+    const names = Object.keys(createRequire(join(root, 'dist/lib/'))(file)[source]()).join(', ');
+    const load = `{ ...require('${file}')['${source}']() }`;
     // The second line names the exports for Node's static analysis of CommonJS modules.
     write(`lib/${name}.cjs`, `module.exports = ${load};\n0 && (module.exports = { ${names} });`);
     // An import statement would make Node scan the whole bundle for its exports.

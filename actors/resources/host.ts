@@ -1,6 +1,6 @@
 // A host is a runtime whose actors are Kubernetes objects. It adds the registry of kinds, reconciles, Events, the
 // inspector and the NATS API.
-import { KINDS } from '../../schemas/kinds.ts';
+import { SECRET_PLURAL } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import {
   controller,
@@ -21,8 +21,6 @@ import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
-
-const SECRET_PLURAL = KINDS.find(({ confidential }) => confidential)!.plural;
 
 export class Host extends Runtime implements MachineHost {
   declare readonly limits: KernelLimits;

@@ -10,7 +10,8 @@ import {
 } from '../../../schemas/custom/definition.ts';
 import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
+import { deadLetterKind } from '../../../schemas/dead-letter.ts';
+import { isKubernetesGroup, KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';
@@ -70,7 +71,7 @@ export const CustomResourceDefinition = defineKind({
 
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
-    ...KINDS.map((kind) => ({ ...kind, group: groupOf(kind) })),
+    ...(isKubernetesGroup(spec!.group) ? KINDS : [deadLetterKind]).map((kind) => ({ ...kind, group: groupOf(kind) })),
     ...[...view.all(definitionKind.plural)]
       .map(namesSummary)
       .filter(({ plural }) => plural !== spec!.names.plural),
