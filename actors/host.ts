@@ -26,6 +26,7 @@ import { PriorityClass, SYSTEM_PRIORITY_CLASSES } from './admission/priority/act
 import { ResourceQuota } from './admission/quota/actor.ts';
 import { RuntimeClass } from './admission/runtime-class.ts';
 import { WEBHOOK_CONFIGURATIONS } from './admission/webhooks/webhooks.ts';
+import { namespacesInUse, untilStandaloneStopped } from './cluster/adoption.ts';
 import { APIService } from './cluster/api-service/api-service.ts';
 import { ConfigMap, Secret } from './cluster/configuration/actor.ts';
 import { DeadLetter } from './cluster/dead-letters/actor.ts';
@@ -206,6 +207,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const defaults = { services: initialRanges(options.services) };
   const opened = await whileProgressing(options.world, store, () => openBuckets(options, defaults));
   const ranges = storedRanges(opened.settings, options.cluster, options.services);
+  if (opened.settings.standalone) await untilStandaloneStopped(options);
   if (facts !== undefined)
     await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
   const given = options.definitions ?? [];
@@ -271,11 +273,7 @@ async function createInitialObjects(
   pool: KubeObject | undefined,
   { defaultStorageClass, isNew }: StartHostOptions & { readonly isNew: boolean },
 ): Promise<void> {
-  const namespaces = INITIAL_NAMESPACES.map((name) => ({
-    apiVersion: 'v1',
-    kind: 'Namespace',
-    metadata: { name },
-  }));
+  const namespace = (name: string) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
   const create = async (plural: string, body: KubeObject) => {
     const { name, namespace = '' } = body.metadata;
     const id: ActorId = { plural, namespace, name };
@@ -287,8 +285,13 @@ async function createInitialObjects(
     }
   };
   if (isNew && defaultStorageClass) await create('storageclasses', FALLBACK_CLASS);
+  // The initial namespaces come last, so that a host continues an adoption that was interrupted.
+  if (!view.get(keyOf({ plural: 'namespaces', namespace: '', name: 'kube-system' }))) {
+    for (const name of namespacesInUse(view))
+      if (!INITIAL_NAMESPACES.includes(name)) await create('namespaces', namespace(name));
+  }
   await Promise.all([
-    ...namespaces.map((body) => create('namespaces', body)),
+    ...INITIAL_NAMESPACES.map((name) => create('namespaces', namespace(name))),
     ...SYSTEM_PRIORITY_CLASSES.map((body) => create('priorityclasses', body)),
   ]);
   await Promise.all([

@@ -22,10 +22,7 @@ export class Discovery {
   async refresh(): Promise<KindTable> {
     const items = await this.#fetch('');
     const text = JSON.stringify(items);
-    const table =
-      text === this.#cache.text
-        ? this.#cache.table
-        : new ServedKinds(items.map(discoveredKind));
+    const table = text === this.#cache.text ? this.#cache.table : new ServedKinds(items.map(discoveredKind));
     this.#cache = { text, table, at: this.#requester.clock.monotonic() };
     return table;
   }

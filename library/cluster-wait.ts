@@ -1,8 +1,10 @@
 // Makes a service wait for its cluster, because their processes start in any order.
-import type { Clock, Trace } from '../messaging/ports.ts';
+import { Client } from '../client/index.ts';
+import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { exponential, retry } from '../messaging/retry.ts';
 import { isUnanswered } from '../messaging/start-up.ts';
 import { silentTrace } from '../messaging/system/index.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
 
 const RETRY_DELAY = exponential(250, 5_000);
 const REPORT_EVERY_MS = 30_000;
@@ -12,11 +14,13 @@ export interface ClusterWait {
   readonly trace: Trace;
   /** Default: no limit once `start` has found that the cluster exists, and no wait otherwise. */
   readonly withinMs?: number;
+  /** Ends the wait, with its last error. */
+  readonly signal?: AbortSignal;
 }
 
 /** Repeats `start` while the cluster does not answer. Without a log, the wait is reported as a process warning. */
 export function untilClusterAnswers<T>(
-  { clock, trace, withinMs }: ClusterWait,
+  { clock, trace, withinMs, signal }: ClusterWait,
   start: (onExists: () => void) => Promise<T>,
 ): Promise<T> {
   let waits = withinMs !== undefined;
@@ -29,9 +33,18 @@ export function untilClusterAnswers<T>(
     else trace.log('warn', 'still waiting for the cluster', { message });
   };
   const retryIf = (error: unknown) => waits && isUnanswered(error);
-  return retry({ clock, delayMs: RETRY_DELAY, withinMs, retryIf, onRetry }, undefined, () =>
+  return retry({ clock, delayMs: RETRY_DELAY, withinMs, retryIf, onRetry }, signal, () =>
     start(() => {
       waits = true;
     }),
   );
+}
+
+/** Errors: `UNAVAILABLE` unless a cluster's host answers. Replicas of `serve` answer too, but have no namespaces. */
+export async function checkClusterRuns(world: World, cluster: string): Promise<void> {
+  await new Client({ ...world, cluster }).list('namespaces', { limit: 1 }).catch((cause) => {
+    if (!hasCode(cause, 'UNSUPPORTED')) throw cause;
+    const text = `only replicas of serve() run under the name "${cluster}", and no cluster`;
+    throw new TroupeError('UNAVAILABLE', text, { cause });
+  });
 }

@@ -24,6 +24,7 @@ import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
 import { ClusterStreams, createStreams } from './cluster-streams.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { EmbeddedMember } from './embedded-member.ts';
+import { freeName } from './host-name.ts';
 import { traceOf, warningHandler } from './logger.ts';
 import { scopedClock } from './scoped-clock.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
@@ -245,9 +246,9 @@ async function startMembers(
   };
   const hosts: RunningHost[] = [];
   for (let index = 1; index <= (options.hosts ?? 1); index += 1) {
-    const name = `h${index}`;
-    const world = await worldOf(name);
+    const world = await worldOf(`h${index}`);
     const isStoreExternal = typeof options.nats === 'object';
+    const name = isStoreExternal && options.nodes === 0 ? await freeName(world, cluster, index) : `h${index}`;
     if (index === 1 && isStoreExternal) await checkSameStore(world, cluster);
     const freeDiskBytes =
       options.nats === 'embedded' ? diskGauge(options.directory!, world.clock) : undefined;

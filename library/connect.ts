@@ -3,13 +3,13 @@
 import { startKindHosts } from '../actors/cluster/definitions/kind-hosts.ts';
 import { checkSameStore, existingObjects, findObjects } from '../actors/cluster/same-store.ts';
 import { type ActorDefinition, serveHostMetrics } from '../actors/resources/index.ts';
-import { Client } from '../client/index.ts';
+import type { Client } from '../client/index.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { untilClusterAnswers } from './cluster-wait.ts';
+import { checkClusterRuns, untilClusterAnswers } from './cluster-wait.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { type Logger, traceOf, warningHandler } from './logger.ts';
 import { type NatsTarget, resolveTarget } from './nats-target.ts';
@@ -91,7 +91,7 @@ async function startService(
     if (credential || (await findObjects(world.store, cluster))) onExists();
     if (!credential) {
       // Fails when there is no such cluster, before a bucket is created for it.
-      await new Client({ ...world, cluster }).list('crd', { limit: 1 });
+      await checkClusterRuns(world, cluster);
       await existingObjects(world, cluster);
       await checkSameStore(world, cluster);
     }

@@ -26,21 +26,26 @@ export function scopedClock(clock: Clock): ScopedClock {
     now: () => clock.now(),
     monotonic: () => clock.monotonic(),
     after,
-    sleep(ms, signal) {
-      if (signal?.aborted) return Promise.resolve();
-      return new Promise((resolve) => {
-        const done = (): void => {
-          timer.cancel();
-          signal?.removeEventListener('abort', done);
-          resolve();
-        };
-        const timer = after(ms, done);
-        signal?.addEventListener('abort', done);
-      });
-    },
+    sleep: sleepOn(after),
     cancelAll() {
       for (const timer of pending) timer.cancel();
       pending.clear();
     },
+  };
+}
+
+/** The `sleep` of a clock with these timers. */
+export function sleepOn(after: Clock['after']): Clock['sleep'] {
+  return (ms, signal) => {
+    if (signal?.aborted) return Promise.resolve();
+    return new Promise((resolve) => {
+      const done = (): void => {
+        timer.cancel();
+        signal?.removeEventListener('abort', done);
+        resolve();
+      };
+      const timer = after(ms, done);
+      signal?.addEventListener('abort', done);
+    });
   };
 }

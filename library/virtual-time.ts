@@ -11,38 +11,29 @@ import { parseDuration } from '../schemas/time.ts';
 /** The step in which virtual time follows real time. */
 const TICK_MS = 10;
 
-const drivers = new WeakMap<ManualClock, VirtualTime>();
+export type TimeSource = Clock & Pick<ManualClock, 'untilNextMs' | 'step'>;
+
+const drivers = new WeakMap<TimeSource, VirtualTime>();
 
 export class VirtualTime {
   /** For hosts and nodes. Its timers do not move time. */
   readonly clock: Clock;
   /** For waits. Time moves while one of its timers is pending. */
   readonly waitClock: Clock;
-  readonly #source: ManualClock;
+  readonly #source: TimeSource;
   #pendingWaits = 0;
   #isRunning = false;
   #draining: Promise<void> | undefined;
 
   /** Clusters that share a clock share its driver. */
-  static of(source: ManualClock): VirtualTime {
+  static of(source: TimeSource): VirtualTime {
     if (!drivers.has(source)) drivers.set(source, new VirtualTime(source));
     return drivers.get(source)!;
   }
 
-  private constructor(source: ManualClock) {
+  private constructor(source: TimeSource) {
     this.#source = source;
-    this.clock = {
-      now: () => source.now(),
-      monotonic: () => source.monotonic(),
-      after: (ms, run) => {
-        this.#wake();
-        return source.after(ms, run);
-      },
-      sleep: (ms, signal) => {
-        this.#wake();
-        return source.sleep(ms, signal);
-      },
-    };
+    this.clock = this.#waking(source);
     this.waitClock = {
       ...this.clock,
       after: (ms, run) => this.#waitTimer(ms, run),
@@ -98,6 +89,23 @@ export class VirtualTime {
     return () => {
       stopped.abort();
       return following;
+    };
+  }
+
+  /** The same clock, but each new timer starts the driver, in case it is already due. */
+  #waking(clock: Clock): Clock {
+    return {
+      now: () => clock.now(),
+      monotonic: () => clock.monotonic(),
+      after: (ms, run) => {
+        this.#wake();
+        return clock.after(ms, run);
+      },
+      sleep: (ms, signal) => {
+        this.#wake();
+        return clock.sleep(ms, signal);
+      },
+      ...(clock.background && { background: this.#waking(clock.background) }),
     };
   }
 

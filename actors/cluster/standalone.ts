@@ -1,18 +1,23 @@
 // Runs users' kinds without a cluster. The process is then a host with only two built-in kinds, the definitions and the
 // dead letters, and it serves the NATS API. Records and subjects are a cluster's, so a cluster can adopt the store.
 // There is no Namespace kind, so a namespace needs no object.
-import { keyOf } from '../../messaging/identity.ts';
 import { isUnanswered, whileProgressing } from '../../messaging/start-up.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { kindOf } from '../../schemas/kinds.ts';
 import {
   FactRelay,
   Host,
   type HostOptions,
   type OpenBuckets,
+  openBuckets,
+  ownedKinds,
   passiveActor,
   reconciledKinds,
   serveHostMetrics,
+  watchedKinds,
 } from '../resources/index.ts';
 import { Compactor } from '../runtime/index.ts';
+import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
 import { DeadLetter } from './dead-letters/actor.ts';
 import { CustomResourceDefinition } from './definitions/actor.ts';
 import { type KindHosts, startKindHosts } from './definitions/kind-hosts.ts';
@@ -22,47 +27,68 @@ import { HostedCollector } from './hosting/hosted-collector.ts';
 
 export type StandaloneOptions = Pick<
   HostOptions,
-  'world' | 'cluster' | 'name' | 'definitions' | 'limits' | 'isStoreExternal'
+  'world' | 'cluster' | 'name' | 'definitions' | 'isStoreExternal'
 >;
 
-export interface Standalone extends KindHosts {
+export interface Standalone extends Omit<KindHosts, 'crash'> {
   /** Resolves when a cluster's host has opened the store. This process must then stop, and join as a service. */
   readonly adopted: Promise<void>;
 }
 
-/** A cluster's host stores its Service ranges before it does anything else, and they are never removed. */
-export function belongsToCluster(settings: {
-  readonly services?: unknown;
-  readonly shards?: unknown;
-}): boolean {
-  return settings.services !== undefined;
+const BUILT_IN = [CustomResourceDefinition, DeadLetter];
+
+/**
+ * Resolves when the process serves the API and holds its share of the actors, or to undefined if the store belongs to a
+ * cluster. Errors: `SETUP` if a kind owns or watches one that only a cluster has.
+ */
+export async function startStandalone(options: StandaloneOptions): Promise<Standalone | undefined> {
+  const open = (settings = {}) =>
+    whileProgressing(options.world, { waitingFor: 'the store' }, () => openBuckets(options, settings));
+  if (belongsToCluster((await open()).settings)) return undefined;
+  checkRelatedKinds(options);
+  const pings = answerAsStandalone(options);
+  let kernel: Host | undefined;
+  try {
+    const opened = await open(STANDALONE);
+    if (belongsToCluster(opened.settings)) return undefined;
+    kernel = await startKernel(options, opened);
+    kernel.stopped.addEventListener('abort', () => pings.unsubscribe());
+  } finally {
+    if (!kernel) pings.unsubscribe();
+  }
+  return startKinds(options, kernel);
 }
 
-/** Resolves when the process serves the API and holds its share of the actors. */
-export async function startStandalone(options: StandaloneOptions, opened: OpenBuckets): Promise<Standalone> {
-  const own = [CustomResourceDefinition, DeadLetter];
+function checkRelatedKinds({ definitions }: StandaloneOptions): void {
+  for (const definition of definitions) {
+    const related = [...ownedKinds([definition]), ...watchedKinds([definition])];
+    const missing = related.find((one) => kindOf(one) && !BUILT_IN.some(({ kind }) => kind === one));
+    if (!missing) continue;
+    const text = `kind ${definition.kind.kind} owns or watches ${missing.plural}, which only a cluster has`;
+    throw new TroupeError('SETUP', `${text}: start the cluster first, or use startCluster in a test`);
+  }
+}
+
+async function startKernel(options: StandaloneOptions, opened: OpenBuckets): Promise<Host> {
   const collector = new HostedCollector(garbageCollection());
-  const kernel = await Host.start(
-    {
-      ...options,
-      definitions: own,
-      sharedRule: collector.rule,
-      prepare: registerCustomKinds,
-      keptKinds: reconciledKinds(options.definitions),
-    },
-    opened,
-  );
-  const { view, stopped } = kernel;
+  const own = { definitions: BUILT_IN, sharedRule: collector.rule, prepare: registerCustomKinds };
+  const keptKinds = reconciledKinds(options.definitions);
+  const kernel = await Host.start({ ...options, ...own, keptKinds }, opened);
   const compactor = new Compactor(kernel, undefined);
-  stopped.addEventListener('abort', () => compactor.stop());
+  kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();
   collector.start(kernel);
+  return kernel;
+}
+
+async function startKinds(options: StandaloneOptions, kernel: Host): Promise<Standalone> {
+  const { view, stopped } = kernel;
   const step = {
     waitingFor: 'the hosted kinds',
     progress: () => `${view.revision} ${kernel.shardCount}`,
     retryIf: (error: unknown) => isUnanswered(error) && !stopped.aborted,
   };
-  const builtIn = own.map(({ kind }) => passiveActor(kind));
+  const builtIn = BUILT_IN.map(({ kind }) => passiveActor(kind));
   const start = () => startKindHosts({ ...options, view, builtIn });
   const kinds = await whileProgressing(options.world, step, start).catch(async (error) => {
     await kernel.stop();
@@ -72,17 +98,7 @@ export async function startStandalone(options: StandaloneOptions, opened: OpenBu
   serveHostMetrics([kernel, ...kinds.hosts]);
   return {
     hosts: kinds.hosts,
-    adopted: untilAdopted(kernel),
+    adopted: untilAdopted(view, options.cluster),
     stop: () => kinds.stop().finally(() => kernel.stop()),
-    crash: () => kernel.crash(),
   };
-}
-
-function untilAdopted({ view, cluster }: Host): Promise<void> {
-  const id = { plural: 'clusters', namespace: '', name: cluster };
-  return new Promise((resolve) => {
-    const check = () => belongsToCluster(view.get(keyOf(id))?.record.object.spec ?? {}) && resolve();
-    view.onChange(check, [id.plural]);
-    check();
-  });
 }

@@ -1,43 +1,75 @@
 // Runs the kinds of one replica. The store decides how: if it belongs to a cluster, the replica is one of its
 // services. Otherwise it is standalone, until a cluster adopts the store.
-import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
-import {
-  belongsToCluster,
-  type StandaloneOptions,
-  startStandalone,
-} from '../../actors/cluster/standalone.ts';
-import { type Host, openBuckets, serveHostMetrics } from '../../actors/resources/index.ts';
-import { Client } from '../../client/index.ts';
-import { whileProgressing } from '../../messaging/start-up.ts';
-import { untilClusterAnswers } from '../cluster-wait.ts';
+import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
+import { type Host, serveHostMetrics } from '../../actors/resources/index.ts';
+import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';
 
 export interface ReplicaOptions extends StandaloneOptions {
   /** The ID of the connection's limited credential, which only a cluster issues. */
   readonly credential: string | undefined;
 }
 
-export interface Replica {
-  /** The hosts of its kinds, which share one view. */
-  readonly hosts: readonly Host[];
+type Running = Omit<KindHosts, 'crash'>;
+
+export class Replica {
+  readonly #options: ReplicaOptions;
+  readonly #stopping = new AbortController();
+  #running: Running;
+  /** The change from standalone to service. It resolves to whether hosts are running afterwards. */
+  #rejoining: Promise<boolean> | undefined;
+  #stopped: Promise<void> | undefined;
+
+  static async start(options: ReplicaOptions): Promise<Replica> {
+    if (!options.credential) await checkSameStore(options.world, options.cluster);
+    const standalone = options.credential ? undefined : await startStandalone(options);
+    const replica = new Replica(options, standalone ?? (await joinCluster(options)));
+    void standalone?.adopted.then(() => {
+      if (!replica.#stopped) replica.#rejoining = replica.#rejoin();
+    });
+    return replica;
+  }
+
+  private constructor(options: ReplicaOptions, running: Running) {
+    this.#options = options;
+    this.#running = running;
+  }
+
+  /** The hosts of its kinds, which share one view. They are replaced when a cluster adopts the store. */
+  get hosts(): readonly Host[] {
+    return this.#running.hosts;
+  }
+
   /** Hands the actors over to the other replicas. */
-  stop(): Promise<void>;
+  stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#stopped ??= (async () => {
+      if ((await this.#rejoining) !== false) await this.#running.stop();
+    })();
+    return this.#stopped;
+  }
+
+  async #rejoin(): Promise<boolean> {
+    const { trace } = this.#options.world;
+    const { signal } = this.#stopping;
+    trace.log('info', 'a cluster has adopted the store, so this replica joins it');
+    await this.#running.stop().catch((error) => trace.log('warn', 'the handover failed', { error }));
+    try {
+      this.#running = await joinCluster(this.#options, signal);
+      return true;
+    } catch (error) {
+      if (!signal.aborted)
+        trace.log('error', 'this replica cannot join the cluster, and runs no actors', { error });
+      return false;
+    }
+  }
 }
 
-export async function startReplica(options: ReplicaOptions): Promise<Replica> {
-  const { world, cluster, credential } = options;
-  if (credential) return joinCluster(options);
-  await checkSameStore(world, cluster);
-  const opened = await whileProgressing(world, { waitingFor: 'the store' }, () => openBuckets(options));
-  if (belongsToCluster(opened.settings)) return joinCluster(options);
-  return startStandalone(options, opened);
-}
-
-function joinCluster(options: ReplicaOptions): Promise<Replica> {
+function joinCluster(options: ReplicaOptions, signal?: AbortSignal): Promise<Running> {
   const { world, cluster, name, credential } = options;
-  return untilClusterAnswers({ ...world, withinMs: Number.POSITIVE_INFINITY }, async () => {
-    // Without an answer from a host, the service would take the hosts for those of an older release.
-    if (!credential) await new Client({ ...world, cluster }).list('crd', { limit: 1 });
+  return untilClusterAnswers({ ...world, withinMs: Number.POSITIVE_INFINITY, signal }, async () => {
+    if (!credential) await checkClusterRuns(world, cluster);
     const kinds = await startKindHosts(options);
     serveHostMetrics(kinds.hosts, credential ? `${credential}:${name}` : name);
     return kinds;

@@ -1,29 +1,33 @@
 // Starts one replica of an application's actors, on a NATS server or in memory.
+
+import { Client } from '../../client/index.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
-import { ManualClock, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
+import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { standardErrorTrace } from '../../messaging/system/standard-error.ts';
+import { onTermination } from '../../messaging/system/termination.ts';
 import { ClusterStreams, createStreams } from '../cluster-streams.ts';
-import { DashboardClient } from '../dashboard-client.ts';
 import { traceOf, warningHandler } from '../logger.ts';
 import { resolveTarget } from '../nats-target.ts';
 import { applicationTracing } from '../tracing.ts';
 import { VirtualTime } from '../virtual-time.ts';
 import { App } from './app.ts';
+import { AppClient } from './app-client.ts';
 import { checkServeOptions, natsTargetOf, type ServeOptions } from './options.ts';
-import { startReplica } from './replica.ts';
+import { Replica } from './replica.ts';
+import { SkippingClock } from './skipping-clock.ts';
 
 type Ports = Pick<World, 'clock' | 'random' | 'trace'>;
 type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> & { readonly cluster?: string };
 
 /**
  * Runs the actors of these kinds in this process. Replicas of the program share them, and need only a NATS server with
- * JetStream. Resolves when this replica holds its share.
+ * JetStream. Resolves when this replica holds its share, which it hands over on SIGTERM and on `close`.
  *
  * Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` if no server answers; `UNAUTHORIZED`;
- * `INVALID` when stored actors need an upgrade that a kind lacks.
+ * `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster.
  *
  * @example
  * ```ts
@@ -34,7 +38,8 @@ type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> & { 
 export async function serve(options: ServeOptions): Promise<App> {
   checkServeOptions(options);
   const { kinds, seed, logger } = options;
-  const time = options.time === 'virtual' ? VirtualTime.of(new ManualClock()) : undefined;
+  const source = options.time === 'virtual' ? new SkippingClock() : undefined;
+  const time = source && VirtualTime.of(source);
   const clock = time?.clock ?? systemClock();
   const random = seed === undefined ? systemRandom() : seededRandom(seed);
   const trace = logger ? traceOf({ logger }) : standardErrorTrace(clock);
@@ -51,22 +56,29 @@ export async function serve(options: ServeOptions): Promise<App> {
     if (options.streams) await inTime(createStreams(jetStream, options.streams));
     const isStoreExternal = options.nats !== undefined;
     const own = { world, cluster, name, definitions: kinds, credential, isStoreExternal };
-    const replica = await inTime(startReplica(own));
+    const replica = await inTime(Replica.start(own));
+    if (source) source.isSkipping = true;
     const requests = { ...ports, ...time?.clientPorts(bus), cluster };
-    const client = new DashboardClient({
-      ...requests,
-      onWarning: warningHandler(trace),
-      traceparent: tracing?.traceparent,
-    });
-    Object.assign(client, { clock: time?.waitClock ?? clock });
+    const extras = { onWarning: warningHandler(trace), traceparent: tracing?.traceparent };
+    const reader = time && new Client({ ...ports, cluster });
+    const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
     const streams = new ClusterStreams({ ...requests, clock: client.clock, jetStream, definitions: kinds });
     let closed: Promise<void> | undefined;
-    const close = async () => {
-      await client.close();
-      await inTime(replica.stop().finally(connection.close));
+    const close = () => {
+      if (source) source.isSkipping = false;
+      // The client stays open during the handover, because the last invocations may use it.
+      closed ??= inTime(replica.stop().finally(() => client.close().then(connection.close))).finally(
+        ignoreSignals,
+      );
+      return closed;
     };
+    const terminate = (isExiting: boolean) =>
+      (isExiting ? close() : replica.stop()).catch((error) =>
+        trace.log('error', 'the handover failed', { error }),
+      );
+    const ignoreSignals = isStoreExternal ? onTermination(terminate) : undefined;
     const http = { clock, trace, inTime, source: () => replica.hosts[0]! };
-    return new App({ client, kinds, streams, time, http, close: () => (closed ??= close()) });
+    return new App({ client, kinds, streams, time, http, close });
   } catch (error) {
     await inTime(connection.close());
     throw error;

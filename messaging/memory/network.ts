@@ -6,6 +6,7 @@
 // never runs inside the call that caused it.
 
 import { OWN_MAX_PAYLOAD_BYTES, safeReplySubject } from '../checks.ts';
+import { inMicrotask } from '../microtask.ts';
 import type { Bus, Clock, Headers, Message, Random, Store, Trace } from '../ports.ts';
 import { type BucketState, dropVolatile } from './bucket-state.ts';
 import { MemoryBus } from './bus.ts';
@@ -231,8 +232,7 @@ export class MemoryNetwork {
   #schedule(): void {
     this.#scheduled = true;
     if (this.#deliveriesThisTurn < this.#deliveriesPerTurn) {
-      // Cheaper than queueMicrotask, which creates an async resource.
-      void Promise.resolve().then(() => this.#deliver());
+      inMicrotask(() => this.#deliver());
       return;
     }
     this.#deliveriesThisTurn = 0;
@@ -264,7 +264,7 @@ export class MemoryNetwork {
 
   #reportHandlerError(to: Interest, message: MemoryMessage, error: unknown): void {
     if (!this.#trace) {
-      queueMicrotask(() => {
+      inMicrotask(() => {
         throw error;
       });
       return;

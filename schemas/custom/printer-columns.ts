@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module';
 import { ageOf } from '../columns/age.ts';
 import { age, type Column, name } from '../columns/column.ts';
+import { isPlainObject } from '../json.ts';
 
 export interface PrinterColumn {
   readonly name: string;
@@ -15,6 +16,8 @@ let library: typeof import('jsonpath-rfc9535') | undefined;
 
 /** The first value at a Kubernetes JSONPath. Throws for a path that is invalid, or whose cost is not linear. */
 export function valueAt(object: unknown, path: string): unknown {
+  // The columns of a kind from `defineKind` have such paths, so a bundled service does not need the library.
+  if (/^(\.[A-Za-z_]\w*)+$/.test(path)) return path.slice(1).split('.').reduce(memberOf, object);
   const bare = path.replace(/"[^"]*"|'[^']*'/g, '');
   if (!path.startsWith('.') || /\.\.|\w\(|[$,]/.test(bare)) {
     throw new Error('must be a simple JSONPath that starts with a dot');
@@ -25,6 +28,10 @@ export function valueAt(object: unknown, path: string): unknown {
   );
   library ??= createRequire(import.meta.url)('jsonpath-rfc9535');
   return library!.query(object as never, `$${quoted}`)[0];
+}
+
+function memberOf(value: unknown, member: string): unknown {
+  return isPlainObject(value) && Object.hasOwn(value, member) ? value[member] : undefined;
 }
 
 export function columnsFor(printed: readonly PrinterColumn[] = []): readonly Column[] {

@@ -8,9 +8,9 @@ import {
   definitionKind,
   HOSTED,
 } from '../../../schemas/custom/definition.ts';
+import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { isKubernetesGroup, KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
@@ -71,7 +71,10 @@ export const CustomResourceDefinition = defineKind({
 
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
-    ...(isKubernetesGroup(spec!.group) ? KINDS : [deadLetterKind]).map((kind) => ({ ...kind, group: groupOf(kind) })),
+    ...(isKubernetesGroup(spec!.group) ? KINDS : [deadLetterKind]).map((kind) => ({
+      ...kind,
+      group: groupOf(kind),
+    })),
     ...[...view.all(definitionKind.plural)]
       .map(namesSummary)
       .filter(({ plural }) => plural !== spec!.names.plural),

@@ -1,5 +1,6 @@
 // Limits the number of a kind's invocations that run in this process. The others wait, in order of arrival.
 
+import { inMicrotask } from '../../../messaging/microtask.ts';
 import type { InvocationLimits } from '../definition/invocation-limits.ts';
 
 class Semaphore {
@@ -20,7 +21,7 @@ class Semaphore {
       else {
         this.waiting.delete(next);
         // A chain of invocations that end at once must not deepen the stack.
-        queueMicrotask(next);
+        inMicrotask(next);
       }
     };
     if (signal.aborted) return;

@@ -38,7 +38,8 @@ export function unknownKind(plural: string): TroupeError {
 export function discover(registry: Registry, plural: string): { items: KindSummary[] } {
   if (plural === '')
     return {
-      items: servedIn(registry)
+      items: registry.all
+        .flatMap(({ kind }) => kind.versions ?? kind)
         .filter((kind) => !kindOf(kind))
         .map(kindSummaryOf),
     };
