@@ -17,7 +17,7 @@ const FLAGS = [
 ] as const;
 
 /** These commands connect only through a context file or a join token. */
-const LOCAL_COMMANDS = ['credential', 'demo', 'down', 'host', 'lab', 'node', 'stop', 'systemd-unit', 'token'];
+const LOCAL_COMMANDS = ['credential', 'demo', 'down', 'host', 'lab', 'stop', 'systemd-unit', 'token'];
 
 export function declareConnectionFlags(program: Command): void {
   for (const [flag, help] of FLAGS) program.option(flag, help);

@@ -25,6 +25,8 @@ export interface ConnectOptions {
   readonly contextFile: string;
   /** Used in place of the file's content. */
   readonly chosen?: Context;
+  /** With `chosen`: its CA is that of the file, which a rotation replaces. */
+  readonly followsCa?: boolean;
   /** The connection name, shown in the server's monitoring. */
   readonly name: string;
   readonly clock: Clock;
@@ -67,7 +69,7 @@ export async function connectWithContext(options: ConnectOptions): Promise<Conne
       servers,
       name,
       ...pickSettings(context),
-      currentCa: options.chosen ? undefined : () => savedCa(contextFile),
+      currentCa: options.chosen && !options.followsCa ? undefined : () => savedCa(contextFile),
       clock,
       random,
       trace,

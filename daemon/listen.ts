@@ -24,3 +24,17 @@ export function parseListenFlag(
     throw usageError('the port must be between 1 and 65535');
   return { address, port };
 }
+
+/** Parses `--leafnode-port`. Leaf nodes connect to the `listen` address, which the server's certificate names. */
+export function parseLeafnodePort(
+  text: string | undefined,
+  listen: { readonly port?: number } | undefined,
+): number | undefined {
+  if (text === undefined) return undefined;
+  const usageError = (reason: string) => new UsageError(`invalid --leafnode-port "${text}": ${reason}`, 'up');
+  const port = /^\d+$/.test(text) ? Number(text) : 0;
+  if (port < 1 || port > 65_535) throw usageError('the port must be between 1 and 65535');
+  if (!listen) throw new UsageError('--leafnode-port requires --listen', 'up');
+  if (port === listen.port) throw usageError('--listen uses this port');
+  return port;
+}

@@ -28,11 +28,12 @@ import type { NatsWorld } from '../messaging/nats/index.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { sharedAbortController } from '../messaging/shared-abort.ts';
 import { systemRandom } from '../messaging/system/index.ts';
-import { TroupeError } from '../schemas/errors.ts';
+import type { Taint } from '../schemas/pod/affinity.ts';
 import { connectWithContext } from './connect.ts';
-import { loadContext } from './context.ts';
+import type { Context } from './context.ts';
 import { untilAborted, waitAtMost } from './host-process.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
+import { nodeConnection } from './node-connection.ts';
 import { clearReadyMarker, writeReadyMarker } from './ready-marker.ts';
 import type { NodeLimits } from './state-directory.ts';
 import {
@@ -51,12 +52,18 @@ const DRAIN_MS = 120_000;
 export interface NodeProcessOptions {
   readonly name: string;
   readonly contextFile: string;
+  /** The connection options, which take precedence over the context file. */
+  readonly given?: Context;
   readonly directory: string;
   readonly version: string;
   readonly criSocket?: string;
   readonly drain?: boolean;
   /** This option and the following ones override the plan. */
+  readonly runtime?: ClusterPlan['runtime'];
+  readonly registryMirrors?: ClusterPlan['registryMirrors'];
   readonly nodeIp?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly taints?: readonly Taint[];
   readonly limits?: NodeLimits;
   readonly imageThresholds?: ImageThresholds;
   readonly evictionHard?: readonly Threshold[];
@@ -79,14 +86,18 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal, drain = false } = options;
   const paths = createStateDirectory(options.directory);
   clearReadyMarker(paths);
-  const context = await loadContext(contextFile);
-  if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
-  const { cluster } = context;
+  const connection = await nodeConnection({ ...options, paths });
+  const { cluster, saved } = connection;
   const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });
   const stopping = sharedAbortController();
   // Long waits must be aborted if the agent fails to start. They would keep the process alive and prevent its restart.
   const lifetime = AbortSignal.any([signal, stopping.signal]);
-  const connecting = connectWithContext({ ...options, name: `node ${name}`, signal: lifetime });
+  const connecting = connectWithContext({
+    ...options,
+    ...connection,
+    name: `node ${name}`,
+    signal: lifetime,
+  });
   // The code that awaits the connection reports the error.
   let nats: NatsWorld | undefined;
   connecting.then((one) => (nats = one.nats)).catch(() => {});
@@ -103,16 +114,10 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     const { shards, podNetwork, refused } = joined;
     const world = { ...joined.world, tracer: tracing?.tracer };
     const member = { role: 'node', name } as const;
-    void keepCredentialRenewed({
-      context,
-      contextFile,
-      member,
-      advertised: () => nats?.advertised() ?? [],
-      bus: world.bus,
-      clock,
-      trace,
-      signal: lifetime,
-    });
+    // The servers that a leaf node advertises are not those of the cluster.
+    const advertised = connection.chosen ? undefined : () => nats?.advertised() ?? [];
+    const renewal = { contextFile, member, advertised, bus: world.bus, clock, trace, signal: lifetime };
+    if (saved) void keepCredentialRenewed({ ...renewal, context: saved });
     const recordEvent = createEventRecorder(world, cluster, name);
     const node = await startNodeAgent({ ...options, paths, world, cluster, shards, podNetwork, recordEvent });
     // If the agent fails to start or its connection fails permanently (`refused`), the process exits and the supervisor
@@ -158,17 +163,23 @@ async function startNodeAgent(options: AgentStartOptions): Promise<RunningAgent>
   const plan: Partial<ClusterPlan> = readPlan(paths) ?? {};
   const limits = { ...plan.limits, ...options.limits };
   const nodeIp = options.nodeIp ?? plan.nodeIp;
-  if (plan.runtime === 'simulated') return startSimulatedAgent({ ...options, limits, nodeIp }, paths.node);
+  const own = {
+    nodeIp,
+    labels: options.labels ?? plan.nodeLabels,
+    taints: options.taints ?? plan.nodeTaints,
+  };
+  if ((options.runtime ?? plan.runtime) === 'simulated')
+    return startSimulatedAgent({ ...options, ...own, limits }, paths.node);
   if (!(await protectFromOomKiller()))
     world.trace.log('info', 'the node is not protected from the OOM killer: CAP_SYS_RESOURCE is missing');
   const node = await startRealNode({
     ...nodeResourceNames(paths.directory),
     directory: paths.node,
     criSocket: options.criSocket ?? plan.criSocket,
-    nodeIp,
+    ...own,
     podNetwork: options.podNetwork,
     capacity: plan.capacity,
-    registryMirrors: plan.registryMirrors,
+    registryMirrors: options.registryMirrors ?? plan.registryMirrors,
     registriesFile: options.registriesFile ?? plan.registriesFile,
     sandboxImage: options.sandboxImage ?? plan.sandboxImage,
     cluster,
@@ -190,7 +201,7 @@ async function startNodeAgent(options: AgentStartOptions): Promise<RunningAgent>
  * Simulated containers stop with this process. Init containers and Jobs complete, so that charts with hooks install.
  */
 async function startSimulatedAgent(options: AgentStartOptions, directory: string): Promise<RunningAgent> {
-  const { cluster, name, world, shards, recordEvent, version, limits, nodeIp } = options;
+  const { cluster, name, world, shards, recordEvent, version, limits, nodeIp, labels, taints } = options;
   const { clock, random } = world;
   const computer = await readComputerInfo(nodeIp);
   const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => ({
@@ -211,6 +222,8 @@ async function startSimulatedAgent(options: AgentStartOptions, directory: string
     shards,
     recordEvent,
     limits,
+    labels,
+    taints,
     // Simulated pods consume no resources, so the node advertises a large capacity.
     capacity: { ...computer.capacity, cpuMillis: 1_000_000, pods: 10_000 },
     addresses: [{ type: 'InternalIP', address: computer.address }],

@@ -13,6 +13,7 @@ import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { Retention } from '../actors/runtime/index.ts';
 import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import type { Taint } from '../schemas/pod/affinity.ts';
 import type { AuditOptions } from './audit/options.ts';
 import { writeDurablySync } from './nats-server/durable-file.ts';
 import { stateFiles } from './state-files.ts';
@@ -31,6 +32,8 @@ export function statePaths(directory: string) {
     context: at('context.json'),
     /** The context file of a process that has its own credential. */
     contextOf: (role: string) => at(`${role}-context.json`),
+    /** The connection options of `troupe node join`. */
+    connection: at('connection.json'),
     plan: at('up.json'),
     /** The kubeconfig for the Kubernetes API that this computer's host serves. */
     kubeconfig: at('kubeconfig'),
@@ -58,6 +61,8 @@ export interface ClusterPlan {
   readonly privateServer: boolean;
   /** The private server's address, so that other computers can join. Default: loopback. */
   readonly listen?: { readonly address: string; readonly port?: number };
+  /** The port on which the private server accepts leaf nodes. Default: it accepts none. */
+  readonly leafnodePort?: number;
   /** The address on which the Kubernetes API is exposed. Default: loopback. */
   readonly apiListen?: { readonly address: string; readonly port?: number };
   /** Remote NATS servers that trust this computer's keys. Absent for a private server or servers with passwords. */
@@ -79,6 +84,9 @@ export interface ClusterPlan {
   readonly criSocket?: string;
   /** The node's InternalIP. Default: the address of the default route. */
   readonly nodeIp?: string;
+  readonly nodeLabels?: Readonly<Record<string, string>>;
+  /** The taints with which the Node is created. */
+  readonly nodeTaints?: readonly Taint[];
   /** The capacity that the node advertises. Default: the computer's. */
   readonly capacity?: { readonly cpuMillis: number; readonly memoryBytes: number };
   readonly registryMirrors: Readonly<Record<string, string>>;

@@ -41,7 +41,8 @@ const STORE = fileNames(
 );
 const credentialFiles = (role: string): RegExp =>
   fileNames(
-    `context.json ${role}.creds ${role}.nk ${role}-token.creds${role === 'host' ? ' system.creds' : ''}`,
+    `context.json ${role}.creds ${role}.nk ${role}-token.creds`,
+    role === 'host' ? 'system.creds' : 'connection.json node-ca.crt',
   );
 
 function plannedFiles({ joined }: ComputerMembership): RegExp[] {

@@ -155,6 +155,7 @@ export class SupervisedNatsServer implements SupervisedProcess {
       detached: true,
       trust: { cluster: this.#plan.cluster, members: localMembers(this.#plan) },
       syncAlways: this.#plan.syncAlways,
+      leafnodePort: this.#plan.leafnodePort,
       clock: this.#clock,
       ...memberOptions,
     };

@@ -18,7 +18,7 @@ const PRESSURES: Readonly<Record<string, string>> = {
   NetworkUnavailable: 'node.kubernetes.io/network-unavailable',
 };
 
-const MANAGED_TAINT_KEYS: ReadonlySet<string> = new Set([
+export const MANAGED_TAINT_KEYS: ReadonlySet<string> = new Set([
   NOT_READY,
   UNREACHABLE,
   UNSCHEDULABLE,

@@ -1,25 +1,21 @@
 // `troupe node`: runs the node agent in the foreground. Containers keep running when the agent exits, unless `--drain`
 // is given.
+
+import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { runNode } from '../../daemon/node-process.ts';
 import { computerName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { declareJoin, type JoinFlags, runJoinCommand } from '../join/command.ts';
+import { declareJoin, type JoinFlags, parseRuntime, runJoinCommand } from '../join/command.ts';
+import { givenNodeConnection } from '../join/connection.ts';
 import { joinIfNeeded } from '../join/foreground.ts';
-import {
-  declareNodeLimits,
-  type NodeLimitFlags,
-  parseEvictionHard,
-  parseImageGcFlags,
-  parseNodeIpFlag,
-  parseNodeLimits,
-  parseReservedFlags,
-} from '../up/node-flags.ts';
-import { declareProxy, parseProxyFlags } from '../up/proxy-flags.ts';
-import { parseRegistryFlags } from '../up/registry-flags.ts';
+import { hasJoinToken } from '../join/token-source.ts';
+import { declareNodeLimits, type NodeLimitFlags } from '../up/node-flags.ts';
+import { declareProxy } from '../up/proxy-flags.ts';
 import { declareSavedFlags } from '../up/remembered-flags.ts';
+import { parseSettings } from '../up/settings.ts';
 
 interface NodeFlags extends NodeLimitFlags, JoinFlags {
   readonly name?: string;
@@ -36,6 +32,7 @@ export const command: CommandDefinition<NodeFlags> = {
         .option('--name <name>', 'node name (default: the hostname)')
         .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
         .option('--drain', 'also stop the containers when the agent is stopped'),
+      ['server'],
     ),
   run: async (session, [action], flags) => {
     const { io, clock, globals, version } = session;
@@ -47,23 +44,33 @@ export const command: CommandDefinition<NodeFlags> = {
     const name = flags.name ?? computerName();
     const { criSocket, drain } = flags;
     const { signal } = io;
-    const { registriesFile, sandboxImage } = parseRegistryFlags(flags, 'node');
+    const settings = parseSettings(flags, 'node', parseRuntime(flags, 'node'));
+    const { registriesFile, sandboxImage, nodeIp, limits, imageThresholds, evictionHard, reserved, proxy } =
+      settings;
+    const hasContext =
+      hasJoinToken(flags, io) || globals.contextFile !== undefined || existsSync(contextFile);
+    const given = await givenNodeConnection(session, cluster, hasContext);
     await joinIfNeeded({ flags, role: 'node', name, directory, contextFile, io, clock, trace });
     await runNode({
       name,
       contextFile,
+      given,
       directory,
       version: `v${version}`,
       criSocket,
       drain,
       registriesFile,
       sandboxImage,
-      nodeIp: parseNodeIpFlag(flags, 'node'),
-      limits: parseNodeLimits(flags, 'node'),
-      imageThresholds: parseImageGcFlags(flags, 'node'),
-      evictionHard: parseEvictionHard(flags, 'node'),
-      reserved: parseReservedFlags(flags, 'node'),
-      proxy: parseProxyFlags(flags, 'node'),
+      runtime: flags.runtime === undefined ? undefined : settings.runtime,
+      registryMirrors: flags.registryMirror && settings.registryMirrors,
+      labels: settings.nodeLabels,
+      taints: settings.nodeTaints,
+      nodeIp,
+      limits,
+      imageThresholds,
+      evictionHard,
+      reserved,
+      proxy,
       clock,
       trace,
       signal,

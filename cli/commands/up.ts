@@ -13,7 +13,7 @@ import {
 } from '../../daemon/context.ts';
 import type { JoinToken } from '../../daemon/join/token-text.ts';
 import { type ClusterKeyDirectory, readKeyDirectory } from '../../daemon/keys.ts';
-import { parseListenFlag } from '../../daemon/listen.ts';
+import { parseLeafnodePort, parseListenFlag } from '../../daemon/listen.ts';
 import { canSyncAlways } from '../../daemon/nats-server/index.ts';
 import { logWarnings } from '../../daemon/reporting.ts';
 import { isAlive, roleProcesses } from '../../daemon/roles.ts';
@@ -40,6 +40,7 @@ import { declareLiveness } from '../up/liveness-flags.ts';
 import { declareNodeLimits } from '../up/node-flags.ts';
 import { Progress } from '../up/progress.ts';
 import { declareProxy } from '../up/proxy-flags.ts';
+import { TAINTS_UNCHANGED } from '../up/registration-flags.ts';
 import {
   declareSavedFlags,
   type ForgetFlags,
@@ -61,6 +62,7 @@ interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
   readonly directory?: string;
   readonly node?: string;
   readonly listen?: string;
+  readonly leafnodePort?: string;
   readonly join?: boolean;
   readonly tokenFile?: string;
   readonly natsKeys?: string;
@@ -100,6 +102,7 @@ function declare(on: Command): void {
       '--listen <address[:port]>',
       'expose NATS on this address over TLS, so that other machines can join',
     )
+    .option('--leafnode-port <port>', 'accept NATS leaf nodes on this port of the --listen address')
     .option(
       '--join',
       'join a cluster as a member, with the token from "troupe member invite" in TROUPE_TOKEN',
@@ -155,6 +158,7 @@ export const command: CommandDefinition<UpFlags> = {
       logWarnings(progress, [
         `not applied to the running cluster: ${changed.join(', ')}. Run "troupe stop" first.`,
       ]);
+    if (previous && changed.includes('--node-taint')) logWarnings(progress, [TAINTS_UNCHANGED]);
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
     const context = contextFileFlag(up, defaultStateDirectory(DEFAULT_CLUSTER, env));
@@ -205,6 +209,7 @@ async function joinToken(
       'up',
     );
   await checkRuntime(parseSettings(flags, 'up', parseRuntime(flags.runtime)));
+  parseLeafnodePort(flags.leafnodePort, {});
   if (!hasJoinToken(flags, io))
     throw new UsageError('--join needs a token: TROUPE_TOKEN or --token-file', 'up');
   const token = await readJoinToken(flags, io, 'up');
@@ -247,7 +252,13 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
   if (keys && external)
     throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
-  const settings = { ...parseSettings(flags, 'up', parseRuntime(flags.runtime)), listen, flags: given.saved };
+  const leafnodePort = parseLeafnodePort(flags.leafnodePort, listen);
+  const settings = {
+    ...parseSettings(flags, 'up', parseRuntime(flags.runtime)),
+    listen,
+    leafnodePort,
+    flags: given.saved,
+  };
   await checkRuntime(settings);
   const options = { directory, cluster, node, external, keys, syncAlways, systemd, settings, store: flags };
   return bringUp({ ...options, clock, progress, withinMs, signal: io.signal });

@@ -1,4 +1,5 @@
 // The flags and output of `troupe node join` and `troupe host join`.
+import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
@@ -10,8 +11,10 @@ import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
+import { TAINTS_UNCHANGED } from '../up/registration-flags.ts';
 import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
 import { checkRuntime, parseSettings, type SettingFlags } from '../up/settings.ts';
+import { givenNodeConnection } from './connection.ts';
 import { hasJoinToken, readJoinToken, type TokenFlags } from './token-source.ts';
 
 export interface JoinFlags extends TokenFlags, SettingFlags {
@@ -30,12 +33,8 @@ export function declareJoin(on: Command, role: JoinRole): Command {
     .option('--wait <duration>', 'join: maximum time to wait for readiness', '60s');
   if (role === 'host') return on;
   return on
-    .option('--runtime <name>', 'join: containerd (default), or simulated: no real containers, no root')
-    .option(
-      '--registry-mirror <name=url>',
-      "join: pull a registry's images from this mirror",
-      collectRepeated,
-    );
+    .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
+    .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", collectRepeated);
 }
 
 export async function runJoinCommand(
@@ -57,6 +56,12 @@ export async function runJoinCommand(
   const previous = readPlan(statePaths(directory));
   const merged = mergeFlags(flags, previous?.joined?.role === role ? previous : undefined);
   if (merged.inherited.length > 0) session.warn(inheritedLine(merged.inherited));
+  if (previous && merged.changed.includes('--node-taint')) session.warn(`WARNING: ${TAINTS_UNCHANGED}`);
+  const hasContext = token !== undefined || existsSync(statePaths(directory).context);
+  const connection =
+    role === 'node'
+      ? await givenNodeConnection(session, token?.cluster ?? previous?.cluster ?? cluster, hasContext)
+      : undefined;
   const plan = {
     ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role)),
     flags: merged.saved,
@@ -65,6 +70,7 @@ export async function runJoinCommand(
   const name = flags.name ?? previous?.joined?.name ?? defaultName(role);
   const started = await startJoined({
     token,
+    connection: connection ?? (flags.forget?.includes('server') ? 'forget' : undefined),
     role,
     name,
     directory,
@@ -81,7 +87,7 @@ export async function runJoinCommand(
   return 0;
 }
 
-function parseRuntime({ runtime = 'containerd' }: JoinFlags, role: JoinRole): PlanSettings['runtime'] {
+export function parseRuntime({ runtime = 'containerd' }: JoinFlags, role: JoinRole): PlanSettings['runtime'] {
   if (role === 'host') return 'simulated';
   if (runtime === 'containerd' || runtime === 'simulated') return runtime;
   throw new UsageError(`invalid --runtime "${runtime}": use containerd or simulated`, role);

@@ -38,6 +38,7 @@ export interface LabFlags extends LivenessFlags, ServiceFlags {
   readonly nats?: string;
   readonly segments?: string;
   readonly shared?: boolean;
+  readonly leaf?: string[];
   readonly image?: string[];
   readonly from?: string[];
   readonly oneWay?: string;
@@ -90,11 +91,13 @@ export function parseLabTopology(
   flags: LabFlags,
 ): Omit<LabPlanOptions, 'isRouted' | 'systemCapacity'> {
   const { name, directory } = locateLab(session, flags);
+  const nodes = parseCountFlag('nodes', flags.nodes, 3, MAX_LAB_NODES);
   return {
     name,
     directory,
     cluster: session.globals.cluster ?? name,
-    nodes: parseCountFlag('nodes', flags.nodes, 3, MAX_LAB_NODES),
+    nodes,
+    leaves: parseLeaves(flags, nodes),
     hosts: parseCountFlag('hosts', flags.hosts, 1, MAX_LAB_HOSTS),
     nats: parseNatsCount(flags.nats),
     segments: parseCountFlag('segments', flags.segments, 1, MAX_SEGMENTS),
@@ -105,10 +108,17 @@ export function parseLabTopology(
   };
 }
 
+function parseLeaves({ leaf }: LabFlags, nodes: number): string[] | undefined {
+  const leaves = leaf?.flatMap((text) => text.split(','));
+  const unknown = leaves?.find((name) => !/^n[1-9]\d*$/.test(name) || Number(name.slice(1)) > nodes);
+  if (unknown === undefined) return leaves;
+  throw new UsageError(`invalid --leaf "${unknown}": use the name of a node, n1 to n${nodes}`, 'lab');
+}
+
 /** Checks that the counts set by flags match the running lab. Errors: `SETUP`. */
 export function checkSameTopology(
   plan: LabPlan,
-  requested: Pick<LabPlanOptions, CountFlag>,
+  requested: Pick<LabPlanOptions, CountFlag | 'leaves'>,
   flags: LabFlags,
 ): void {
   const roles = plan.machines.flatMap((machine) => machine.roles);
@@ -125,6 +135,10 @@ export function checkSameTopology(
     const found = `lab "${plan.name}" has ${actual[countFlag]} ${word} and not ${requested[countFlag]}`;
     throw new TroupeError('SETUP', `${found}: ${labRemovalHint(plan)}, or choose another --name`);
   }
+  const direct = requested.leaves?.find((name) => !plan.leaves?.includes(name));
+  if (direct === undefined) return;
+  const found = `${direct} of lab "${plan.name}" has no leaf node`;
+  throw new TroupeError('SETUP', `${found}: ${labRemovalHint(plan)}, or choose another --name`);
 }
 
 /** Parses each node's capacity: `--cpu 500m --memory 2Gi`. */

@@ -55,6 +55,7 @@ function declareTopology(up: Command): void {
     .option('--nats <number>', 'number of NATS servers, named s1, ...: 1 or 3 (default: 1)')
     .option('--segments <number>', 'number of routed subnets (default: 1)')
     .option('--shared', "run hosts and NATS servers on the nodes' machines")
+    .option('--leaf <node>', 'connect this node through a NATS leaf node; may be repeated', collectRepeated)
     .option('--cpu <quantity>', 'CPU capacity of each node (default: its share of this computer)')
     .option('--memory <quantity>', 'memory capacity of each node (default: its share of this computer)')
     .option(

@@ -17,9 +17,10 @@ import type { NodeLimits } from '../../daemon/state-directory.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
+import { declareRegistration, type RegistrationFlags } from './registration-flags.ts';
 import { declareRegistries } from './registry-flags.ts';
 
-export interface NodeLimitFlags {
+export interface NodeLimitFlags extends RegistrationFlags {
   readonly nodeIp?: string;
   readonly containerLogMaxSize?: string;
   readonly containerLogMaxFiles?: string;
@@ -33,7 +34,7 @@ export interface NodeLimitFlags {
 }
 
 export function declareNodeLimits(on: Command): Command {
-  return declareRegistries(on)
+  return declareRegistration(declareRegistries(on))
     .option(
       '--node-ip <address>',
       'IP address that the node advertises (default: the address of the default route)',

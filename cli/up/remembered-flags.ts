@@ -21,14 +21,19 @@ const ONE_SHOT: ReadonlySet<string> = new Set([
   ...['encryptionKeyFile', 'name', 'natsKeys', 'systemd'],
 ]);
 
-/** Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. */
-export function declareSavedFlags(on: Command): Command {
+/**
+ * Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. `globals` names
+ * the global options that the command remembers by itself.
+ */
+export function declareSavedFlags(on: Command, globals: readonly string[] = []): Command {
   const saved = on.options.filter((option) => !ONE_SHOT.has(option.attributeName()));
   for (const option of saved) {
     if (option.isBoolean()) on.option(`--no-${option.name()}`, `turn off a remembered ${option.long}`);
   }
   const collect = (text: string, before: string[] | undefined) => {
-    const option = saved.find((one) => one.name() === text.replace(/^--/, ''));
+    const name = text.replace(/^--/, '');
+    if (globals.includes(name)) return collectRepeated(name, before);
+    const option = saved.find((one) => one.name() === name);
     if (!option) throw new UsageError(`invalid --forget "${text}": not a remembered flag`, on.name());
     return collectRepeated(option.attributeName(), before);
   };

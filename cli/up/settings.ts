@@ -17,6 +17,7 @@ import {
   parseReservedFlags,
 } from './node-flags.ts';
 import { type ProxyFlags, parseProxyFlags } from './proxy-flags.ts';
+import { parseNodeLabels, parseNodeTaints } from './registration-flags.ts';
 import { parseRegistryFlags, type RegistryFlags } from './registry-flags.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
 import { parseReplicasFlag } from './replicas.ts';
@@ -54,6 +55,8 @@ export function parseSettings(
     criSocket: flags.criSocket,
     ...parseRegistryFlags(flags, command),
     nodeIp: parseNodeIpFlag(flags, command),
+    nodeLabels: parseNodeLabels(flags, command),
+    nodeTaints: parseNodeTaints(flags, command),
     limits: parseNodeLimits(flags, command),
     imageThresholds: parseImageGcFlags(flags, command),
     evictionHard: parseEvictionHard(flags, command),

@@ -23,7 +23,7 @@ import { saveContext } from '../context.ts';
 import { saveSigningKeys, writePrivate } from '../nats-server/index.ts';
 import type { KeyFiles } from '../nats-server/key-files.ts';
 import type { StateDirectory } from '../state-directory.ts';
-import { saveIssuedCredentials } from './credential-files.ts';
+import { saveIssuedCredentials, saveNodeCa } from './credential-files.ts';
 import type { JoinToken } from './token-text.ts';
 
 const CONNECT_MS = 5_000;
@@ -59,6 +59,7 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
   saveIssuedCredentials(creds, joined, seed);
   rmSync(keyFile(paths, role), { force: true });
   const [cluster, ca] = [token.cluster, token.ca && (joined.ca ?? token.ca)];
+  if (role === 'node') saveNodeCa(creds, ca);
   await saveContext(contextFile, { cluster, server: servers.join(','), creds, ca });
 }
 

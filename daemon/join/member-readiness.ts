@@ -6,6 +6,7 @@ import { AgentClient } from '../../actors/node/agent/api/agent-client.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
+import { pickSettings } from '../../messaging/nats/settings.ts';
 import type { Clock, Message } from '../../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -30,9 +31,8 @@ export interface MemberWaitOptions {
 
 export async function waitForMember(options: MemberWaitOptions): Promise<boolean> {
   const { context, clock } = options;
-  const { server, creds, ca } = context;
   const shared = { name: 'troupe join', clock, random: systemRandom(), trace: silentTrace };
-  const nats = await connectNats({ ...shared, servers: server.split(','), creds, ca });
+  const nats = await connectNats({ ...shared, servers: context.server.split(','), ...pickSettings(context) });
   try {
     return await (options.role === 'node' ? waitForNode(nats, options) : waitForHost(nats, options));
   } finally {

@@ -7,6 +7,7 @@ import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { preflight } from '../checks/preflight.ts';
 import { connectWithContext } from '../connect.ts';
+import { nodeConnection } from '../node-connection.ts';
 import { type ClusterPlan, readPlan, type StateDirectory } from '../state-directory.ts';
 
 const REQUEST_TIMEOUT_MS = 3_000;
@@ -28,7 +29,10 @@ async function fetchNetworks(
   const timer = clock.after(REQUEST_TIMEOUT_MS, () => timeout.abort());
   const options = { name: 'troupe join', clock, trace: silentTrace, signal: timeout.signal, withinMs: 0 };
   try {
-    const { world, nats } = await connectWithContext({ ...options, contextFile: paths.context });
+    const { world, nats } = await connectWithContext({
+      ...options,
+      ...(await nodeConnection({ name: node, paths })),
+    });
     return (await fetchClusterShape(world, cluster, node, timeout.signal).finally(() => nats.close()))
       ?.networks;
   } catch (error) {

@@ -11,7 +11,7 @@ import { subjectsOf } from '../../messaging/subjects.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
 import { AdvertisedServers } from './advertised-servers.ts';
-import { saveIssuedCredentials, systemCredsBeside } from './credential-files.ts';
+import { saveIssuedCredentials, saveNodeCa, systemCredsBeside } from './credential-files.ts';
 
 const REQUEST_TIMEOUT_MS = 5_000;
 const FIRST_RETRY_MS = 500;
@@ -97,6 +97,7 @@ async function renew(creds: string, { context, contextFile, member, bus }: Renew
   const saved = (await loadContext(contextFile)) ?? context;
   const server = servers.join(',') || saved.server;
   const ca = saved.ca && (joined.ca ?? saved.ca);
+  if (member.role === 'node') saveNodeCa(creds, ca);
   if (server !== saved.server || ca !== saved.ca) await saveContext(contextFile, { ...context, server, ca });
   return server;
 }

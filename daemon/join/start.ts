@@ -5,7 +5,9 @@ import { existsSync } from 'node:fs';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { loadContext } from '../context.ts';
+import { connectWithContext } from '../connect.ts';
+import { type Context, loadContext, removeContext, saveContext } from '../context.ts';
+import { nodeConnection } from '../node-connection.ts';
 import { logTails } from '../ready.ts';
 import { isAlive, SUPERVISE } from '../roles.ts';
 import { checkSameRuntime, supervisorPid } from '../start.ts';
@@ -27,8 +29,10 @@ import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
 export interface StartJoinedOptions extends Omit<JoinOptions, 'paths' | 'token'> {
-  /** Not needed if this computer has joined before. */
+  /** Not needed if this computer has joined before, or is a node of the user's own NATS servers. */
   readonly token: JoinToken | undefined;
+  /** A node's connection options, which replace the saved ones. */
+  readonly connection?: Context | 'forget';
   readonly directory: string;
   readonly plan: PlanSettings;
   readonly withinMs: number;
@@ -58,30 +62,50 @@ export async function startJoined(options: StartJoinedOptions): Promise<JoinResu
   }
   if (previous) checkSameRuntime(directory, options.plan, previous);
   else checkNamesAreFree(directory, { joined: { role } });
-  const isRejoin = previous !== undefined && (await hasValidCredential(options));
   const paths = statePaths(directory);
+  const connection = await chooseConnection(options, paths);
+  const isRejoin = previous !== undefined && (await hasValidCredential(options, connection));
   if (isRejoin) {
     options.log(`${role} "${name}" has already joined: starting with its saved credential and settings`);
     writePlan(paths, { ...previous, ...options.plan });
-  } else await joinWithToken(options);
+  } else if (connection && !options.token) await joinWithConnection(options, connection);
+  else await joinWithToken(options);
+  if (connection) await saveContext(paths.connection, connection);
+  else if (role === 'node') await removeContext(paths.connection);
   for (const warning of await joinPreflight(paths, options.clock)) options.log(`WARNING: ${warning}`);
   await startAndWait(options, paths);
   return { cluster: readPlan(paths)!.cluster, isRejoin };
+}
+
+async function chooseConnection(
+  { role, connection }: StartJoinedOptions,
+  paths: StateDirectory,
+): Promise<Context | undefined> {
+  if (role !== 'node' || connection === 'forget') return undefined;
+  return connection ?? loadContext(paths.connection);
+}
+
+/** A node of the user's own NATS servers is authenticated by them, and needs no credential from the cluster. */
+async function joinWithConnection(options: StartJoinedOptions, given: Context): Promise<void> {
+  const { name, directory, clock, signal } = options;
+  const connection = await nodeConnection({ name, paths: statePaths(directory), given });
+  const ports = { clock, signal, trace: silentTrace };
+  const { nats } = await connectWithContext({ ...ports, ...connection, name: 'troupe join', withinMs: 0 });
+  await nats.close();
+  writeJoinedPlan(options, createStateDirectory(directory), given.cluster);
 }
 
 /**
  * Checks the saved credential. If the cluster is unreachable it is assumed valid, and the started process waits for the
  * cluster.
  */
-async function hasValidCredential({
-  directory,
-  role,
-  name,
-  token,
-  clock,
-}: StartJoinedOptions): Promise<boolean> {
+async function hasValidCredential(
+  { directory, role, name, token, clock }: StartJoinedOptions,
+  connection: Context | undefined,
+): Promise<boolean> {
   const paths = statePaths(directory);
   const context = await loadContext(paths.context);
+  if (connection && !context) return token === undefined;
   if (context && hasJoined(paths, role, clock.now())) {
     const { server, creds, ca } = context;
     const ports = { clock, random: systemRandom(), trace: silentTrace };
@@ -105,10 +129,10 @@ async function hasValidCredential({
 }
 
 async function joinWithToken(options: StartJoinedOptions): Promise<void> {
-  const { directory, role, name, token } = options;
+  const { directory, role, token } = options;
   if (!token) {
     const how = 'a token is needed: --token-file FILE, --token - or TROUPE_TOKEN';
-    throw new UsageError(how, role);
+    throw new UsageError(role === 'node' ? `${how}; on your own NATS servers, pass --server` : how, role);
   }
   const isNew = !existsSync(directory);
   const paths = createStateDirectory(directory);
@@ -119,10 +143,18 @@ async function joinWithToken(options: StartJoinedOptions): Promise<void> {
     if (isNew) await removeStateFiles(paths.directory, { joined: { role } }, []);
     throw error;
   }
+  writeJoinedPlan(options, paths, token.cluster);
+}
+
+function writeJoinedPlan(
+  { plan, role, name }: StartJoinedOptions,
+  paths: StateDirectory,
+  cluster: string,
+): void {
   writePlan(paths, {
-    ...options.plan,
+    ...plan,
     ...nodeResourceNames(paths.directory),
-    cluster: token.cluster,
+    cluster,
     node: name,
     privateServer: false,
     syncAlways: false,
@@ -136,7 +168,8 @@ async function startAndWait(options: StartJoinedOptions, paths: StateDirectory):
   const supervisor = spawnRole('up', [SUPERVISE], paths);
   supervisor.unref();
   const until = clock.monotonic() + withinMs;
-  const context = (await loadContext(paths.context))!;
+  const { chosen, saved } = await nodeConnection({ name, paths });
+  const context = chosen ?? saved!;
   const shouldGiveUp = () =>
     !supervisor.pid || !isAlive(supervisor.pid) || signal.aborted || clock.monotonic() >= until;
   if (await waitForMember({ context, role, name, paths, clock, shouldGiveUp })) return;

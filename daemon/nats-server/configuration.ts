@@ -64,6 +64,8 @@ export interface ConfigurationInput extends SavedServerSettings {
   /** With password authentication: the system account user, which may query the server. */
   readonly system?: Password;
   readonly cluster?: ClusterSettings;
+  /** Accepts leaf nodes on this port. Requires `trust`. */
+  readonly leafnodePort?: number;
   /** Set if the server uses signed credentials (JWTs). */
   readonly trust?: TrustConfig;
   /** Paths of the server's certificate, key and CA certificate, used for both clients and routes. */
@@ -192,7 +194,14 @@ ${CLIENT_PINGS}${accessText(input, paths)}jetstream {
   store_dir: ${quote(paths.store)}
   max_file_store: ${MAX_FILE_STORE}${sync}${key}
 }
-${input.cluster ? clusterText(input.cluster, input) : ''}`;
+${leafnodeText(input)}${input.cluster ? clusterText(input.cluster, input) : ''}`;
+}
+
+/** A leaf node authenticates as a user of the account, and the server applies that user's permissions to it. */
+function leafnodeText({ leafnodePort, host, tls }: ConfigurationInput): string {
+  if (leafnodePort === undefined) return '';
+  const listen = `  listen: ${quote(hostPort(host, leafnodePort))}\n`;
+  return `leafnodes {\n${listen}${tls ? `  ${tlsText(tls)}\n` : ''}}\n`;
 }
 
 /**

@@ -64,6 +64,7 @@ export interface NatsServerOptions {
   readonly cluster?: ClusterSettings;
   /** Syncs each write to disk before acknowledging it. Needs nats-server 2.10. */
   readonly syncAlways?: boolean;
+  readonly leafnodePort?: ConfigurationInput['leafnodePort'];
   /** If true, the server outlives this process, even if the whole process group is signalled. */
   readonly detached?: boolean;
   /** Listens on a temporary port that the usual clients do not know, and is never adopted. */
@@ -279,6 +280,7 @@ class PrivateServer implements NatsServer {
       version: this.version,
       cluster: this.#options.cluster,
       system: this.#options.system,
+      leafnodePort: this.#options.leafnodePort,
       ...this.#access,
     });
     this.adopted = false;

@@ -6,6 +6,7 @@ import { programPath } from '../../daemon/roles.ts';
 import { createStateDirectory, nodeResourceNames, writePlan } from '../../daemon/state-directory.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
+import { LEAF_URL, leafUnit } from './leaf-unit.ts';
 import {
   firstHost,
   hostNameOf,
@@ -64,6 +65,10 @@ function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> 
       ...(plan.hostArgs ?? []),
     ];
   if (roles.includes('node')) units.node = member('node', name, true);
+  if (plan.leaves?.includes(name)) {
+    units.leaf = leafUnit(plan, name);
+    units.node!.push('--server', LEAF_URL);
+  }
   return units;
 }
 

@@ -13,7 +13,7 @@ import { isAlive } from '../../daemon/roles.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type LabPlan, labPaths, type MachinePlan, NATS_PORT, ROUTE_PORT } from './plan.ts';
+import { type LabPlan, LEAFNODE_PORT, labPaths, type MachinePlan, NATS_PORT, ROUTE_PORT } from './plan.ts';
 
 const POLL_MS = 200;
 
@@ -25,6 +25,7 @@ interface NatsSettings {
   /** The route addresses of all servers, if there are several. */
   readonly routes?: readonly string[];
   readonly routeCredentials: Password;
+  readonly leafnodePort?: number;
 }
 
 const settingsFile = (machineDirectory: string) => join(machineDirectory, 'nats.json');
@@ -33,8 +34,16 @@ const settingsFile = (machineDirectory: string) => join(machineDirectory, 'nats.
 export function writeNatsSettings(plan: LabPlan, servers: readonly MachinePlan[]): void {
   const routeCredentials = newCredentials('route');
   const routes = servers.length > 1 ? servers.map(({ address }) => `${address}:${ROUTE_PORT}`) : undefined;
+  const leafnodePort = plan.leaves && LEAFNODE_PORT;
   for (const { name, address } of servers) {
-    const settings: NatsSettings = { name, cluster: plan.cluster, address, routes, routeCredentials };
+    const settings: NatsSettings = {
+      name,
+      cluster: plan.cluster,
+      address,
+      routes,
+      routeCredentials,
+      leafnodePort,
+    };
     writePrivate(settingsFile(labPaths(plan.directory).machine(name)), JSON.stringify(settings));
   }
 }
@@ -47,7 +56,7 @@ export async function serveNats(directory: string, clock: Clock, signal: AbortSi
   if (!existsSync(settingsFile(directory)))
     throw new TroupeError('SETUP', `${directory} runs no nats-server`);
   const settings = JSON.parse(readFileSync(settingsFile(directory), 'utf8')) as NatsSettings;
-  const { name, cluster, address, routes, routeCredentials } = settings;
+  const { name, cluster, address, routes, routeCredentials, leafnodePort } = settings;
   const store = statePaths(directory).nats;
   while (!signal.aborted && !hasFreeDiskSpace(store)) await clock.sleep(POLL_MS, signal);
   if (signal.aborted) return;
@@ -57,6 +66,7 @@ export async function serveNats(directory: string, clock: Clock, signal: AbortSi
     host: address,
     port: NATS_PORT,
     trust: 'issued',
+    leafnodePort,
     cluster: routes && { name: `troupe-${cluster}`, port: ROUTE_PORT, routes, credentials: routeCredentials },
     clock,
   });

@@ -30,6 +30,8 @@ export interface LabPlan {
   readonly hostArgs?: readonly string[];
   /** The path of the nats-server binary. Default: the system's. */
   readonly natsServer?: string;
+  /** The nodes that reach the cluster through a leaf node on their own machine. */
+  readonly leaves?: readonly string[];
 }
 
 export interface LabCapacity {
@@ -54,6 +56,7 @@ export interface LabPlanOptions {
   /** Extra flags for the hosts. */
   readonly hostArgs?: readonly string[];
   readonly natsServer?: string;
+  readonly leaves?: readonly string[];
   /** Whether the system already has a route to a range. The lab avoids such ranges. */
   readonly isRouted: (cidr: string) => boolean;
 }
@@ -65,6 +68,7 @@ export const MAX_LAB_HOSTS = 20;
 export const LAB_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 export const NATS_PORT = 4222;
 export const ROUTE_PORT = 6222;
+export const LEAFNODE_PORT = 7422;
 export const REGISTRY_PORT = 5000;
 /** The switch, which also routes between segments and runs the image registry. */
 export const SWITCH = 'sw';
@@ -95,9 +99,9 @@ export function labPlan(options: LabPlanOptions): LabPlan {
   add('node', options.nodes);
   add('host', options.hosts);
   add('nats', options.nats);
-  const { hostArgs, natsServer } = options;
+  const { hostArgs, natsServer, leaves } = options;
   const capacity = capacityOf(options);
-  return { name, cluster, directory, segments, machines, capacity, hostArgs, natsServer };
+  return { name, cluster, directory, segments, machines, capacity, hostArgs, natsServer, leaves };
 }
 
 /** Divides the system's CPU and memory evenly among the nodes. */

@@ -1,6 +1,7 @@
 // The options of an agent: its ports to the computer and the cluster, the computer's capacity, and limits. Each
 // optional field documents its default.
 import type { World } from '../../../messaging/ports.ts';
+import type { Taint } from '../../../schemas/pod/affinity.ts';
 import type { AnnouncedAddresses } from '../drivers/network/announced-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
 import type { Cgroups, ComputerLevels, DiskUsage, Files } from '../ports/computer.ts';
@@ -54,6 +55,8 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   /** The cluster's number of shards. */
   readonly shards: number;
   readonly labels?: Readonly<Record<string, string>>;
+  /** The taints with which the Node is created. An existing Node keeps its own. */
+  readonly taints?: readonly Taint[];
   readonly info?: Partial<NodeInfo>;
   /** Distinguishes this computer from another with the same node name. */
   readonly identity?: ComputerIdentity;

@@ -157,6 +157,7 @@ class RunningAgent implements Agent {
     return new Registration({
       node,
       labels,
+      taints: this.options.taints ?? [],
       capacity,
       allocatable,
       addresses,

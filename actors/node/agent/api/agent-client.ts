@@ -52,6 +52,14 @@ export class AgentClient {
     return this.request(subject, body, extraHeaders, isRead ? readHedgeMs : writeHedgeMs);
   }
 
+  /** Errors: those of `get`, except `NOT_FOUND`. */
+  exists(id: ActorId): Promise<boolean> {
+    return this.callApi('get', id).then(
+      () => true,
+      (error: unknown) => (hasCode(error, 'NOT_FOUND') ? false : Promise.reject(error)),
+    );
+  }
+
   readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
     this.callApi('token', account, { spec }) as Promise<TokenRequest>;
 

@@ -39,7 +39,7 @@ import { openVolumes } from '../../drivers/volumes/real.ts';
 import type { Cgroups, ComputerLevels, Signal } from '../../ports/computer.ts';
 import { UNMANAGED_FIREWALL } from '../../ports/firewall.ts';
 import type { Runtime } from '../../ports/runtime.ts';
-import { type Agent, startAgent } from '../agent.ts';
+import { type Agent, type AgentOptions, startAgent } from '../agent.ts';
 import type { Threshold } from '../eviction/thresholds.ts';
 import type { ImageThresholds } from '../images/thresholds.ts';
 import type { AgentLimits } from '../limits.ts';
@@ -56,7 +56,10 @@ import { type RegistryOptions, superviseContainerd } from './supervised-containe
 const NETWORK_TIMEOUT_MS = 10_000;
 const POLL_MS = 20;
 
-export interface RealNodeOptions extends RealNodeLocation, RegistryOptions {
+export interface RealNodeOptions
+  extends RealNodeLocation,
+    RegistryOptions,
+    Pick<AgentOptions, 'labels' | 'taints'> {
   readonly world: World;
   /** The cluster's number of shards. */
   readonly shards: number;
@@ -170,8 +173,14 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
 }
 
 /** The agent's options that identify the computer. */
-function describeComputer(computerInfo: ComputerInfo, { version, bridge }: RealNodeOptions, proxyName = '') {
+function describeComputer(
+  computerInfo: ComputerInfo,
+  { version, bridge, labels, taints }: RealNodeOptions,
+  proxyName = '',
+) {
   return {
+    labels,
+    taints,
     addresses: [
       { type: 'InternalIP', address: computerInfo.address },
       { type: 'Hostname', address: computerInfo.hostname },

@@ -144,7 +144,7 @@ export class Membership {
     const status = await this.requestName();
     if (status === 'absent') {
       await this.handleNodeDeleted();
-      this.registered = await registration.register();
+      this.registered = await registration.create();
     } else if (status === 'held') await this.waitForNextCheck(scope.limits.confirmMs * (0.5 + random.next()));
     else if (status === 'conflict') await this.onNameLost();
     return status === 'absent' || status === 'held';
@@ -262,10 +262,7 @@ export class Membership {
   private async nodeExists(): Promise<boolean> {
     const { client, scope } = this.options;
     const id = { plural: 'nodes', namespace: '', name: scope.node };
-    return client.callApi('get', id).then(
-      () => true,
-      () => false,
-    );
+    return client.exists(id).catch(() => false);
   }
 
   /** A full disk must not stop the node from handling requests. Without a saved epoch, the next start requests one. */

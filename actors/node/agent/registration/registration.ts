@@ -14,6 +14,7 @@ import {
   type NodeCondition,
   type NodeStatus,
 } from '../../../../schemas/node.ts';
+import type { Taint } from '../../../../schemas/pod/affinity.ts';
 import { volumeLimitKey } from '../../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../../schemas/quantity.ts';
 import { timestamp } from '../../../../schemas/time.ts';
@@ -36,6 +37,7 @@ export type NodeInfo = NonNullable<NodeStatus['nodeInfo']>;
 export interface RegistrationOptions {
   readonly node: string;
   readonly labels: Readonly<Record<string, string>>;
+  readonly taints: readonly Taint[];
   readonly capacity: NodeCapacity;
   /** The part of the capacity that pods can reserve. */
   readonly allocatable: NodeCapacity;
@@ -106,6 +108,19 @@ export class Registration {
     this.delivery = new Delivery({ clock, limits, send: () => this.sendStatus() });
     this.stopWatchingStorage = options.storage.follow(() => {
       if (this.isReporting) this.delivery.changed(0);
+    });
+  }
+
+  /** Registers a node that has no Node object. Only at this point may a node set its taints. */
+  create(): Promise<Node> {
+    const { node, taints, client } = this.options;
+    if (taints.length === 0) return this.register();
+    const id = { plural: 'nodes', namespace: '', name: node };
+    return this.withRetry('failed to register the node', async () => {
+      // Taints that were applied would count as removed at the next apply, which a node may not do.
+      if (!(await client.exists(id)))
+        await client.callApi('create', id, { ...this.manifest(), spec: { taints } });
+      return this.apply();
     });
   }
 
@@ -191,20 +206,24 @@ export class Registration {
   }
 
   private async apply(): Promise<Node> {
-    const { node, labels, client } = this.options;
+    const { node: name, client } = this.options;
+    return (await client.callApi('apply', { plural: 'nodes', namespace: '', name }, this.manifest())) as Node;
+  }
+
+  private manifest(): object {
+    const { node, labels } = this.options;
     const { operatingSystem, architecture } = this.info;
     const known = {
       'kubernetes.io/hostname': node,
       'kubernetes.io/os': operatingSystem,
       'kubernetes.io/arch': architecture,
     };
-    const object = {
+    return {
       apiVersion: 'v1',
       kind: 'Node',
       metadata: { name: node, labels: { ...known, ...labels } },
       spec: {},
     };
-    return (await client.callApi('apply', { plural: 'nodes', namespace: '', name: node }, object)) as Node;
   }
 
   private async sendStatus(): Promise<void> {
