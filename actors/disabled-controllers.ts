@@ -35,12 +35,12 @@ const INITIAL_STATUS: Readonly<Record<string, (object: KubeObject) => object>> =
 
 /** The stored states of the result and of `definition` are not interchangeable. */
 export function withoutController(definition: ActorDefinition): ActorDefinition {
-  const { kind, admission, subresources, usage, streamTarget } = definition;
+  const { kind, admission, subresources, usage, streamTargets } = definition;
   const status = ({ context: { object } }: { context: { object: KubeObject } }) => ({
     ...INITIAL_STATUS[kind.kind]?.(object),
     ...object.status,
   });
   const passive =
     kind.kind === 'Job' ? defineKind({ schema: kind, machine: passiveJobMachine }) : passiveActor(kind);
-  return { ...passive, admission, subresources, usage, streamTarget, status };
+  return { ...passive, admission, subresources, usage, streamTargets, status };
 }

@@ -104,6 +104,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/drain.ts'),
   },
   {
+    name: 'image',
+    summary: 'Import an image archive on nodes, without a registry',
+    load: () => import('./commands/image.ts'),
+  },
+  {
     name: 'taint',
     summary: 'Update the taints on one or more nodes',
     load: () => import('./commands/taint.ts'),

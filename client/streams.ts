@@ -1,5 +1,5 @@
-// Opens the streams of the NATS API: logs, exec, attach and portforward. A request is retried only if it certainly was
-// not delivered, because a command must not run twice.
+// Opens the streams of the NATS API: logs, exec, attach, portforward and import. A request is retried only if it
+// certainly was not delivered, because a command must not run twice.
 
 import { encode } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
@@ -35,7 +35,7 @@ export async function openApiStream(
       headers,
       incoming: down,
       outgoing: up,
-      peer: 'the node of the pod',
+      peer: id.plural === 'nodes' ? 'the node' : 'the node of the pod',
       signal,
     });
   return retry(policy, signal, open);

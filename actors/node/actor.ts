@@ -1,7 +1,11 @@
 // The definition of the Node actor: its machine, events, effects and status.
 
 import { keyOf } from '../../messaging/identity.ts';
-import { nodeKind } from '../../schemas/node.ts';
+import { findCondition } from '../../schemas/conditions.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { type Node, nodeKind } from '../../schemas/node.ts';
+import { decodeOrThrow } from '../../schemas/or-throw.ts';
+import { ImportRequest } from '../../schemas/protocols/node.ts';
 import type { NodeClaim, NodeClaimAnswer, NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
 import { nodeUsage } from '../pod/usage.ts';
 import { type ActorDefinition, defineKind, readModel } from '../resources/index.ts';
@@ -30,8 +34,18 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
     upgrades: [nodeFields],
     status: nodeStatus,
     usage: nodeUsage,
+    streamTargets: { import: (_verb, node, request) => importTarget(node, request) },
     reply: (event, _before, after) => (event.type === 'node.claim' ? answerClaim(event, after) : undefined),
   });
+}
+
+function importTarget(
+  { metadata: { name }, status }: Node,
+  request: unknown,
+): { node: string; body: object } {
+  const body = decodeOrThrow(ImportRequest, request, 'a request to import images');
+  if (findCondition(status?.conditions, 'Ready')?.status !== 'Unknown') return { node: name, body };
+  throw new TroupeError('BAD_REQUEST', `node "${name}" is unreachable`);
 }
 
 function answerClaim(claim: NodeClaim, context: NodeNameGrant): NodeClaimAnswer {

@@ -48,7 +48,9 @@ export const Pod = defineKind({
     },
   ],
   usage: podUsage,
-  streamTarget: resolveStreamTarget,
+  streamTargets: Object.fromEntries(
+    ['logs', 'exec', 'attach', 'portforward'].map((verb) => [verb, resolveStreamTarget]),
+  ),
   subresources: { ...POD_SUBRESOURCES, evict: { perform: evictPod }, why: { perform: explainPlacement } },
 });
 

@@ -13,6 +13,7 @@ export const STREAM_CHANNELS = {
   exec: { up: ['stdin', 'resize'], down: ['stdout', 'stderr'] },
   attach: { up: ['stdin', 'resize'], down: ['stdout', 'stderr'] },
   portforward: { up: ['data'], down: ['data'] },
+  import: { up: ['archive'], down: [] },
 } as const satisfies Record<string, Channels>;
 
 export type StreamVerb = keyof typeof STREAM_CHANNELS;

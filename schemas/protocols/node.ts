@@ -145,6 +145,10 @@ export const PortForwardRequest = t.type(
 );
 export type PortForwardRequest = t.TypeOf<typeof PortForwardRequest>;
 
+/** `import`: a stream that carries an uncompressed OCI or Docker archive, whose images have these full names. */
+export const ImportRequest = t.type({ images: t.array(t.string) }, 'ImportRequest');
+export type ImportRequest = t.TypeOf<typeof ImportRequest>;
+
 /** The status fields that actors read. All others are passed through unchanged. */
 const Conditions = t.array(t.type({ type: t.string, status: t.string }));
 

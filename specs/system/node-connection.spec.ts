@@ -2,7 +2,7 @@
 // as the guide describes. Containers are simulated.
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { freePort } from '../../daemon/nats-server/process.ts';
 import { type Client, startCluster } from '../../index.ts';
@@ -27,14 +27,14 @@ let directory: string;
 let node: string[];
 
 beforeEach(async () => {
-  directory = await mkdtemp('/tmp/troupe-edge-');
+  directory = `${await mkdtemp('/tmp/troupe-edge-')}/state`;
   node = ['node', '--name', 'edge1', '--directory', directory];
 });
 
 afterEach(async () => {
   await troupe(['down', '--directory', directory]);
   const isLeft = existsSync(directory);
-  await rm(directory, { recursive: true, force: true });
+  await rm(dirname(directory), { recursive: true });
   expect(isLeft).toBe(false);
 }, 60_000);
 

@@ -36,6 +36,8 @@ export interface ImageManager {
   pull(request: ImagePullRequest): Promise<ImagePullResult>;
   /** Protects an image from garbage collection, because a container is about to be created from it. */
   markRequested(imageRef: string): void;
+  /** Reports an image that was not pulled, and counts it as just requested. */
+  markImported(imageRef: string): void;
 }
 
 /** A pod, as the enforcement of NetworkPolicies reads it. The fields follow updates of the pod. */

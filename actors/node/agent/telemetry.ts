@@ -89,17 +89,17 @@ export class AgentTelemetry {
     const { tracer } = this.world;
     if (!tracer) return runtime;
     const byId = (id: string) => this.podWorkers().owner(id);
-    const podOf: { [Name in keyof Runtime]?: (...args: Parameters<Runtime[Name]>) => PodWorker | undefined } =
-      {
-        runPodSandbox: ({ uid }) => this.podWorkers().worker(uid),
-        pullImage: (image) =>
-          [...this.podWorkers().workers()].find((worker) => this.isPulling(worker, image)),
-        createContainer: byId,
-        startContainer: byId,
-        stopContainer: byId,
-        stopPodSandbox: byId,
-        removePodSandbox: byId,
-      };
+    const podOf: {
+      [Name in keyof Runtime]?: (...args: Parameters<Required<Runtime>[Name]>) => PodWorker | undefined;
+    } = {
+      runPodSandbox: ({ uid }) => this.podWorkers().worker(uid),
+      pullImage: (image) => [...this.podWorkers().workers()].find((worker) => this.isPulling(worker, image)),
+      createContainer: byId,
+      startContainer: byId,
+      stopContainer: byId,
+      stopPodSandbox: byId,
+      removePodSandbox: byId,
+    };
     const get = (target: Runtime, name: keyof Runtime) => {
       const member: unknown = target[name];
       if (typeof member !== 'function') return member;

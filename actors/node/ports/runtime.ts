@@ -78,6 +78,15 @@ export type RuntimeEvent =
     }
   | { readonly type: 'oom'; readonly id: string; readonly at: number };
 
+export interface ImageImport {
+  /** An uncompressed OCI or Docker archive. */
+  readonly archive: AsyncIterable<Uint8Array>;
+  /** The full names of its images. */
+  readonly images: readonly string[];
+  /** Cancels the import. */
+  readonly signal: AbortSignal;
+}
+
 export interface TerminalSize {
   readonly columns: number;
   readonly rows: number;
@@ -176,6 +185,8 @@ export interface Runtime {
     auth?: RegistryAuth,
     onProgress?: (progress: PullProgress) => void,
   ): Promise<string>;
+  /** Adds the images of an archive, and replaces those with the same names. */
+  importImages?(request: ImageImport): Promise<void>;
   /** Idempotent. */
   removeImage(image: string): Promise<void>;
   imageFsInfo(): Promise<FilesystemUsage[]>;

@@ -214,6 +214,7 @@ export class ApiService {
       case 'exec':
       case 'attach':
       case 'portforward':
+      case 'import':
         await this.stream(address, message, user);
         return undefined;
       case 'usage':
@@ -326,9 +327,9 @@ export class ApiService {
   private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
     const { host } = this.options;
     const { verb, plural } = address;
-    const streamTarget = host.registry.get(plural)?.streamTarget;
+    const streamTarget = host.registry.get(plural)?.streamTargets?.[verb];
     if (!streamTarget) {
-      const others = host.registry.all.flatMap((one) => (one.streamTarget ? one.kind.plural : []));
+      const others = host.registry.all.flatMap((one) => (one.streamTargets?.[verb] ? one.kind.plural : []));
       throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only ${others.join(', ')} do`);
     }
     const { node, body } = streamTarget(verb, await this.reads.object(address), decode(message.data));

@@ -21,7 +21,7 @@ const WRITES: ReadonlySet<string> = new Set([
   'ask',
   ...OPERATIONS,
 ]);
-const STREAMS: ReadonlySet<string> = new Set(['watch', 'logs', 'exec', 'attach', 'portforward']);
+const STREAMS: ReadonlySet<string> = new Set(['watch', 'logs', 'exec', 'attach', 'portforward', 'import']);
 
 type ApiHost = Pick<VerbHost, 'world'> & { readonly registry: Registry };
 

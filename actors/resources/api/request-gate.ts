@@ -19,7 +19,7 @@ import type { VerbHost } from '../definition/definition.ts';
 import { READ_VERBS } from './requests.ts';
 import { WatchOutput } from './watch-output.ts';
 
-export const STREAM_VERBS = ['logs', 'exec', 'attach', 'portforward'] as const;
+export const STREAM_VERBS = ['logs', 'exec', 'attach', 'portforward', 'import'] as const;
 
 /** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
 const SMALL_REQUEST_BYTES = 16 * 1024;

@@ -32,7 +32,7 @@ export function apiOptionsOf(verb: string, { headers, data }: Message): Options 
 }
 
 export function isStreamed(subject: string): boolean {
-  return /\.api\.(watch|logs|exec|attach|portforward)\./.test(subject);
+  return /\.api\.(watch|logs|exec|attach|portforward|import)\./.test(subject);
 }
 
 /** The headers that close a stream with an error. */

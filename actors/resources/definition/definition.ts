@@ -121,8 +121,10 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
     id: ActorId,
     options: Record<string, unknown>,
   ) => Promise<{ value: unknown; headers: Headers }>;
-  /** @internal Selects the node that serves `logs`, `exec`, `attach` or `portforward`. Errors: `BAD_REQUEST`. */
-  readonly streamTarget?: (verb: string, object: Own, request: unknown) => { node: string; body: object };
+  /** @internal By stream verb, such as `logs`: selects the node that serves it. Errors: `BAD_REQUEST`. */
+  readonly streamTargets?: Readonly<
+    Record<string, (verb: string, object: Own, request: unknown) => { node: string; body: object }>
+  >;
   /** Stores the kind's default objects. Awaited before each API request about the kind, including reads. */
   readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */

@@ -8,6 +8,7 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import {
   AttachRequest,
   ExecRequest,
+  ImportRequest,
   LogsRequest,
   Offer,
   PortForwardRequest,
@@ -47,6 +48,10 @@ export function readStop(value: unknown): Stop {
 
 export const readExec = (value: unknown): ExecRequest => read(ExecRequest, value);
 export const readAttach = (value: unknown): AttachRequest => read(AttachRequest, value);
+
+export function readImport(value: unknown): ImportRequest {
+  return read(ImportRequest, value);
+}
 
 export function readPortForward(value: unknown): PortForwardRequest {
   const request = read(PortForwardRequest, value);

@@ -48,6 +48,11 @@ export class NodeImages implements ImageManager {
     return pulled;
   }
 
+  markImported(imageRef: string): void {
+    this.markRequested(imageRef);
+    this.reporter.scheduleRefresh();
+  }
+
   markRequested(imageRef: string): void {
     this.usageTracker.markRequested(imageRef);
   }

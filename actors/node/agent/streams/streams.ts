@@ -1,12 +1,13 @@
-// The streaming verbs of a node: logs, exec, attach and portforward. The work stops when its stream ends, and a stream
-// ends when its container or sandbox does.
+// The streaming verbs of a node: logs, exec, attach, portforward and import. The work stops when its stream ends, and a
+// stream ends when its container or sandbox does.
 import { decode } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { AttachRequest, ExecRequest } from '../../../../schemas/protocols/node.ts';
 import type { Process } from '../../ports/runtime.ts';
-import { readAttach, readExec, readPortForward } from '../api/events.ts';
+import { readAttach, readExec, readImport, readPortForward } from '../api/events.ts';
+import { importImages } from '../images/import.ts';
 import type { LogStreams } from '../logs/logs.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
 import type { PodWorker } from '../pod/worker.ts';
@@ -18,6 +19,7 @@ import { containerEndReason, findPod, requireContainerId, sandboxEndReason, sand
 
 /** After a container exits, the time that the runtime gets to end the stream with its own result. */
 const EXIT_WAIT_MS = 2_000;
+const IMPORT_STREAMS = 4;
 
 export interface NodeStreamsOptions {
   readonly node: NodeScope;
@@ -56,6 +58,11 @@ export class NodeStreams {
         acceptor.serve(message, quota, (stream) => this.portForward(message, stream));
         return true;
       }
+      case 'import':
+        acceptor.serve(message, { verb, what: 'image imports', maxOpen: IMPORT_STREAMS }, async (stream) =>
+          importImages(node, readImport(decode(message.data)), stream),
+        );
+        return true;
       default:
         return false;
     }

@@ -16,6 +16,7 @@ import { packageFile } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { isCgroupV2 } from './cgroups.ts';
+import { containerdImport } from './containerd-import.ts';
 import type { ContentCalls } from './containerd-progress.ts';
 import { type Call, DEADLINE_MS, ignoreRuntimeNotFound } from './cri-call.ts';
 import { type GrpcFailure, runtimeError } from './cri-errors.ts';
@@ -46,13 +47,15 @@ export function connectCri(options: CriOptions): Runtime {
   const stubs = openStubs(options.socket);
   const call = callOn(stubs, options.clock);
   const closing = sharedAbortController();
+  const [general, images] = [generalCalls(call), imageCalls(call, stubs.content, options.clock)];
   return {
-    ...generalCalls(call),
+    ...general,
     ...sandboxCalls(call),
     ...containerCalls(call),
     ...streamCalls(call, options.clock),
     ...statsCalls(call),
-    ...imageCalls(call, stubs.content, options.clock),
+    ...images,
+    importImages: containerdImport(options.socket, { ...general, ...images }),
     events: (signal) => runtimeEvents(stubs.events, options.clock, AbortSignal.any([signal, closing.signal])),
     close() {
       closing.abort();

@@ -13,6 +13,7 @@ import type {
   ContainerFilter,
   ContainerStats,
   ExecRequest,
+  ImageImport,
   Mount,
   Process,
   Runtime,
@@ -281,6 +282,11 @@ export class SimulatedRuntime implements Runtime {
       throwIfPullFails(reference, description, auth);
       return this.#images.add(reference).id;
     });
+  }
+
+  async importImages({ archive, images, signal }: ImageImport): Promise<void> {
+    for await (const _bytes of archive);
+    if (!signal.aborted) for (const name of images) this.#images.add(imageReference(name) ?? name);
   }
 
   removeImage(image: string): Promise<void> {

@@ -58,7 +58,7 @@ function withoutExitEvents(runtime: Runtime): Runtime {
     for await (const event of runtime.events(signal)) if (event.type !== 'exited') yield event;
   }
   return new Proxy(runtime, {
-    get: (target, name: keyof Runtime) => (name === 'events' ? events : target[name].bind(target)),
+    get: (target, name: keyof Runtime) => (name === 'events' ? events : target[name]?.bind(target)),
   });
 }
 

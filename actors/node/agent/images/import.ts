@@ -1,0 +1,39 @@
+// Imports the image archive that a client streams to the node.
+import { poll } from '../../../../messaging/retry.ts';
+import type { ByteStream } from '../../../../messaging/stream/index.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
+import type { ImportRequest } from '../../../../schemas/protocols/node.ts';
+import type { NodeScope } from '../scope.ts';
+
+/** containerd's CRI service learns of an imported image from an event, a moment later. */
+const LISTED_WITHIN_MS = 30_000;
+const POLL_MS = 50;
+
+/** Resolves when pods can use the images. Errors: `UNSUPPORTED`, `NOT_FOUND` and those of the runtime. */
+export async function importImages(
+  node: NodeScope,
+  { images }: ImportRequest,
+  stream: ByteStream,
+): Promise<object> {
+  const { signal } = stream;
+  // Not called through the link, which would repeat the call with an archive that is partly read.
+  const runtime = await node.runtime.call(async (one) => one);
+  if (!runtime.importImages)
+    throw new TroupeError('UNSUPPORTED', `the runtime of node "${node.node}" cannot import images`);
+  stream.accept();
+  await runtime.importImages({ archive: stream.read('archive'), images, signal });
+  for (const name of images) {
+    const isListed = await poll(
+      { clock: node.clock, delayMs: POLL_MS, withinMs: LISTED_WITHIN_MS },
+      signal,
+      async () => {
+        const image = await runtime.imageStatus(name);
+        if (image) node.images.markImported(image.id);
+        return image !== undefined;
+      },
+    );
+    if (!isListed) throw new TroupeError('NOT_FOUND', `the archive has no image "${name}" for this node`);
+  }
+  node.trace.log('info', 'images imported', { images });
+  return {};
+}

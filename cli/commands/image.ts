@@ -1,0 +1,150 @@
+// `troupe image import`: sends an image archive to nodes over NATS, so that their pods need no registry.
+import { createReadStream, createWriteStream } from 'node:fs';
+import { mkdtemp, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import type { Client } from '../../client/index.ts';
+import { openApiStream } from '../../client/streams.ts';
+import { type CommandDefinition, collectRepeated } from '../command.ts';
+import { CopyProgress } from '../copy/progress.ts';
+import { UsageError } from '../errors.ts';
+import { type ImageArchive, openImageArchive } from '../images/archive.ts';
+import { fullImageName } from '../images/names.ts';
+import { selectNodes } from '../nodes.ts';
+import type { Session } from '../session.ts';
+
+interface ImageFlags {
+  readonly node?: string[];
+  readonly selector?: string;
+  readonly tag?: string;
+}
+
+/** Each transfer has up to 1 MiB in flight. */
+const NODES_AT_ONCE = 4;
+
+const EXAMPLES = `
+Examples:
+  # Send an image to all nodes
+  docker save app:v1 | troupe image import -
+
+  # Send an archive whose image has no name to the nodes of one site
+  troupe image import app.tar --tag app:v1 -l site=shop1`;
+
+export const command: CommandDefinition<ImageFlags> = {
+  declare: (on) =>
+    on
+      .argument('<action>', 'import')
+      .argument('[file]', 'an OCI or Docker archive, plain or with gzip; - for standard input')
+      .option('--node <name>', 'import on this node; may be repeated (default: all nodes)', collectRepeated)
+      .option('-l, --selector <labels>', 'label selector for nodes')
+      .option('-t, --tag <name:tag>', 'name for the only image of the archive (default: its own)')
+      .addHelpText('after', EXAMPLES),
+  async run(session, [action, file], { node = [], selector, tag }) {
+    if (action !== 'import') throw new UsageError(`unknown action "${action}": use import`, 'image');
+    if (file === undefined) throw new UsageError('import needs a file, or - for standard input', 'image');
+    if (selector === '') throw new UsageError('--selector is empty', 'image');
+    if (tag !== undefined) checkTag(tag);
+    const client = await session.client();
+    const all = node.length === 0 && selector === undefined;
+    const nodes = await selectNodes(client, 'image import', [...new Set(node)], { selector, all });
+    if (nodes.length === 0)
+      throw new UsageError(all ? 'the cluster has no nodes' : 'no node matches the selector');
+    return withRegularFile(session, file, async (path) => {
+      const archive = await openImageArchive({ path, source: file === '-' ? 'standard input' : file, tag });
+      for (const image of archive.images.filter((name) => name.endsWith(':latest')))
+        session.warn(
+          `Warning: pods pull "${image}" anyway, unless their imagePullPolicy is IfNotPresent or Never`,
+        );
+      return importOnNodes(
+        session,
+        client,
+        archive,
+        nodes.map(({ metadata }) => metadata.name),
+      );
+    });
+  },
+};
+
+function checkTag(tag: string): void {
+  try {
+    if (fullImageName(tag).includes('@')) throw new Error('it cannot have a digest');
+  } catch (error) {
+    throw new UsageError(`invalid --tag: ${(error as Error).message}`, 'image');
+  }
+}
+
+/** The archive is read once for each node, so that from a pipe is copied to a temporary file. */
+async function withRegularFile<T>(
+  { io }: Session,
+  file: string,
+  use: (path: string) => Promise<T>,
+): Promise<T> {
+  const isPipe =
+    file === '-' ||
+    (await stat(file).then(
+      (found) => found.isFIFO(),
+      () => false,
+    ));
+  if (!isPipe) return use(file);
+  if (file === '-' && io.stdin.isTty) throw new UsageError('standard input is a terminal', 'image');
+  const directory = await mkdtemp(join(tmpdir(), 'troupe-image-'));
+  try {
+    const path = join(directory, 'archive');
+    const input = file === '-' ? io.stdin.read(io.signal) : createReadStream(file);
+    await pipeline(input, createWriteStream(path), { signal: io.signal });
+    return await use(path);
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** A node that fails does not stop the others. Resolves to the exit code. */
+async function importOnNodes(
+  session: Session,
+  client: Client,
+  archive: ImageArchive,
+  nodes: string[],
+): Promise<number> {
+  const { signal } = session.io;
+  const progress = new CopyProgress(session);
+  const waiting = nodes.values();
+  let failures = 0;
+  const work = async () => {
+    for (const node of waiting) {
+      const failure = await sendArchive(client, node, archive, progress, signal).catch(
+        (error: Error) => error,
+      );
+      progress.end();
+      if (signal.aborted) throw session.interrupted();
+      if (failure) {
+        failures += 1;
+        session.warn(`error: node/${node}: ${failure.message}`);
+      } else for (const image of archive.images) session.print(`node/${node} imported ${image}`);
+    }
+  };
+  await Promise.all(Array.from({ length: NODES_AT_ONCE }, work));
+  return failures === 0 ? 0 : 1;
+}
+
+async function sendArchive(
+  client: Client,
+  name: string,
+  archive: ImageArchive,
+  progress: CopyProgress,
+  signal: AbortSignal,
+): Promise<undefined> {
+  const id = { plural: 'nodes', namespace: '', name };
+  const stream = await openApiStream(client.raw.requester, 'import', id, { images: archive.images }, signal);
+  try {
+    for await (const bytes of archive.read()) {
+      if (stream.signal.aborted) break;
+      await stream.write('archive', bytes);
+      progress.add(bytes.length);
+    }
+    await stream.closeChannel('archive');
+    await stream.done;
+  } finally {
+    stream.cancel();
+  }
+}

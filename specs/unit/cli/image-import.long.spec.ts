@@ -1,0 +1,107 @@
+// `troupe image import`: the names that it finds in archives, what it refuses, and what a node receives.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
+import { extract } from 'tar-stream';
+import { imageOf } from '../../../lab/registry/image.ts';
+import { tarOfFiles } from '../../../lab/registry/tar.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { dockerArchive, ociArchive } from '../../support/image-archives.ts';
+import { Rig } from './rig.ts';
+
+/** Larger than the window of a stream. */
+const LAYER = Buffer.alloc(3 * 2 ** 20, 'layer');
+const IMAGE = imageOf(gzipSync(LAYER), Buffer.from('{}'));
+let rig: Rig;
+let directory: string;
+let received: { images: string[]; files: Record<string, Buffer> } | undefined;
+
+beforeAll(async () => {
+  rig = await Rig.start();
+  directory = mkdtempSync(join(tmpdir(), 'troupe-image-'));
+});
+
+afterAll(async () => {
+  await rig.stop();
+  rmSync(directory, { recursive: true });
+});
+
+beforeEach(() => {
+  received = undefined;
+  rig.streams = async (_verb, { images }, stream) => {
+    const entries = extract();
+    Readable.from(stream.read('archive')).pipe(entries);
+    const files: Record<string, Buffer> = {};
+    for await (const entry of entries) files[entry.header.name] = await buffer(entry);
+    received = { images, files };
+  };
+});
+
+async function run(archive: Promise<Buffer> | Buffer, flags = '') {
+  writeFileSync(join(directory, 'app.tar'), await archive);
+  return rig.run(`image import ${join(directory, 'app.tar')} ${flags}`);
+}
+
+test('sends a compressed Docker archive uncompressed, with full names and unchanged layers', async () => {
+  const outcome = await run(gzipSync(await dockerArchive(IMAGE, ['app:v1', 'registry.example/a/app'])));
+  const images = ['docker.io/library/app:v1', 'registry.example/a/app:latest'];
+  expect(outcome).toEqual({
+    code: 0,
+    out: images.map((image) => `node/n1 imported ${image}\n`).join(''),
+    err: `Warning: pods pull "${images[1]}" anyway, unless their imagePullPolicy is IfNotPresent or Never\n`,
+  });
+  expect(received!.images).toEqual(images);
+  expect(JSON.parse(String(received!.files['manifest.json']))[0].RepoTags).toEqual(images);
+  expect(received!.files['a/layer.tar']!.equals(LAYER)).toBe(true);
+});
+
+test.each([
+  [['app:v1'], '', ['docker.io/library/app:v1']],
+  [['localhost/app:v1', 'shop/app:v2'], '', ['localhost/app:v1', 'docker.io/shop/app:v2']],
+  [['v1'], '-t app:v3', ['docker.io/library/app:v3']],
+])('names the images %j of an OCI archive, with the flags %j', async (references, flags, images) => {
+  expect((await run(ociArchive(IMAGE, ...references), flags)).code).toBe(0);
+  const { manifests } = JSON.parse(String(received!.files['./index.json']));
+  expect(manifests.map((one: any) => one.annotations['io.containerd.image.name'])).toEqual(images);
+});
+
+const file = (name: string, text: string) => ({ name, body: Buffer.from(text) });
+
+test.each<[string, () => Promise<Buffer> | Buffer, string?]>([
+  ['it is empty', () => Buffer.alloc(0)],
+  ['it is not a tar archive', () => Buffer.alloc(2_048, 'text')],
+  ['it is truncated', async () => (await dockerArchive(IMAGE, ['app:v1'])).subarray(0, 100_000)],
+  ['it is truncated', async () => gzipSync(await dockerArchive(IMAGE, ['app:v1'])).subarray(0, 500)],
+  ['it is compressed with zstd', () => Buffer.from('28b52ffd00', 'hex')],
+  ['it is not an OCI or Docker image archive', () => tarOfFiles([file('bin/sh', '')])],
+  ['its manifest.json is invalid', () => tarOfFiles([file('manifest.json', '{')])],
+  ['it contains no image', () => ociArchive(IMAGE)],
+  ['its image has no name: give it one with --tag', () => ociArchive(IMAGE, 'v1')],
+  ['its image has no name: give it one with --tag', () => dockerArchive(IMAGE, null)],
+  ['invalid image name "App:v1"', () => dockerArchive(IMAGE, ['App:v1'])],
+  ['this one has 2', () => tarOfFiles([file('manifest.json', '[{"Config":"a"},{"Config":"b"}]')]), '-t app:v1'],
+  ['invalid --tag', () => ociArchive(IMAGE, 'v1'), '-t App'],
+  ['no node matches the selector', () => ociArchive(IMAGE, 'app:v1'), '-l site=none'],
+  ['nodes "n9" not found', () => ociArchive(IMAGE, 'app:v1'), '--node n9'],
+])('sends nothing, and reports: %s', async (...[message, archive, flags]) => {
+  const outcome = await run(archive(), flags);
+  expect([outcome, received]).toEqual([{ code: 1, out: '', err: expect.stringContaining(message) }, undefined]);
+});
+
+test('reads standard input', async () => {
+  const archive = await tarOfFiles([file('manifest.json', '[{"RepoTags":["app:v1"]}]')]);
+  const { out } = await rig.run('image import -', { stdin: String(archive) });
+  expect(out).toBe('node/n1 imported docker.io/library/app:v1\n');
+});
+
+test("reports a node's error in the middle of the archive", async () => {
+  rig.streams = async (_verb, _request, stream) => {
+    await stream.read('archive').next();
+    throw new TroupeError('RUNTIME', 'no space left on device');
+  };
+  const outcome = await run(dockerArchive(IMAGE, ['app:v1']));
+  expect(outcome).toEqual({ code: 1, out: '', err: 'error: node/n1: no space left on device\n' });
+});
