@@ -14,7 +14,7 @@ import { removeStaleKubeconfig, waitForGateway } from './gateway/readiness.ts';
 import { type ClusterKeyDirectory, importClusterKeys } from './keys.ts';
 import { isReplicated, ownEntry, readMembership, removedError } from './members/list.ts';
 import { recoverStoreChange } from './members/store-change.ts';
-import { canSyncAlways } from './nats-server/index.ts';
+import { canSyncAlways, checkCanServeLeafNodes } from './nats-server/index.ts';
 import { waitUntilClusterReady } from './ready.ts';
 import type { Progress } from './reporting.ts';
 import { logWarnings } from './reporting.ts';
@@ -86,6 +86,7 @@ export async function bringUp(options: UpOptions): Promise<StartedCluster> {
   const syncAlways = options.syncAlways ?? previous?.syncAlways ?? (await canSyncAlways());
   const plan = buildClusterPlan({ ...options, syncAlways }, previous);
   checkPlan(paths, plan, previous);
+  if (plan.leafnodePort !== undefined) await checkCanServeLeafNodes();
   if (previous)
     await recoverStoreChange({ directory: paths.nats, cluster: plan.cluster, clock: options.clock });
   checkMemberPlan(paths, plan);

@@ -22,8 +22,8 @@ const ONE_SHOT: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. `globals` names
- * the global options that the command remembers by itself.
+ * Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. `globals`
+ * names the global options that the command remembers by itself.
  */
 export function declareSavedFlags(on: Command, globals: readonly string[] = []): Command {
   const saved = on.options.filter((option) => !ONE_SHOT.has(option.attributeName()));

@@ -13,6 +13,7 @@ export {
 export { hasFreeDiskSpace } from './disk-space.ts';
 export { type GeneratedServerFiles, generateServerFiles } from './generate-servers.ts';
 export { type KeyFiles, readKeyFiles, saveKeyFiles } from './key-files.ts';
+export { checkCanServeLeafNodes } from './leaf-nodes.ts';
 export { type NatsCluster, type NatsClusterOptions, startNatsCluster } from './nats-cluster.ts';
 export { type NatsServer, type NatsServerOptions, startNatsServer } from './nats-server.ts';
 export { fetchServerInfo } from './process.ts';

@@ -2,6 +2,7 @@
 // chosen address ranges.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { ipv4Routes, readComputerInfo, routedCidrs } from '../../actors/node/agent/real/real-computer.ts';
+import { checkCanServeLeafNodes } from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -21,6 +22,7 @@ export async function createLab(
   clock: Clock,
 ): Promise<LabPlan> {
   requireRoot();
+  if (options.leaves) await checkCanServeLeafNodes();
   return withAllocationLock(async () => {
     const plan = await writeLabPlan(options);
     try {

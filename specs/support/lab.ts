@@ -32,13 +32,13 @@ export interface SpecLab {
   remove(): Promise<string[]>;
 }
 
-/** `flags` are extra flags for `lab up`, such as `--nodes 2`. A lab with `--nats` uses the newer nats-server. */
+/** `flags` are extra flags for `lab up`, such as `--nodes 2`. `--nats` and `--leaf` use the newer nats-server. */
 export async function startLab(...flags: string[]): Promise<SpecLab> {
   const directory = await mkdtemp('/tmp/tlab-');
   const name = `spec${process.pid}`;
   const labFlags = ['--name', name, '--directory', directory];
   const lab = async (...words: string[]) => {
-    const more = words.includes('--nats') ? newerServer : {};
+    const more = words.includes('--nats') || words.includes('--leaf') ? newerServer : {};
     const result = await troupe(['lab', ...words, ...labFlags], () => {}, more);
     if (result.code !== 0)
       throw new Error(`lab ${words.join(' ')}: ${result.code}\n${result.stdout}${result.stderr}`);

@@ -46,7 +46,7 @@ function deployment(
   pod: object = {},
   volume: object = { emptyDir: {} },
 ) {
-  const script = `echo x >> /own/count; echo "$NODE $(cat /own/count | wc -l)" >> /starts/${name}; sleep 9999`;
+  const script = `echo x >> /own/n; echo "$NODE $(cat /own/n | wc -l)" >> /starts/${name}; httpd -f -h /own`;
   const volumeMounts = [
     { name: 'starts', mountPath: '/starts' },
     { name: 'own', mountPath: '/own' },
@@ -114,6 +114,15 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
     SETTINGS,
     { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'data' }, spec: claim },
     deployment('till'),
+    {
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name: 'till', annotations: { 'troupe.dev/nats': 'http' } },
+      spec: { selector: { app: 'till' }, ports: [{ port: 80 }] },
+    },
+    deployment('caller', {
+      command: ['sh', '-c', 'while sleep 1; do wget -T 2 -qO- till/n >> /starts/caller; done'],
+    }),
     deployment('stored', { image: 'shop/other:v1' }, {}, { persistentVolumeClaim: { claimName: 'data' } }),
     deployment('configured', FROM_SETTINGS),
     deployment('moved', {}, { tolerations: brief }),
@@ -121,6 +130,15 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
   const kept = ['till', 'stored', 'configured'];
   const uids = await Promise.all(kept.map(async (app) => (await ready(app)).metadata.uid));
   await ready('moved');
+  const request = () =>
+    lab.nats.bus
+      .request(`troupe.${lab.name}.svc.default.till.n`, new Uint8Array(), { timeoutMs: 5_000 })
+      .then(
+        ({ data }) => String(Buffer.from(data)),
+        () => undefined,
+      );
+  expect(await until("the Service's subject is served", request)).toBe('x\n');
+  await started('caller', 1);
   // Replacements could now run on n1.
   await label('n1');
 
@@ -134,6 +152,7 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
       60_000,
     );
   expect(await Promise.all(kept.map(startsOf))).toEqual([['n2 1'], ['n2 1'], ['n2 1']]);
+  await started('caller', (await startsOf('caller')).length + 2);
   const refused = await importImage(await ociArchive(busybox, 'late:v1'));
   expect([refused.code, refused.stdout, refused.stderr]).toEqual([
     1,

@@ -82,13 +82,20 @@ test.each<[string, () => Promise<Buffer> | Buffer, string?]>([
   ['its image has no name: give it one with --tag', () => ociArchive(IMAGE, 'v1')],
   ['its image has no name: give it one with --tag', () => dockerArchive(IMAGE, null)],
   ['invalid image name "App:v1"', () => dockerArchive(IMAGE, ['App:v1'])],
-  ['this one has 2', () => tarOfFiles([file('manifest.json', '[{"Config":"a"},{"Config":"b"}]')]), '-t app:v1'],
+  [
+    'this one has 2',
+    () => tarOfFiles([file('manifest.json', '[{"Config":"a"},{"Config":"b"}]')]),
+    '-t app:v1',
+  ],
   ['invalid --tag', () => ociArchive(IMAGE, 'v1'), '-t App'],
   ['no node matches the selector', () => ociArchive(IMAGE, 'app:v1'), '-l site=none'],
   ['nodes "n9" not found', () => ociArchive(IMAGE, 'app:v1'), '--node n9'],
 ])('sends nothing, and reports: %s', async (...[message, archive, flags]) => {
   const outcome = await run(archive(), flags);
-  expect([outcome, received]).toEqual([{ code: 1, out: '', err: expect.stringContaining(message) }, undefined]);
+  expect([outcome, received]).toEqual([
+    { code: 1, out: '', err: expect.stringContaining(message) },
+    undefined,
+  ]);
 });
 
 test('reads standard input', async () => {

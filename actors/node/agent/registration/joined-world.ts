@@ -11,6 +11,7 @@ import { fetchClusterShape } from './cluster-shape.ts';
 
 /** Longer than an available host needs to reply. */
 const FALLBACK_TIMEOUT_MS = 3_000;
+const WARNING_INTERVAL_MS = 30_000;
 export const SHAPE_FILE = 'cluster.json';
 
 export interface JoiningOptions extends Pick<World, 'clock' | 'random' | 'trace'> {
@@ -50,7 +51,8 @@ export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | 
       await files.write(SHAPE_FILE, new TextEncoder().encode(text));
     return answer;
   });
-  const shape = known === undefined ? await fetching : await withFallback(clock, fetching, known);
+  const shape =
+    known === undefined ? await withWarnings(options, fetching) : await withFallback(clock, fetching, known);
   if (shape === undefined || signal.aborted) return undefined;
   const { shards } = shape;
   const podNetwork = podNetworkOf(shape);
@@ -68,6 +70,18 @@ export async function joinWorld(options: JoiningOptions): Promise<JoinedWorld | 
     podNetwork,
     refused,
   };
+}
+
+/** A wrong server or cluster name looks like a cluster that has not started yet, so the wait is logged. */
+async function withWarnings<T>({ clock, trace, cluster }: JoiningOptions, fetching: Promise<T>): Promise<T> {
+  const warn = () => {
+    trace.log('warn', 'no host has replied yet: check the server, the cluster name and the permissions', {
+      cluster,
+    });
+    timer = clock.after(WARNING_INTERVAL_MS, warn);
+  };
+  let timer = clock.after(FALLBACK_TIMEOUT_MS, warn);
+  return fetching.finally(() => timer.cancel());
 }
 
 /** Resolves to the fetched value, or to the stored one after a timeout. */

@@ -1,5 +1,5 @@
-// Imports an image archive into containerd, because CRI has no call for it. `ctr`, which is part of containerd, verifies
-// the digests and unpacks the layers.
+// Imports an image archive into containerd, because CRI has no call for it. `ctr`, which is part of containerd,
+// verifies the digests and unpacks the layers.
 import { spawn } from 'node:child_process';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';

@@ -32,8 +32,8 @@ const host = (shards: number) =>
     );
 
 /** Without `connecting`, NATS never becomes reachable. */
-function join(connecting?: Promise<void>): Promise<JoinedWorld | undefined> {
-  const ports = { clock, random: seededRandom(2), trace: silentTrace, signal: new AbortController().signal };
+function join(connecting?: Promise<void>, trace = silentTrace): Promise<JoinedWorld | undefined> {
+  const ports = { clock, random: seededRandom(2), trace, signal: new AbortController().signal };
   const connection = (connecting ?? new Promise<void>(() => {})).then(() => ({
     bus: network.bus('n1'),
     store,
@@ -75,4 +75,14 @@ test('reports a changed shard count, and uses the new one on the next start', as
     message: 'cluster "dev" has 32 shards now, not 16',
   });
   expect((await clock.until(join()))!.shards).toBe(32);
+});
+
+test('the first start logs that it waits, until a host replies', async () => {
+  const logged: string[] = [];
+  const joined = join(Promise.resolve(), { ...silentTrace, log: (_level, message) => logged.push(message) });
+  await clock.advance(40_000);
+  host(8);
+  await clock.until(joined);
+  await clock.advance(60_000);
+  expect(logged).toEqual(Array(2).fill(expect.stringContaining('no host has replied yet')));
 });
