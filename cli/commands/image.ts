@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Client } from '../../client/index.ts';
 import { openApiStream } from '../../client/streams.ts';
+import type { Node } from '../../schemas/node.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { CopyProgress } from '../copy/progress.ts';
 import { UsageError } from '../errors.ts';
@@ -52,16 +53,11 @@ export const command: CommandDefinition<ImageFlags> = {
       throw new UsageError(all ? 'the cluster has no nodes' : 'no node matches the selector');
     return withRegularFile(session, file, async (path) => {
       const archive = await openImageArchive({ path, source: file === '-' ? 'standard input' : file, tag });
-      for (const image of archive.images.filter((name) => name.endsWith(':latest')))
+      for (const image of [...archive.images.keys()].filter((name) => name.endsWith(':latest')))
         session.warn(
           `Warning: pods pull "${image}" anyway, unless their imagePullPolicy is IfNotPresent or Never`,
         );
-      return importOnNodes(
-        session,
-        client,
-        archive,
-        nodes.map(({ metadata }) => metadata.name),
-      );
+      return importOnNodes(session, client, archive, nodes);
     });
   },
 };
@@ -104,7 +100,7 @@ async function importOnNodes(
   session: Session,
   client: Client,
   archive: ImageArchive,
-  nodes: string[],
+  nodes: readonly Node[],
 ): Promise<number> {
   const { signal } = session.io;
   const progress = new CopyProgress(session);
@@ -119,8 +115,10 @@ async function importOnNodes(
       if (signal.aborted) throw session.interrupted();
       if (failure) {
         failures += 1;
-        session.warn(`error: node/${node}: ${failure.message}`);
-      } else for (const image of archive.images) session.print(`node/${node} imported ${image}`);
+        session.warn(`error: node/${node.metadata.name}: ${failure.message}`);
+      } else
+        for (const image of archive.images.keys())
+          session.print(`node/${node.metadata.name} imported ${image}`);
     }
   };
   await Promise.all(Array.from({ length: NODES_AT_ONCE }, work));
@@ -129,13 +127,23 @@ async function importOnNodes(
 
 async function sendArchive(
   client: Client,
-  name: string,
+  { metadata: { name }, status }: Node,
   archive: ImageArchive,
   progress: CopyProgress,
   signal: AbortSignal,
 ): Promise<undefined> {
+  const own = status?.nodeInfo?.architecture;
+  for (const [image, architectures] of archive.images)
+    if (own && !architectures.includes(own))
+      throw new Error(`"${image}" is for ${architectures.join(', ')}, and the node is ${own}`);
   const id = { plural: 'nodes', namespace: '', name };
-  const stream = await openApiStream(client.raw.requester, 'import', id, { images: archive.images }, signal);
+  const stream = await openApiStream(
+    client.raw.requester,
+    'import',
+    id,
+    { images: [...archive.images.keys()] },
+    signal,
+  );
   try {
     for await (const bytes of archive.read()) {
       if (stream.signal.aborted) break;

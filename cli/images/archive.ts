@@ -1,28 +1,37 @@
 // Reads an OCI or Docker image archive, and writes it again with the full name of each image. Tools record names in
 // different ways, and a runtime finds an image only under its full name, such as `docker.io/library/app:v1`.
+import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { posix } from 'node:path';
 import { pipeline } from 'node:stream';
-import { buffer, text } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { createGunzip } from 'node:zlib';
 import { type Entry, extract, pack } from 'tar-stream';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/json.ts';
-import { type ImageNames, nameDockerImages, nameOciImages } from './names.ts';
+import { type ArchiveFile, type ArchiveFiles, dockerArchitectures, ociArchitectures } from './contents.ts';
+import { nameDockerImages, nameOciImages } from './names.ts';
 
 const OCI_LAYOUT = 'oci-layout';
 const OCI_INDEX = 'index.json';
 const DOCKER_MANIFEST = 'manifest.json';
-const MAX_INDEX_BYTES = 4 * 1024 * 1024;
+const MAX_JSON_BYTES = 4 * 1024 * 1024;
+const MAX_ALL_JSON_BYTES = 64 * 1024 * 1024;
+const MAX_FILES = 100_000;
 const READ_BYTES = 1024 * 1024;
-const GZIP = '1f8b';
 /** By their first bytes. */
-const OTHER_FORMATS = { '28b52ffd': 'zstd', '425a68': 'bzip2', fd377a58: 'xz', '504b0304': 'zip' };
+const COMPRESSIONS = {
+  '1f8b': 'gzip',
+  '28b52ffd': 'zstd',
+  '425a68': 'bzip2',
+  fd377a58: 'xz',
+  '504b0304': 'zip',
+};
 
 export interface ImageArchive {
-  /** The full names of its images. */
-  readonly images: readonly string[];
+  /** The architectures of each image, by its full name. */
+  readonly images: ReadonlyMap<string, readonly string[]>;
   /** Yields the archive as an uncompressed tar file. Each call reads it again. */
   read(): AsyncIterable<Uint8Array>;
 }
@@ -39,16 +48,10 @@ export interface ArchiveOptions {
 export async function openImageArchive({ path, source, tag }: ArchiveOptions): Promise<ImageArchive> {
   try {
     const isGzip = await checkFormat(path);
-    const files = new Map<string, string>();
-    for await (const entry of entriesOf(path, isGzip)) {
-      const name = posix.normalize(entry.header.name);
-      if (![OCI_LAYOUT, OCI_INDEX, DOCKER_MANIFEST].includes(name)) entry.resume();
-      else if (entry.header.size! > MAX_INDEX_BYTES) throw new Error(`its ${name} is too large`);
-      else files.set(name, await text(entry));
-    }
+    const files = await scan(entriesOf(path, isGzip));
     // As in containerd, the OCI layout decides in an archive that has both forms.
     const file = files.has(OCI_LAYOUT) ? OCI_INDEX : DOCKER_MANIFEST;
-    const { images, index } = namesIn(file, files.get(file), tag);
+    const { images, index } = imagesIn(file, files, tag);
     return { images, read: () => withFile(entriesOf(path, isGzip), file, JSON.stringify(index)) };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
@@ -71,10 +74,15 @@ async function checkFormat(path: string): Promise<boolean> {
   const file = await open(path);
   const { buffer: start, bytesRead } = await file.read(Buffer.alloc(4), 0, 4, 0).finally(() => file.close());
   if (bytesRead === 0) throw new Error('it is empty');
-  const magic = start.toString('hex');
-  const [, format] = Object.entries(OTHER_FORMATS).find(([bytes]) => magic.startsWith(bytes)) ?? [];
-  if (format) throw new Error(`it is compressed with ${format}: use gzip or no compression`);
-  return magic.startsWith(GZIP);
+  const format = compressionOf(start);
+  if (format && format !== 'gzip')
+    throw new Error(`it is compressed with ${format}: use gzip or no compression`);
+  return format === 'gzip';
+}
+
+function compressionOf(start: Buffer): string | undefined {
+  const magic = start.toString('hex', 0, 4);
+  return Object.entries(COMPRESSIONS).find(([bytes]) => magic.startsWith(bytes))?.[1];
 }
 
 function entriesOf(path: string, isGzip: boolean): AsyncIterable<Entry> {
@@ -89,18 +97,55 @@ function entriesOf(path: string, isGzip: boolean): AsyncIterable<Entry> {
   return entries;
 }
 
-function namesIn(file: string, content: string | undefined, tag: string | undefined): ImageNames {
-  if (content === undefined) {
+/** Hashes every file, and parses the small ones. */
+async function scan(entries: AsyncIterable<Entry>): Promise<ArchiveFiles> {
+  const files = new Map<string, ArchiveFile>();
+  const links = new Map<string, string>();
+  let jsonBytes = 0;
+  for await (const entry of entries) {
+    const { type, size = 0, linkname } = entry.header;
+    const name = posix.normalize(entry.header.name);
+    const hash = createHash('sha256');
+    const kept: Buffer[] = [];
+    for await (const bytes of entry) {
+      hash.update(bytes);
+      if (kept.length === 0 || size <= MAX_JSON_BYTES) kept.push(bytes);
+    }
+    const start = Buffer.concat(kept);
+    const json = size <= MAX_JSON_BYTES ? parseJson(start.toString()) : undefined;
+    if (json !== undefined) jsonBytes += size;
+    if (jsonBytes > MAX_ALL_JSON_BYTES || files.size + links.size > MAX_FILES)
+      throw new Error('it has too many files');
+    if (linkname) links.set(name, posix.join(type === 'symlink' ? posix.dirname(name) : '', linkname));
+    else
+      files.set(name, { digest: `sha256:${hash.digest('hex')}`, isCompressed: !!compressionOf(start), json });
+  }
+  // `docker save` stores a layer that several images share once, and links to it.
+  for (const [name, target] of links) if (files.has(target)) files.set(name, files.get(target)!);
+  return files;
+}
+
+function imagesIn(file: string, files: ArchiveFiles, tag: string | undefined) {
+  if (!files.has(file)) {
     const fix = 'create it with "docker save", "podman save" or "skopeo copy"';
     throw new Error(`it is not an OCI or Docker image archive: ${fix}`);
   }
-  const index = parseJson(content);
-  const list = file === OCI_INDEX && isPlainObject(index) ? (index.manifests ?? []) : index;
+  const { json } = files.get(file)!;
+  const isOci = file === OCI_INDEX;
+  const list = isOci && isPlainObject(json) ? (json.manifests ?? []) : json;
   if (!Array.isArray(list) || !list.every(isPlainObject)) throw new Error(`its ${file} is invalid`);
   if (list.length === 0) throw new Error('it contains no image');
-  if (file === DOCKER_MANIFEST) return nameDockerImages(list, tag);
-  const named = nameOciImages(list, tag);
-  return { ...named, index: { ...(index as object), manifests: named.index } };
+  const named = isOci ? nameOciImages(list, tag) : nameDockerImages(list, tag);
+  const images = new Map<string, readonly string[]>();
+  for (const { item, names } of named) {
+    const architectures = isOci ? ociArchitectures(item, files) : dockerArchitectures(item, files);
+    for (const name of names) {
+      if (architectures.length === 0) throw new Error(`a part of the image "${name}" is missing or damaged`);
+      images.set(name, architectures);
+    }
+  }
+  const items = named.map(({ item }) => item);
+  return { images, index: isOci ? { ...(json as object), manifests: items } : items };
 }
 
 function parseJson(content: string): unknown {

@@ -9,14 +9,14 @@ const UNNAMED = 'its image has no name: give it one with --tag NAME:TAG';
 
 type Item = Readonly<Record<string, unknown>>;
 
-export interface ImageNames {
-  readonly images: readonly string[];
-  /** The index, with these names. */
-  readonly index: unknown;
+/** An entry of the index, rewritten with the full names of its image. */
+export interface NamedItem {
+  readonly item: Item;
+  readonly names: readonly string[];
 }
 
 /** `manifests` are those of `index.json`. One without a name, such as a signature, is left as it is. */
-export function nameOciImages(manifests: readonly Item[], tag: string | undefined): ImageNames {
+export function nameOciImages(manifests: readonly Item[], tag: string | undefined): NamedItem[] {
   const annotationsOf = ({ annotations }: Item) => (isPlainObject(annotations) ? annotations : {});
   if (tag !== undefined) checkOneImage(manifests.map(({ digest }) => digest));
   const names = manifests.map((manifest) => {
@@ -30,23 +30,26 @@ export function nameOciImages(manifests: readonly Item[], tag: string | undefine
     (name, at) => name && manifests[names.indexOf(name)]!.digest !== manifests[at]!.digest,
   );
   if (clash) throw new Error(`it has several images with the name "${clash}"`);
-  const index = manifests.map((manifest, at) =>
-    names[at]
-      ? { ...manifest, annotations: { ...annotationsOf(manifest), [CONTAINERD_NAME]: names[at] } }
-      : manifest,
-  );
-  return { images: distinct(names), index };
+  if (names.every((name) => name === undefined)) throw new Error(UNNAMED);
+  return manifests.map((item, at) => {
+    const name = names[at];
+    if (name === undefined) return { item, names: [] };
+    return {
+      item: { ...item, annotations: { ...annotationsOf(item), [CONTAINERD_NAME]: name } },
+      names: [name],
+    };
+  });
 }
 
 /** `items` are those of `manifest.json`. */
-export function nameDockerImages(items: readonly Item[], tag: string | undefined): ImageNames {
+export function nameDockerImages(items: readonly Item[], tag: string | undefined): NamedItem[] {
   if (tag !== undefined) checkOneImage(items.map(({ Config }) => Config));
-  const index = items.map((item) => {
+  return items.map((item) => {
     const given = tag === undefined ? [item.RepoTags ?? []].flat() : [tag];
     if (given.length === 0) throw new Error(UNNAMED);
-    return { ...item, RepoTags: given.map((name) => fullImageName(String(name))) };
+    const names = given.map((name) => fullImageName(String(name)));
+    return { item: { ...item, RepoTags: names }, names };
   });
-  return { images: distinct(index.flatMap(({ RepoTags }) => RepoTags)), index };
 }
 
 /** `app` → `docker.io/library/app:latest`. Throws if the name is invalid. */
@@ -60,10 +63,4 @@ export function fullImageName(image: string): string {
 function checkOneImage(ids: readonly unknown[]): void {
   const { size } = new Set(ids);
   if (size > 1) throw new Error(`--tag needs an archive of one image, and this one has ${size}`);
-}
-
-function distinct(names: readonly (string | undefined)[]): string[] {
-  const found = [...new Set(names.filter((name) => name !== undefined))];
-  if (found.length === 0) throw new Error(UNNAMED);
-  return found;
 }

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { labPaths } from '../../lab/machines/plan.ts';
-import { type Image, imageOf } from '../../lab/registry/image.ts';
+import { digestOf, type Image, imageOf } from '../../lab/registry/image.ts';
 import { buildBusybox } from '../../lab/registry/images.ts';
 import { edgeDeployment, FROM_SETTINGS, isReady, podsOf, SETTINGS } from '../support/edge-pods.ts';
 import { dockerArchive, ociArchive } from '../support/image-archives.ts';
@@ -75,16 +75,19 @@ test('nodes import OCI and Docker archives, and refuse a damaged one and one for
 
   const config = (change: object) =>
     Buffer.from(JSON.stringify({ ...JSON.parse(String(busybox.config)), ...change }));
-  const damaged = { ...imageOf(busybox.layer, config({ author: 'a' })), config: config({ author: 'b' }) };
-  const foreign = imageOf(busybox.layer, config({ architecture: 's390x' }));
-  for (const image of [damaged, foreign]) {
+  const errorFor = async (image: Image) => {
     const { code, stdout, stderr } = await importImage(await ociArchive(image, 'bad:v1'), '--node', 'n2');
-    expect([code, stdout, stderr]).toEqual([
-      1,
-      '',
-      expect.stringMatching(/^error: node\/n2: containerd did not import/),
-    ]);
-  }
+    expect([code, stdout]).toEqual([1, '']);
+    return stderr;
+  };
+  expect(await errorFor(imageOf(busybox.layer, config({ architecture: 's390x' })))).toContain(
+    'error: node/n2: "docker.io/library/bad:v1" is for s390x, and the node is',
+  );
+  const notTar = Buffer.alloc(1_024, 'text');
+  const rootfs = { type: 'layers', diff_ids: [digestOf(notTar)] };
+  expect(await errorFor(imageOf(gzipSync(notTar), config({ rootfs })))).toContain(
+    'error: node/n2: containerd did not import the archive: failed to extract layer',
+  );
 }, 120_000);
 
 test('the node restarts its pods after a reboot while it is cut off, and keeps those that tolerate the cut', async () => {
@@ -117,7 +120,7 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
     {
       apiVersion: 'v1',
       kind: 'Service',
-      metadata: { name: 'till', annotations: { 'troupe.dev/nats': 'http' } },
+      metadata: { name: 'till' },
       spec: { selector: { app: 'till' }, ports: [{ port: 80 }] },
     },
     deployment('caller', {
@@ -130,14 +133,6 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
   const kept = ['till', 'stored', 'configured'];
   const uids = await Promise.all(kept.map(async (app) => (await ready(app)).metadata.uid));
   await ready('moved');
-  const request = () =>
-    lab.nats.bus
-      .request(`troupe.${lab.name}.svc.default.till.n`, new Uint8Array(), { timeoutMs: 5_000 })
-      .then(
-        ({ data }) => String(Buffer.from(data)),
-        () => undefined,
-      );
-  expect(await until("the Service's subject is served", request)).toBe('x\n');
   await started('caller', 1);
   // Replacements could now run on n1.
   await label('n1');

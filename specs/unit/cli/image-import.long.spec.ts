@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { extract } from 'tar-stream';
-import { imageOf } from '../../../lab/registry/image.ts';
+import { digestOf, imageOf } from '../../../lab/registry/image.ts';
 import { tarOfFiles } from '../../../lab/registry/tar.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { dockerArchive, ociArchive } from '../../support/image-archives.ts';
@@ -14,7 +14,13 @@ import { Rig } from './rig.ts';
 
 /** Larger than the window of a stream. */
 const LAYER = Buffer.alloc(3 * 2 ** 20, 'layer');
-const IMAGE = imageOf(gzipSync(LAYER), Buffer.from('{}'));
+const imageFor = (architecture: string, layer = LAYER) =>
+  imageOf(
+    gzipSync(layer),
+    Buffer.from(JSON.stringify({ architecture, rootfs: { diff_ids: [digestOf(layer)] } })),
+  );
+const IMAGE = imageFor('amd64');
+const DAMAGED = { ...IMAGE, layer: gzipSync('other') };
 let rig: Rig;
 let directory: string;
 let received: { images: string[]; files: Record<string, Buffer> } | undefined;
@@ -87,6 +93,8 @@ test.each<[string, () => Promise<Buffer> | Buffer, string?]>([
     () => tarOfFiles([file('manifest.json', '[{"Config":"a"},{"Config":"b"}]')]),
     '-t app:v1',
   ],
+  ['"docker.io/library/app:v1" is missing or damaged', () => ociArchive(DAMAGED, 'app:v1')],
+  ['"docker.io/library/app:v1" is missing or damaged', () => dockerArchive(DAMAGED, ['app:v1'])],
   ['invalid --tag', () => ociArchive(IMAGE, 'v1'), '-t App'],
   ['no node matches the selector', () => ociArchive(IMAGE, 'app:v1'), '-l site=none'],
   ['nodes "n9" not found', () => ociArchive(IMAGE, 'app:v1'), '--node n9'],
@@ -99,7 +107,7 @@ test.each<[string, () => Promise<Buffer> | Buffer, string?]>([
 });
 
 test('reads standard input', async () => {
-  const archive = await tarOfFiles([file('manifest.json', '[{"RepoTags":["app:v1"]}]')]);
+  const archive = await dockerArchive(imageFor('amd64', Buffer.from('text')), ['app:v1']);
   const { out } = await rig.run('image import -', { stdin: String(archive) });
   expect(out).toBe('node/n1 imported docker.io/library/app:v1\n');
 });
