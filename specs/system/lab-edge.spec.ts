@@ -36,7 +36,7 @@ async function importImage(archive: Buffer, ...flags: string[]) {
 const startsFolder = () => join(directory, 'starts');
 const startsOf = (app: string) =>
   readFile(join(startsFolder(), app), 'utf8').then(
-    (text) => text.trim().split('\n'),
+    (text) => text.split('\n').slice(0, -1),
     () => [],
   );
 
@@ -124,7 +124,7 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
       spec: { selector: { app: 'till' }, ports: [{ port: 80 }] },
     },
     deployment('caller', {
-      command: ['sh', '-c', 'while sleep 1; do wget -T 2 -qO- till/n >> /starts/caller; done'],
+      command: ['sh', '-c', 'while sleep 1; do timeout 2 wget -qO- till/n >> /starts/caller; done'],
     }),
     deployment('stored', { image: 'shop/other:v1' }, {}, { persistentVolumeClaim: { claimName: 'data' } }),
     deployment('configured', FROM_SETTINGS),
