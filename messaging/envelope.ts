@@ -12,6 +12,8 @@ export const HEADER = {
   session: 'Troupe-Session',
   /** The sender: `host/h1`, `node/n1`, `pods.default.web`. */
   from: 'Troupe-From',
+  /** A percent-encoded ID that a subject of the `actor` family cannot contain. */
+  actorId: 'Troupe-Actor-Id',
   /** From a gateway or host: the already authorized user that it writes for, as a JSON UserInfo. */
   user: 'Troupe-User',
   /** Between hosts: the access check, as URL-encoded JSON, that a limited user's open watch must keep passing. */

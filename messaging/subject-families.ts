@@ -4,6 +4,10 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.api.<verb>.<plural>.<namespace>.<name>',
     about: 'The public API, a NATS micro service: JSON in, the object or a v1 Status out.',
   },
+  actor: {
+    form: 'troupe.<cluster>.actor.<verb>.<plural>.<namespace>.<id>',
+    about: "The same API for an actor of a user's kind, by its plain ID, which may contain dots.",
+  },
   user: {
     form: 'troupe.<cluster>.user.<credential>.api.<verb>.<plural>.<namespace>.<name>',
     about:

@@ -67,6 +67,7 @@ export function subjectsOf(cluster: string) {
     all: `${root}.>`,
     api: (verb: string, id: ActorId) => `${root}.api.${verb}.${path(id)}`,
     apiVerb: (verb: string) => `${root}.api.${verb}.*.*.*`,
+    actors: `${root}.actor.>`,
     user: (credential: string) => `${root}.user.${toToken(credential)}.>`,
     users: `${root}.user.*.>`,
     hosting: (credential: string | undefined, operation: string) =>

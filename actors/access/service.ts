@@ -2,6 +2,7 @@
 // credentials. Requests of administrators pass through neither.
 
 import { ACCESS_VERB, type AccessCheck, type ReviewRequest } from '../../messaging/access.ts';
+import { asApiMessage } from '../../messaging/actor-subjects.ts';
 import { asTroupeError, decode, encode, respondError } from '../../messaging/envelope.ts';
 import type { Message } from '../../messaging/ports.ts';
 import { SERVICE_GROUP } from '../../messaging/service.ts';
@@ -102,16 +103,19 @@ export class AccessService {
     return decideAccess(host, own, request);
   }
 
-  private async serveUser(message: Message): Promise<void> {
+  private async serveUser(given: Message): Promise<void> {
     const { world, stopped } = this.host;
-    const { credential, subject } = parseUserSubject(message.subject);
+    const { credential } = parseUserSubject(given.subject);
     // NATS does not check reply subjects, and the host would publish there with its own permissions.
-    if (message.reply !== undefined && !message.reply.startsWith(`${userInbox(credential)}.`))
+    if (given.reply !== undefined && !given.reply.startsWith(`${userInbox(credential)}.`))
       return auditRefusal(
         this.host,
-        message,
+        given,
         new TroupeError('FORBIDDEN', "the reply subject is not in the user's inbox"),
       );
+    const message = asApiMessage(given);
+    if (!message) return;
+    const { subject } = parseUserSubject(message.subject);
     let isRelayed = false;
     let verb = '';
     const isStream = () => Object.hasOwn(STREAM_CHANNELS, verb);

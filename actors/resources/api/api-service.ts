@@ -1,6 +1,7 @@
 // The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
 // writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
 
+import { asApiMessage } from '../../../messaging/actor-subjects.ts';
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Bucket, Message, Subscription } from '../../../messaging/ports.ts';
@@ -90,10 +91,13 @@ export class ApiService {
             subject: host.subjects.apiVerb(verb),
             metadata: { form: host.subjects.apiVerb(verb).replace('*.*.*', '<plural>.<namespace>.<name>') },
           })),
+          { name: 'actor', subject: host.subjects.actors },
           ...(this.options.nodeRules ? [{ name: 'from-nodes', subject: host.subjects.fromNodes.api }] : []),
         ],
       },
-      (message) => {
+      (given) => {
+        const message = asApiMessage(given);
+        if (!message) return;
         const observed = this.options.observe?.(host, message);
         const answered = this.accept(observed?.message ?? message);
         if (observed) void answered.then(observed.end);
