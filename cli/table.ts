@@ -155,7 +155,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'dashboard',
-    summary: 'Serve a read-only web page that shows the actors at work',
+    summary: 'Serve a web page that shows the actors at work',
     load: () => import('./commands/dashboard.ts'),
   },
   {

@@ -4,7 +4,7 @@ import { Client } from '../client/index.ts';
 import type { DashboardOptions } from '../dashboard/server/cluster-source.ts';
 import type { Dashboard } from '../dashboard/server/server.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { checkArgument, fields, must, text } from '../schemas/options.ts';
+import { checkArgument, fields, must, ofType, text } from '../schemas/options.ts';
 
 export type { Dashboard, DashboardOptions };
 
@@ -14,13 +14,14 @@ const OPTIONS = fields<DashboardOptions>({
     (port) => Number.isInteger(port) && Number(port) >= 0 && Number(port) < 65_536,
   ),
   namespace: text,
+  allowSend: ofType('boolean'),
 });
 
 export class DashboardClient extends Client {
   readonly #dashboards = new Set<Dashboard>();
 
   /**
-   * Serves the read-only dashboard on 127.0.0.1, with this client's permissions, until it or the client is closed.
+   * Serves the dashboard on 127.0.0.1, with this client's permissions, until it or the client is closed.
    * Errors: `BAD_REQUEST` for an option; `SETUP` if the port is in use; `UNAVAILABLE`.
    *
    * @example

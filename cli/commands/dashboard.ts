@@ -1,4 +1,4 @@
-// `troupe dashboard`: serves the read-only web page for a cluster or a replay file, until Ctrl-C.
+// `troupe dashboard`: serves the web page for a cluster or a replay file, until Ctrl-C.
 import { once } from 'node:events';
 import { openDashboard } from '../../dashboard/server/cluster-source.ts';
 import { type Dashboard, serveDashboard } from '../../dashboard/server/server.ts';
@@ -9,6 +9,7 @@ import { integerFlag } from '../sim/flags.ts';
 
 interface DashboardFlags {
   readonly port?: string;
+  readonly allowSend?: boolean;
   readonly replay?: string;
   readonly module?: string[];
 }
@@ -24,6 +25,8 @@ export const command: CommandDefinition<DashboardFlags> = {
   declare(command) {
     command
       .option('--port <number>', 'port on 127.0.0.1 (default: a free one)')
+      .option('--allow-send', 'let the page send events to actors (default: only without a cluster)')
+      .option('--no-allow-send', 'keep the page read-only')
       .option('--replay <file>', 'show a run of "troupe sim" instead of a cluster')
       .option(
         '--module <file>',
@@ -47,8 +50,9 @@ async function open(session: Session, flags: DashboardFlags): Promise<Dashboard>
   const { namespace } = session.globals;
   if (flags.replay === undefined) {
     if (flags.module) throw new UsageError('--module requires --replay', 'dashboard');
-    return openDashboard(await session.client(), { port, namespace });
+    return openDashboard(await session.client(), { port, namespace, allowSend: flags.allowSend });
   }
+  if (flags.allowSend) throw new UsageError('--allow-send cannot be used with --replay', 'dashboard');
   const [{ RecordedSource }, { repeatRun }, { moduleLoader }] = await Promise.all([
     import('../../lab/dashboard/recorded-source.ts'),
     import('../sim/replay.ts'),

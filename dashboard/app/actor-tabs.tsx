@@ -8,8 +8,9 @@ import { type Actor, POLL_MS } from './actor.ts';
 import { MessageList } from './actor-parts.tsx';
 import { apiUrl } from './api.ts';
 import { Empty, Loaded } from './notices.tsx';
-import { timeText, usePage } from './page.ts';
+import { canSendTo, timeText, usePage } from './page.ts';
 import { useQuery } from './query.ts';
+import { SendForm } from './send-form.tsx';
 
 interface TabProps {
   readonly actor: Actor;
@@ -24,15 +25,17 @@ const TABS = [
   { id: 'events', title: 'Events', Content: Events, isPresentOnly: true },
   { id: 'logs', title: 'Logs', Content: Logs, isPresentOnly: true, isForPods: true },
   { id: 'why', title: 'Scheduling', Content: Scheduling, isPresentOnly: true, isForPods: true },
+  { id: 'send', title: 'Send', Content: SendForm },
 ];
 
 export function ActorTabs({ actor }: TabProps): VNode {
-  const { route, href, session } = usePage();
+  const page = usePage();
+  const { route, href, session } = page;
   const isPod = actor.key.startsWith('pods.');
   const isPresent = route.at === undefined && !session.run;
   const tabs = TABS.filter(
     ({ isForPods, isPresentOnly }) => (isPod || !isForPods) && (isPresent || !isPresentOnly),
-  );
+  ).filter(({ id }) => id !== 'send' || canSendTo(page, actor.key));
   const item = actor.details.data?.item;
   const first = isPod && item?.health === 'bad' && !item.node ? 'why' : 'messages';
   const current = tabs.find(({ id }) => id === (route.tab ?? first)) ?? tabs[0]!;

@@ -27,10 +27,10 @@ export function apiUrl(
   return `/api/${name}?${new URLSearchParams(pairs)}`;
 }
 
-/** Rejects with a {@link Problem} if the server refuses. */
-export async function request(url: string, signal: AbortSignal): Promise<Response> {
+/** With a body, it is a POST. Rejects with a {@link Problem} if the server refuses. */
+export async function request(url: string, signal?: AbortSignal, body?: string): Promise<Response> {
   const headers = { authorization: `Bearer ${localStorage.getItem('token') ?? ''}` };
-  const response = await fetch(url, { headers, signal });
+  const response = await fetch(url, { method: body === undefined ? 'GET' : 'POST', headers, signal, body });
   if (!response.ok) throw await response.json();
   return response;
 }

@@ -57,9 +57,9 @@ function Filters(): VNode {
   // Filters apply to the map, which the timeline contains.
   const update = (filter: Partial<Route>): void =>
     change({ ...filter, view: route.view === 'timeline' ? route.view : 'map' });
-  const listed = [...live.items.values()]
-    .filter(({ key }) => key.startsWith('namespaces.'))
-    .map(({ name }) => name);
+  const listed = [...live.items.values()].map(({ key, name, namespace }) =>
+    key.startsWith('namespaces.') ? name : namespace,
+  );
   const choose = ({ currentTarget }: { currentTarget: { value: string } }): void =>
     update({ namespace: currentTarget.value.trim() || ALL_NAMESPACES, object: undefined });
   return (

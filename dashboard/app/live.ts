@@ -106,8 +106,8 @@ async function* readUpdates({ body }: Response): AsyncGenerator<Update[]> {
 }
 
 function applyUpdates(live: Live, updates: readonly Update[]): Live {
-  const { nowMs, isLoaded, unreadable, problem } = updates.at(-1)!;
-  const next = { ...live, nowMs, isLoaded, unreadable, problem };
+  const { nowMs, isLoaded, unreadable, problem, actorKinds } = updates.at(-1)!;
+  const next = { ...live, nowMs, isLoaded, unreadable, problem, actorKinds };
   if (updates.every(({ changed, removed }) => changed.length + removed.length === 0)) return next;
   const [items, deleted] = [new Map(live.items), new Map(live.deleted)];
   for (const { changed, removed } of updates) {

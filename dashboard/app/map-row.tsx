@@ -8,6 +8,7 @@ import { type Page, usePage } from './page.ts';
 
 /** With more objects than this, they are drawn as small cells, except for the first two unhealthy ones. */
 const MAX_CHIPS = 5;
+const MAX_BARE_CHIPS = 20;
 const CELLS_PER_PAGE = 120;
 const MAX_BRANCHES = 6;
 const MAX_ATTACHED = 4;
@@ -99,17 +100,20 @@ function Tree({ branch: { item, branches, leaves } }: { readonly branch: Branch 
   );
 }
 
-function Leaves({
+export function Leaves({
   leaves,
   isOwnerless,
+  isBare,
 }: {
   readonly leaves: readonly Item[];
   readonly isOwnerless: boolean;
+  /** The row already names the kind and the status. */
+  readonly isBare?: boolean;
 }): VNode {
   const page = usePage();
   const [limit, setLimit] = useState(CELLS_PER_PAGE);
   const isNamed = ({ health }: Item, index: number): boolean =>
-    leaves.length <= MAX_CHIPS || (health === 'bad' && index < 2);
+    leaves.length <= (isBare ? MAX_BARE_CHIPS : MAX_CHIPS) || (health === 'bad' && index < 2);
   const chips = leaves.filter(isNamed);
   const cells = leaves.slice(chips.length, limit);
   const cellsKey = cells.map(({ key, revision }) => key + revision).join();
@@ -126,14 +130,16 @@ function Leaves({
       {chips.map((item) => (
         <a key={item.key} class="chip" {...linkTo(item, page)}>
           <i class="dot" />
-          {(isOwnerless || item.kind !== 'Pod') && (
+          {!isBare && (isOwnerless || item.kind !== 'Pod') && (
             <span class="muted">{SHORT_KINDS[item.kind] ?? item.kind}</span>
           )}
           <strong>
             <bdi>{item.name}</bdi>
           </strong>
-          <span class="status">{item.status === 'Running' ? '' : item.status}</span>
-          <span class="muted">{item.node}</span>
+          <span class="status">{isBare || item.status === 'Running' ? '' : item.status}</span>
+          <span class="muted">
+            {isBare && !page.namespace && item.namespace !== 'default' ? item.namespace : item.node}
+          </span>
         </a>
       ))}
       {cells.length > 0 && (

@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { buildClusterMap, type ClusterMap, groupBy } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
+import { Kinds } from './kinds-view.tsx';
 import { MapRow, ObjectCard } from './map-row.tsx';
 import { Empty, Notice, ProblemNotice } from './notices.tsx';
 import { usePage } from './page.ts';
@@ -18,14 +19,20 @@ const count = (number: number, noun: string): string =>
   `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
 
 export function MapView(): VNode {
-  const { items, filter, route, isLoaded } = usePage();
+  const { items, filter, route, isLoaded, session } = usePage();
   const map = useMemo(() => buildClusterMap(items.values(), filter), [items, filter]);
   return (
     <div class="split">
       <div class="map" data-loaded={isLoaded}>
         {map.problems.length > 0 && <Problems problems={map.problems} />}
         {map.nodes.length > 0 && <Nodes nodes={map.nodes} />}
-        {map.rows.length > 0 ? <Rows map={map} /> : <NoRows />}
+        {session.isApplication ? (
+          <Kinds items={map.items} />
+        ) : map.rows.length > 0 ? (
+          <Rows map={map} />
+        ) : (
+          <NoRows />
+        )}
         <Unreadable />
       </div>
       {route.object && <SidePanel key={route.object} object={route.object} />}

@@ -70,6 +70,11 @@ export function useNavigation(): Navigation {
   };
 }
 
+export function canSendTo({ session, route, live }: Page, key: string): boolean {
+  const isActor = live.actorKinds?.some(({ plural }) => key.startsWith(`${plural}.`));
+  return Boolean(session.allowsSend && route.at === undefined && isActor);
+}
+
 export function partyIn({ items, live }: Page, key: string): Party {
   return partyOf(key, (items.get(key) ?? live.items.get(key) ?? live.deleted.get(key))?.kind);
 }

@@ -3,13 +3,14 @@ import type { VNode } from 'preact';
 import { isRoutine } from '../model/conversation.ts';
 import { useActor } from './actor.ts';
 import { ActorChart, ActorTitle, MessageList } from './actor-parts.tsx';
-import { usePage } from './page.ts';
+import { canSendTo, usePage } from './page.ts';
 
 /** The number of messages shown. The Timeline view has less room. */
 const MAX_LINES = { map: 6, timeline: 2 };
 
 export function SidePanel({ object }: { readonly object: string }): VNode {
-  const { href, route } = usePage();
+  const page = usePage();
+  const { href, route } = page;
   const actor = useActor(object);
   const count = route.view === 'timeline' ? MAX_LINES.timeline : MAX_LINES.map;
   return (
@@ -28,6 +29,11 @@ export function SidePanel({ object }: { readonly object: string }): VNode {
         <a class="button" href={href({ view: 'conversation' })}>
           Open conversation
         </a>
+        {canSendTo(page, object) && (
+          <a class="button" href={href({ view: 'actor', tab: 'send' })}>
+            Send an event
+          </a>
+        )}
       </footer>
     </aside>
   );

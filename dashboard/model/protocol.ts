@@ -41,6 +41,9 @@ export interface SessionInfo {
   readonly title: string;
   /** The namespace to show first; empty for all. */
   readonly namespace: string;
+  /** The store has actors of users' kinds, and no cluster. */
+  readonly isApplication?: boolean;
+  readonly allowsSend?: boolean;
   /** Present for a replay. */
   readonly run?: {
     readonly groups: readonly LaneGroup[];
@@ -48,6 +51,13 @@ export interface SessionInfo {
     readonly explanation: readonly string[];
     readonly warnings: readonly string[];
   };
+}
+
+/** A kind from `defineKind`. `plural` is the first token of its keys. */
+export interface ActorKind {
+  readonly kind: string;
+  readonly plural: string;
+  readonly namespaced: boolean;
 }
 
 /** One line of the stream of changes. The first line starts from no items. */
@@ -59,6 +69,7 @@ export interface Update {
   readonly isLoaded: boolean;
   /** By kind: why it cannot be read. */
   readonly unreadable: Readonly<Record<string, Problem>>;
+  readonly actorKinds?: readonly ActorKind[];
   /** Why the cluster does not respond. */
   readonly problem?: Problem;
 }

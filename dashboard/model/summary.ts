@@ -12,7 +12,7 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { Job } from '../../schemas/workload/job.ts';
 import type { Item } from './protocol.ts';
-import { toneOfState } from './states.ts';
+import { stateLabel, toneOfState } from './states.ts';
 
 type Verdict = Pick<Item, 'health' | 'status' | 'reason'>;
 
@@ -35,10 +35,16 @@ export function storedPlural(kind: Kind): string {
   return kind.resource ? `${kind.resource}.${groupOf(kind)}`.replaceAll('.', '_') : kind.plural;
 }
 
-export function mappedKinds(kinds: KindTable): Kind[] {
+export function mappedKinds(kinds: KindTable, isApplication = false): Kind[] {
+  if (isApplication) return actorKinds(kinds);
   return kinds.preferred.filter(({ plural, resource, revision }) =>
     resource ? revision !== undefined : MAPPED.has(plural),
   );
+}
+
+/** The kinds from `defineKind`. */
+export function actorKinds(kinds: KindTable): Kind[] {
+  return kinds.preferred.filter(({ isSelectableByState }) => isSelectableByState);
 }
 
 /** Calls the table's function for the object's kind, if it has one. */
@@ -178,12 +184,18 @@ function job(object: Job): Verdict {
 }
 
 function generic(object: KubeObject): Verdict {
-  const phase = typeof object.status?.phase === 'string' ? object.status.phase : undefined;
+  // The phase of an actor is a state value, which is an object for nested and parallel states.
+  const phase = stateLabel(object.status?.phase) || undefined;
   const notReady = conditionOf(object, 'Ready', 'False');
   if (notReady) return { health: 'warn', status: phase ?? 'NotReady', reason: notReady.message };
   if (conditionOf(object, 'Ready')) return { health: 'good', status: phase ?? 'Ready' };
-  const tone = toneOfState(phase?.toLowerCase());
-  return { health: tone === 'action' ? 'idle' : tone, status: phase ?? '' };
+  return stateVerdict(phase);
+}
+
+export function stateVerdict(state: unknown): Verdict {
+  const status = stateLabel(state).slice(0, MAX_STATUS);
+  const tone = toneOfState(status.toLowerCase());
+  return { health: tone === 'action' ? 'idle' : tone, status };
 }
 
 const VERDICTS: ByKind<Verdict> = {

@@ -1,7 +1,8 @@
 // Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
 
 import type { Client } from '../../client/index.ts';
-import { DEFAULT_NAMESPACE, qualifiedKindName } from '../../client/target.ts';
+import { collectionOf, DEFAULT_NAMESPACE, kindNamed, qualifiedKindName } from '../../client/target.ts';
+import { HEADER } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
 import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';
@@ -24,7 +25,7 @@ import type {
   Snapshot,
   Update,
 } from '../model/protocol.ts';
-import { mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { actorKinds, mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 import { Feed, problemOf } from './feed.ts';
 import { type Dashboard, serveDashboard } from './server.ts';
 import type { FoundObject, Source } from './source.ts';
@@ -34,6 +35,8 @@ export interface DashboardOptions {
   readonly port?: number;
   /** The namespace to show first. Default: all, or `default` if the user may not list pods in all. */
   readonly namespace?: string;
+  /** Lets the page send events to actors. Default: true for the actors of `serve` without a cluster, else false. */
+  readonly allowSend?: boolean;
 }
 
 const MAX_EVENTS = 100;
@@ -44,31 +47,50 @@ const MAX_SINGLE_READS = 200;
 /** Errors: those of the cluster, such as `UNAVAILABLE`; `SETUP` if the port cannot be used. */
 export async function openDashboard(
   client: Client,
-  { port, namespace }: DashboardOptions,
+  { port, namespace, allowSend }: DashboardOptions,
 ): Promise<Dashboard> {
-  const canListAll = (): Promise<boolean> =>
-    client.list('pods', { limit: 1 }).then(
-      () => true,
-      (error: unknown) => (hasCode(error, 'FORBIDDEN') ? false : Promise.reject(error)),
-    );
   await client.kinds.refresh();
-  const source = new ClusterSource(client, namespace ?? ((await canListAll()) ? '' : DEFAULT_NAMESPACE));
+  // Only a cluster has the kind Pod.
+  const refusal = await client.list('pods', { limit: 1 }).then(
+    () => undefined,
+    (error: unknown) => (hasCode(error, 'FORBIDDEN', 'UNSUPPORTED') ? error.code : Promise.reject(error)),
+  );
+  const isApplication = refusal === 'UNSUPPORTED';
+  const source = new ClusterSource(client, {
+    title: client.cluster,
+    namespace: namespace ?? (refusal === 'FORBIDDEN' ? DEFAULT_NAMESPACE : ''),
+    isApplication,
+    allowsSend: allowSend ?? isApplication,
+  });
   const closed = new AbortController();
   await source.keepRecording(closed.signal);
   return serveDashboard(source, { port, onClose: () => closed.abort() });
 }
 
 class ClusterSource implements Source {
+  readonly send: Source['send'];
   readonly #client: Client;
-  readonly #firstNamespace: string;
+  readonly #session: SessionInfo;
   #lastNamespace: string;
   /** Serializes historical lists, because hosts run only a few at a time. */
   #scans: Promise<unknown> = Promise.resolve();
 
-  constructor(client: Client, namespace: string) {
+  constructor(client: Client, session: SessionInfo) {
     this.#client = client;
-    this.#firstNamespace = namespace;
-    this.#lastNamespace = namespace;
+    this.#session = session;
+    this.#lastNamespace = session.namespace;
+    this.send = session.allowsSend ? this.#send.bind(this) : undefined;
+  }
+
+  async #send(key: string, body: unknown): Promise<boolean> {
+    const { headers } = await this.#client.raw.ask('send', idOfKey(key), { body, isMinimal: true });
+    return headers[HEADER.result] !== 'unchanged';
+  }
+
+  /** The kind for requests that need any one. */
+  async #anyKind(): Promise<Kind | undefined> {
+    if (!this.#session.isApplication) return kindNamed('pods');
+    return actorKinds(await this.#client.kinds.tableWith((table) => actorKinds(table)[0]))[0];
   }
 
   /** Makes the hosts record messages until the signal aborts. Resolves when they have started. */
@@ -83,18 +105,19 @@ class ClusterSource implements Source {
 
   /** Without a recording, as for a user who may not get pods, conversations come from the history. */
   async #record(): Promise<void> {
-    const id = { plural: 'pods', namespace: this.#lastNamespace, name: '' };
-    await this.#client.raw.ask('inspect', id).catch(() => {});
+    await this.#anyKind()
+      .then((kind) => kind && this.#client.raw.ask('inspect', collectionOf(kind, this.#lastNamespace)))
+      .catch(() => {});
   }
 
   async session(): Promise<SessionInfo> {
-    return { title: this.#client.cluster, namespace: this.#firstNamespace };
+    return this.#session;
   }
 
   follow(namespace: string, signal: AbortSignal): AsyncIterable<Update> {
     this.#lastNamespace = namespace;
     void this.#record();
-    return new Feed(this.#client, namespace, signal).updates();
+    return new Feed(this.#client, namespace, signal, this.#session.isApplication).updates();
   }
 
   snapshot(namespace: string, atMs: number): Promise<Snapshot> {
@@ -102,7 +125,7 @@ class ClusterSource implements Source {
       const kinds = await this.#client.kinds.refresh();
       const items: (readonly [Item, KubeObject])[][] = [];
       const unreadable: Record<string, Problem> = {};
-      for (const kind of mappedKinds(kinds)) {
+      for (const kind of mappedKinds(kinds, this.#session.isApplication)) {
         const list = this.#client.list(qualifiedKindName(kind), { namespace, asOf: new Date(atMs) });
         const objects = await list.then(
           (found) => found.items,
@@ -145,7 +168,9 @@ class ClusterSource implements Source {
   /** Reads the oldest retained time from the error that a request for an older time returns. */
   async oldestMs(namespace: string): Promise<number> {
     try {
-      await this.#client.get('pods', `${namespace || DEFAULT_NAMESPACE}/-`, { asOf: new Date(0) });
+      const kind = await this.#anyKind();
+      const name = `${namespace || DEFAULT_NAMESPACE}/-`;
+      if (kind) await this.#client.get(qualifiedKindName(kind), name, { asOf: new Date(0) });
     } catch (error) {
       if (hasCode(error, 'GONE')) return Date.parse(String(error.details.oldestTime));
       if (!hasCode(error, 'NOT_FOUND')) throw error;

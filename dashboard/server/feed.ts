@@ -11,7 +11,8 @@ import type { Kind } from '../../schemas/kind.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Item, Problem, Update } from '../model/protocol.ts';
-import { mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { actorKinds, mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { ActorStates } from './actor-states.ts';
 import { LiveDiagnoses } from './live-diagnoses.ts';
 
 const PROBE_MS = 2_000;
@@ -45,13 +46,18 @@ export class Feed {
   /** Changes since the last update; undefined for a removal. */
   #pending = new Map<string, Item | undefined>();
   readonly #diagnoses = new LiveDiagnoses();
+  readonly #states: ActorStates;
+  readonly #isApplication: boolean;
   #kinds: KindTable = BUILT_IN;
   #problem: Problem | undefined;
+  #hasKinds = false;
   #isDirty = false;
   #wake = (): void => {};
 
-  constructor(client: Client, namespace: string, signal: AbortSignal) {
+  constructor(client: Client, namespace: string, signal: AbortSignal, isApplication = false) {
     this.#client = client;
+    this.#states = new ActorStates(client);
+    this.#isApplication = isApplication;
     this.#namespace = namespace;
     this.#signal = signal;
   }
@@ -80,10 +86,15 @@ export class Feed {
       nowMs: this.#client.clock.now(),
       changed: pending.flatMap(([, item]) => item ?? []),
       removed: pending.flatMap(([key, item]) => (item ? [] : key)),
-      isLoaded: watches.length > 0 && watches.every(({ isListed, problem }) => isListed || problem),
+      isLoaded: this.#hasKinds && watches.every(({ isListed, problem }) => isListed || problem),
       unreadable: Object.fromEntries(
         watches.flatMap(({ kind, problem }) => (problem ? [[kind.kind, problem]] : [])),
       ),
+      actorKinds: actorKinds(this.#kinds).map((one) => ({
+        kind: one.kind,
+        plural: storedPlural(one),
+        namespaced: one.namespaced,
+      })),
       problem: this.#problem,
     };
   }
@@ -109,6 +120,8 @@ export class Feed {
         const isDue = this.#problem !== undefined || round % PROBES_PER_CHECK === 0;
         this.#problem = undefined;
         this.#reconcile(isDue);
+        this.#hasKinds = true;
+        for (const item of await this.#states.refresh()) this.#pending.set(item.key, item);
         for (const item of await this.#diagnoses.refresh(() => this.#events()))
           this.#pending.set(item.key, item);
       } catch (error) {
@@ -135,7 +148,9 @@ export class Feed {
 
   #reconcile(isCheckDue: boolean): void {
     if (this.#signal.aborted) return;
-    const wanted = new Map(mappedKinds(this.#kinds).map((kind) => [storedPlural(kind), kind]));
+    const wanted = new Map(
+      mappedKinds(this.#kinds, this.#isApplication).map((kind) => [storedPlural(kind), kind]),
+    );
     for (const [plural, watch] of this.#watches) {
       if (wanted.has(plural)) continue;
       this.#removeWatch(watch);
@@ -177,7 +192,8 @@ export class Feed {
     for await (const { type, object } of this.#client.watch(qualifiedKindName(kind), options)) {
       if (stop.signal.aborted) return;
       if (type !== 'BOOKMARK') {
-        const item = mapItemOf(object, kind, this.#kinds);
+        const mapped = mapItemOf(object, kind, this.#kinds);
+        const item = this.#isApplication ? this.#states.set(mapped) : mapped;
         stale.delete(item.key);
         this.#set(watch, item.key, type === 'DELETED' ? undefined : this.#diagnoses.set(item, object));
       } else if (!watch.isListed) {
@@ -194,6 +210,7 @@ export class Feed {
     else {
       keys.delete(key);
       this.#diagnoses.delete(key);
+      this.#states.delete(key);
     }
     this.#pending.set(key, item);
     if (isListed) this.#markDirty();

@@ -18,12 +18,15 @@ export const SECURITY_HEADERS = {
 } as const;
 
 /** For every request. Errors: `FORBIDDEN`, `UNSUPPORTED`. */
-export function checkRequest({ method, headers: { host = '', origin } }: IncomingMessage): void {
+export function checkRequest(
+  { method, headers: { host = '', origin } }: IncomingMessage,
+  allowed: string,
+): void {
   if (!LOOPBACK_HOST.test(host))
     throw new TroupeError('FORBIDDEN', 'the Host header must be 127.0.0.1, localhost or [::1]');
   if (origin !== undefined && origin !== `http://${host}`)
     throw new TroupeError('FORBIDDEN', 'requests from other origins are not allowed');
-  if (method !== 'GET') throw new TroupeError('UNSUPPORTED', 'the dashboard is read-only');
+  if (method !== allowed) throw new TroupeError('UNSUPPORTED', `only ${allowed} is allowed here`);
 }
 
 /**

@@ -22,7 +22,7 @@ function keysIn(params: URLSearchParams): string[] {
   return keys;
 }
 
-const keyIn = (params: URLSearchParams): string => keysIn(params)[0] ?? refuse('key is required');
+export const keyIn = (params: URLSearchParams): string => keysIn(params)[0] ?? refuse('key is required');
 
 export const namespaceIn = (params: URLSearchParams): string => params.get('namespace') ?? '';
 

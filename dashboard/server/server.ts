@@ -4,16 +4,17 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
 import { asTroupeError } from '../../messaging/envelope.ts';
 import { packageFile } from '../../messaging/system/package-files.ts';
 import { ERRORS, TroupeError } from '../../schemas/errors.ts';
 import type { Route } from '../model/route.ts';
 import { checkRequest, checkToken, SECURITY_HEADERS } from './guards.ts';
-import { namespaceIn, QUERIES } from './queries.ts';
+import { keyIn, namespaceIn, QUERIES } from './queries.ts';
 import type { Source } from './source.ts';
 
 export interface Dashboard extends AsyncDisposable {
-  /** The link to open. It contains the token, so anyone on this computer who has it sees what you can see. */
+  /** The link to open. It contains the token, so anyone on this computer who has it can use the page as you. */
   readonly url: string;
   close(): Promise<void>;
 }
@@ -28,6 +29,7 @@ interface ServeOptions {
 }
 
 const ADDRESS = '127.0.0.1';
+const MAX_EVENT_BYTES = 256 * 1024;
 const MAX_STREAMS = 16;
 const MAX_CONNECTIONS = 128;
 
@@ -77,13 +79,18 @@ class Site {
   }
 
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    checkRequest(request);
     const [, path = '', query] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '')!;
+    const sendEvent = path === '/api/send' ? this.#source.send : undefined;
+    checkRequest(request, sendEvent ? 'POST' : 'GET');
     const file = FILES.get(path);
     if (file) return send(response, 200, file[1]!, await readFile(packageFile(`dist/web/${file[0]}`)));
     checkToken(request, this.token);
     const params = new URLSearchParams(query);
     if (path === '/api/watch') return this.#stream(namespaceIn(params), response);
+    if (sendEvent) {
+      const handled = await sendEvent(keyIn(params), await eventIn(request));
+      return send(response, 200, 'application/json', JSON.stringify({ handled }));
+    }
     const run = path.startsWith('/api/') && QUERIES.get(path.slice('/api/'.length));
     if (!run) throw new TroupeError('NOT_FOUND', 'no such page');
     send(response, 200, 'application/json', JSON.stringify(await run(this.#source, params)));
@@ -108,6 +115,15 @@ class Site {
       response.end();
     }
   }
+}
+
+/** Errors: `TOO_LARGE`, `BAD_REQUEST`. */
+async function eventIn(request: IncomingMessage): Promise<unknown> {
+  if (!(Number(request.headers['content-length']) <= MAX_EVENT_BYTES))
+    throw new TroupeError('TOO_LARGE', `an event needs a Content-Length of at most ${MAX_EVENT_BYTES}`);
+  return json(request).catch((cause: Error) => {
+    throw new TroupeError('BAD_REQUEST', `the event is not valid JSON: ${cause.message}`);
+  });
 }
 
 function send(response: ServerResponse, status: number, type: string, body: string | Buffer): void {

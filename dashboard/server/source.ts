@@ -1,4 +1,4 @@
-// The dashboard's read-only data source: a cluster, or the recording of a simulation.
+// The dashboard's data source: a cluster, or the recording of a simulation.
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
@@ -30,4 +30,6 @@ export interface Source {
   events(key: string): Promise<EventRow[]>;
   logs(key: string, container: string | undefined, isPrevious: boolean): Promise<string>;
   why(key: string): Promise<PlacementReport>;
+  /** Resolves to whether the event was handled. Absent if the dashboard is read-only. */
+  readonly send?: (key: string, event: unknown) => Promise<boolean>;
 }

@@ -25,7 +25,7 @@ function transitionsOf(node: AnyStateNode): ChartTransition[] {
     const delay = 'delay' in transition ? transition.delay : undefined;
     const label =
       delay === undefined
-        ? transition.eventType.replace(/^xstate\.done\..*/, 'done')
+        ? transition.eventType.replace(/^xstate\.(done|error)\..*/, '$1')
         : `after ${typeof delay === 'number' ? `${delay / 1000} s` : delay}`;
     for (const to of (transition.target ?? []).map(idOf))
       events.set(to, (events.get(to) ?? new Set()).add(label));

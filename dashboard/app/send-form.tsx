@@ -1,0 +1,77 @@
+// The form that sends an event to an actor of a user's kind.
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import { RESERVED_EVENT } from '../../messaging/user-event.ts';
+import type { Health } from '../model/protocol.ts';
+import { isActive } from '../model/states.ts';
+import type { Actor } from './actor.ts';
+import { apiUrl, problemOf, request } from './api.ts';
+import { Notice } from './notices.tsx';
+
+interface Outcome {
+  readonly tone: Health;
+  readonly title: string;
+  readonly message?: string;
+}
+
+async function send(key: string, body: string): Promise<Outcome> {
+  try {
+    const { handled } = await (await request(apiUrl('send', { key }), undefined, body)).json();
+    return handled
+      ? { tone: 'good', title: 'Applied' }
+      : { tone: 'warn', title: 'Not handled in this state' };
+  } catch (error) {
+    const { code, message } = problemOf(error);
+    const isUnknown = code === 'TIMEOUT' || code === 'DISCONNECTED';
+    return { tone: 'bad', title: isUnknown ? 'It may have been applied' : 'Not applied', message };
+  }
+}
+
+/** The events that lead out of the current state. The statechart does not have those without a target. */
+function suggestions({ inspection, state }: Actor): string[] {
+  const { transitions = [] } = inspection.data?.owner?.statechart ?? {};
+  const types = transitions.flatMap(({ from, events }) =>
+    from === '' || isActive(from, state) ? events : [],
+  );
+  return [...new Set(types)].filter(
+    (type) => !RESERVED_EVENT.test(type) && !/^(after |done$|error$)|\*$/.test(type),
+  );
+}
+
+export function SendForm({ actor }: { readonly actor: Actor }): VNode {
+  const [text, setText] = useState('{ "type": "" }');
+  const [outcome, setOutcome] = useState<Outcome | 'sending'>();
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setOutcome('sending');
+    setOutcome(await send(actor.key, text));
+  };
+  return (
+    <form class="send" onSubmit={submit}>
+      <div class="controls">
+        {suggestions(actor).map((type) => (
+          <button key={type} type="button" onClick={() => setText(`{ "type": ${JSON.stringify(type)} }`)}>
+            {type}
+          </button>
+        ))}
+      </div>
+      <textarea
+        aria-label="Event as JSON"
+        rows={5}
+        spellcheck={false}
+        value={text}
+        onInput={({ currentTarget }) => setText(currentTarget.value)}
+      />
+      <div class="controls">
+        <button type="submit" disabled={outcome === 'sending'}>
+          Send
+        </button>
+      </div>
+      {typeof outcome === 'object' && (
+        <Notice tone={outcome.tone} title={outcome.title}>
+          {outcome.message}
+        </Notice>
+      )}
+    </form>
+  );
+}

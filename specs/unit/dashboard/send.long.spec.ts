@@ -1,0 +1,46 @@
+// Which dashboards can send an event, and the guards of that request.
+import { type Dashboard, startCluster } from 'troupe';
+import { serve } from 'troupe/actors';
+import { Cart } from '../http/cart.ts';
+
+const ADD = '{"type":"add","cents":1}';
+
+async function send({ url }: Dashboard, init: RequestInit = {}, key = 'carts_actors_troupe_dev.default.a') {
+  const headers = { authorization: `Bearer ${url.split('token=')[1]}`, ...init.headers };
+  return (await fetch(new URL(`/api/send?key=${key}`, url), { method: 'POST', body: ADD, ...init, headers }))
+    .status;
+}
+
+test("an application's dashboard sends only valid events, with the token, from its own origin", async () => {
+  const app = await serve({ kinds: [Cart], time: 'virtual' });
+  try {
+    const dashboard = await app.dashboard();
+    expect([
+      await send(dashboard),
+      await send(dashboard, { headers: { authorization: '' } }),
+      await send(dashboard, { headers: { origin: 'http://127.0.0.1:9' } }),
+      await send(dashboard, { method: 'GET', body: undefined }),
+      await send(dashboard, { body: '{"type":"object.delete"}' }),
+      await send(dashboard, { body: '' }),
+      await send(dashboard, { body: ' '.repeat(256 * 1024 + 1) }),
+      await send(dashboard, {}, 'carts_actors_troupe_dev.default.*'),
+      await send(await app.dashboard({ allowSend: false })),
+    ]).toEqual([200, 401, 403, 405, 400, 400, 413, 400, 405]);
+    expect(await app.actor(Cart, 'a').ask({ type: 'total' })).toBe(1);
+  } finally {
+    await app.close();
+  }
+});
+
+test("a cluster's dashboard is read-only without allowSend", async () => {
+  const cluster = await startCluster({ definitions: [Cart], nodes: 0, time: 'virtual' });
+  try {
+    expect([
+      await send(await cluster.dashboard()),
+      await send(await cluster.dashboard({ allowSend: true })),
+    ]).toEqual([405, 200]);
+    expect(await cluster.actor(Cart, 'a').ask({ type: 'total' })).toBe(1);
+  } finally {
+    await cluster.close();
+  }
+});
