@@ -1,6 +1,6 @@
 // A seat is held for a while, and is booked once its payment succeeds. Each payment has one idempotency key, whatever
 // crashes or is deployed while it runs.
-import { defer, defineKind, invocationOf, withRetry } from 'troupe';
+import { defer, defineKind, invocationOf, withRetry } from 'troupe/actors';
 import { assign, fromPromise, setup } from 'xstate';
 
 interface Context {
@@ -87,6 +87,7 @@ export const Booking = defineKind({
   group: 'example.dev',
   kind: 'Booking',
   machine: bookingMachine,
+  publicContext: ({ context: { cents, receipt } }) => ({ cents, receipt }),
   requestIds: { retention: '24h' },
   concurrency: { actors: { charge: 50 } },
 });

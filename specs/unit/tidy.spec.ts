@@ -108,7 +108,14 @@ const ADAPTERS = [
 const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/', 'examples/'];
 
 /** What may print to the console. */
-const PRINTERS = ['messaging/system/standard-error.ts', 'examples/kinds/', 'cli/', 'bench/', 'specs/'];
+const PRINTERS = [
+  'messaging/system/standard-error.ts',
+  'examples/booking/',
+  'examples/kinds/',
+  'cli/',
+  'bench/',
+  'specs/',
+];
 
 /** The package's exports, the bundled or executable programs, and the examples. */
 const ENTRY_POINTS = [
@@ -127,6 +134,9 @@ const ENTRY_POINTS = [
   'bench/restate/counter-service.ts',
   'bench/traffic.ts',
   'bench/versus/fake-kubelet.ts',
+  'examples/booking/page.tsx',
+  'examples/booking/provider.ts',
+  'examples/booking/server.ts',
   'examples/csi-loop/driver.ts',
   'examples/kinds/booking.ts',
   'examples/kinds/database.ts',
