@@ -36,6 +36,7 @@ const FIRST = [
   'member-failed-join',
   'operator-faults',
   'charts-simulated',
+  'lab-edge',
   'large-scale',
   'faults-control',
   'faults-runtime',

@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, defaultStateDirectory } from '../../daemon/context.ts';
 import { runNode } from '../../daemon/node-process.ts';
 import { computerName } from '../../daemon/start.ts';
+import { statePaths } from '../../daemon/state-directory.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { declareJoin, type JoinFlags, parseRuntime, runJoinCommand } from '../join/command.ts';
@@ -38,8 +39,10 @@ export const command: CommandDefinition<NodeFlags> = {
     const { io, clock, globals, version } = session;
     if (action !== undefined) return runJoinCommand(session, 'node', action, flags);
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const contextFile = globals.contextFile ?? contextPath(cluster, io.env);
     const directory = flags.directory ?? defaultStateDirectory(cluster, io.env);
+    // `troupe node join --directory` saves the context in that directory.
+    const candidates = [contextPath(cluster, io.env), statePaths(directory).context];
+    const contextFile = globals.contextFile ?? candidates.find(existsSync) ?? candidates[0]!;
     const trace = jsonTrace({ sink: io.stderr, clock });
     const name = flags.name ?? computerName();
     const { criSocket, drain } = flags;

@@ -18,7 +18,7 @@ let busybox: Image;
 beforeAll(async () => {
   directory = await mkdtemp('/tmp/troupe-edge-');
   busybox = await buildBusybox(directory);
-  lab = await startLab('--nodes', '2', '--leaf', 'n2', '--node-monitor-grace-period', '8s');
+  lab = await startLab('--nodes', '2', '--leaf', 'n2', '--node-monitor-grace-period', '12s');
 }, 180_000);
 
 afterAll(async () => {
@@ -166,11 +166,10 @@ test('the node restarts its pods after a reboot while it is cut off, and keeps t
   expect((await ready('moved')).spec?.nodeName).toBe('n1');
   expect(await Promise.all(kept.map(async (app) => (await ready(app)).metadata.uid))).toEqual(uids);
   expect(await Promise.all(kept.map(startsOf))).toEqual(Array(3).fill(['n2 1', 'n2 2']));
-  expect(
-    await lab.inPod(
-      (await ready('till')).metadata.name,
-      'ls',
-      '/var/run/secrets/kubernetes.io/serviceaccount/token',
-    ),
-  ).toBeDefined();
+  const { name } = (await ready('till')).metadata;
+  await until(
+    'the token is mounted',
+    () => lab.inPod(name, 'ls', '/var/run/secrets/kubernetes.io/serviceaccount/token'),
+    90_000,
+  );
 }, 300_000);

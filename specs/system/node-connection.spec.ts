@@ -165,6 +165,9 @@ test("a node behind a leaf node of Troupe's server runs pods and renews its cred
       );
       expect(await read('api.get.secrets.default.web')).toBe('UNAVAILABLE');
       expect(await read('from.n1.cluster.shape')).toBe('UNAVAILABLE');
+      await troupe(['stop', '--directory', directory]);
+      expect((await troupe([...node, 'join', '--forget', 'server'])).code).toBe(0);
+      expect(existsSync(join(directory, 'connection.json'))).toBe(false);
       expect((await cluster.troupe('credential', 'revoke', 'node/edge1')).code).toBe(0);
       await until(
         'the link is closed',
@@ -177,3 +180,13 @@ test("a node behind a leaf node of Troupe's server runs pods and renews its cred
     expect(await cluster.remove()).toEqual([]);
   }
 }, 180_000);
+
+test.each([
+  [['--user', 'edge1'], '--user requires --server or --context'],
+  [['--creds', 'node.creds'], '--creds requires --server or --context'],
+  [['--cluster', 'absent'], 'pass --server or a join token'],
+])('troupe node %j names what is missing', async (flags, message) => {
+  const { code, stderr } = await troupe([...node, ...flags]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining(message)]);
+  await rm(directory, { recursive: true, force: true });
+});
