@@ -8,8 +8,8 @@ import { pipeline } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { createGunzip } from 'node:zlib';
 import { type Entry, extract, pack } from 'tar-stream';
-import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/json.ts';
+import { UsageError } from '../errors.ts';
 import { type ArchiveFile, type ArchiveFiles, dockerArchitectures, ociArchitectures } from './contents.ts';
 import { nameDockerImages, nameOciImages } from './names.ts';
 
@@ -44,7 +44,7 @@ export interface ArchiveOptions {
   readonly tag: string | undefined;
 }
 
-/** Reads the whole archive once, so that a damaged one is not sent. Errors: `BAD_REQUEST`. */
+/** Reads the whole archive once, so that a damaged one is not sent. Errors: a UsageError. */
 export async function openImageArchive({ path, source, tag }: ArchiveOptions): Promise<ImageArchive> {
   try {
     const isGzip = await checkFormat(path);
@@ -56,7 +56,7 @@ export async function openImageArchive({ path, source, tag }: ArchiveOptions): P
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const reason = REASONS[code ?? message] ?? (/^Invalid tar header/.test(message) ? NOT_TAR : message);
-    throw new TroupeError('BAD_REQUEST', `cannot import ${source}: ${reason}`, { cause });
+    throw new UsageError(`cannot import ${source}: ${reason}`);
   }
 }
 

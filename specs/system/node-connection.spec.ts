@@ -101,7 +101,14 @@ test("a node runs pods on a user's server with the least permissions, and reads 
   const { code, stderr } = await foreground;
   expect([code, stderr.match(/.*(Permissions Violation|FORBIDDEN|CHANGE-ME).*/g)]).toEqual([0, null]);
 
-  const joined = await run(['join', ...flags, '--node-label', 'site=shop1']);
+  const joined = await run([
+    'join',
+    ...flags,
+    '--node-label',
+    'site=shop1',
+    '--node-taint',
+    'late:NoSchedule',
+  ]);
   expect([joined.code, joined.stderr]).toEqual([0, '']);
   await troupe(['stop', '--directory', directory]);
   expect((await troupe([...node, 'join'])).stdout).toContain('node "edge1" has rejoined cluster "dev"');
@@ -111,6 +118,10 @@ test("a node runs pods on a user's server with the least permissions, and reads 
     undefined,
     [{ key: 'edge', value: 'true', effect: 'NoSchedule' }],
   ]);
+
+  expect(readFileSync(join(directory, 'node.log'), 'utf8')).toContain(
+    'taints are not added to an existing Node',
+  );
 
   await cluster.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'other' } });
   const { bus, close } = await connectNats({ ...ports, ...as('edge1') });

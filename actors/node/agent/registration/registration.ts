@@ -206,8 +206,13 @@ export class Registration {
   }
 
   private async apply(): Promise<Node> {
-    const { node: name, client } = this.options;
-    return (await client.callApi('apply', { plural: 'nodes', namespace: '', name }, this.manifest())) as Node;
+    const { node: name, client, taints, trace } = this.options;
+    const id = { plural: 'nodes', namespace: '', name };
+    const node = (await client.callApi('apply', id, this.manifest())) as Node;
+    const missing = taints.filter(({ key }) => !node.spec?.taints?.some((one) => one.key === key));
+    if (missing.length > 0)
+      trace.log('warn', 'taints are not added to an existing Node', { taints: missing });
+    return node;
   }
 
   private manifest(): object {
