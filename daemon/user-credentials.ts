@@ -115,11 +115,12 @@ export class UserCredentials {
     const connection = { ...this.world, context: this.context };
     if (grant) {
       const request: ApplicationRequest = { id, publicKey, expiresAt, grant };
-      const { jwt, isRevocable } = (await requestSigner(
-        connection,
-        SIGN_APPLICATION,
-        request,
-      )) as SignedApplication;
+      const signing = requestSigner(connection, SIGN_APPLICATION, request).catch((error) => {
+        if (!hasCode(error, 'UNAVAILABLE')) throw error;
+        const fix = 'On your own NATS servers, run "troupe up" with --nats-signing-key';
+        throw new TroupeError('UNAVAILABLE', `${error.message}. ${fix}`, { cause: error });
+      });
+      const { jwt, isRevocable } = (await signing) as SignedApplication;
       return { publicKey, secret: credsText(jwt, seed), isExternal: isRevocable ? undefined : true };
     }
     const signed = await requestSigner(connection, 'user', { id, publicKey, expiresAt, service });

@@ -91,13 +91,15 @@ function streamSubjects(value: string): string[] {
   return consumer ? pull : [...pull, ...readSubjects(stream), `${OWN_API}.CONSUMER.DURABLE.CREATE.${one}`];
 }
 
-/** Reading a stream directly, and through consumers that need no acknowledgements. */
+/**
+ * Reading single messages, and through consumers that need no acknowledgements. A direct get is left out: it returns a
+ * stored body unchanged, so its reply subject would let a user send any JetStream request, such as one that creates a
+ * stream on all inboxes and republishes them to its own.
+ */
 function readSubjects(stream: string): string[] {
   return [
     `STREAM.INFO.${stream}`,
     `STREAM.MSG.GET.${stream}`,
-    `DIRECT.GET.${stream}`,
-    `DIRECT.GET.${stream}.>`,
     `CONSUMER.CREATE.${stream}`,
     `CONSUMER.CREATE.${stream}.>`,
     `CONSUMER.INFO.${stream}.*`,

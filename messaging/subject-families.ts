@@ -11,7 +11,8 @@ export const SUBJECTS = {
   user: {
     form: 'troupe.<cluster>.user.<credential>.api.<verb>.<plural>.<namespace>.<name>',
     about:
-      'The public API for a limited credential. A host authorizes each request with RBAC and forwards it.',
+      'The public API for a limited credential. A host authorizes each request with RBAC and forwards it. ' +
+      'With `svc.…` in place of `api.…`, the request goes to a Service.',
   },
   hosting: {
     form: 'troupe.<cluster>.hosting.<credential>.<operation>',

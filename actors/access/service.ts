@@ -23,6 +23,7 @@ import { classify } from './flow-control.ts';
 import { checkHostReadiness } from './readiness.ts';
 import { computeReviewStatus } from './reviews.ts';
 import { issuerKeys } from './service-account/tokens.ts';
+import { authorizeServiceRequest, isServiceSubject, relayServiceRequest } from './service-requests.ts';
 import { relayStream } from './stream-relay.ts';
 import { authorizedRequest } from './user-requests.ts';
 
@@ -34,6 +35,7 @@ export class AccessService {
   /** Shared between the credentials, with all gateways counting as one. */
   private readonly pendingBytes: FairQueue;
   private readonly forwardedBytes: FairQueue;
+  private readonly serviceBytes: FairQueue;
   private readonly relays: FairQueue;
 
   constructor(host: Host) {
@@ -46,6 +48,7 @@ export class AccessService {
     this.host = host;
     this.pendingBytes = queue('requests are waiting for authorization', limits.requestBytes, true);
     this.forwardedBytes = queue('bytes of requests from this user', limits.requestBytes / 4, true);
+    this.serviceBytes = queue('bytes of requests are waiting for Services', limits.requestBytes / 4, true);
     this.relays = queue('open streams', limits.streams, false);
   }
 
@@ -120,6 +123,7 @@ export class AccessService {
     let verb = '';
     const isStream = () => Object.hasOwn(STREAM_CHANNELS, verb);
     try {
+      if (isServiceSubject(subject)) return await this.callService(credential, subject, message);
       if (subject !== undefined) verb = parseApi(subject).verb;
       const check = () =>
         this.runIfAdmitted(credential, message, () => authorizedRequest(this.host, message));
@@ -136,6 +140,13 @@ export class AccessService {
         message.respond(new Uint8Array(), streamErrorHeaders(asTroupeError(error)));
       else respondError(message, asTroupeError(error));
     }
+  }
+
+  private async callService(credential: string, subject: string, message: Message): Promise<void> {
+    const { host } = this;
+    await this.runIfAdmitted(credential, message, () => authorizeServiceRequest(host, credential, subject));
+    const release = this.serviceBytes.take(credential, message.data.length + OVERHEAD_BYTES);
+    await relayServiceRequest(host, subject, message).finally(release);
   }
 
   /** A large request counts as pending until NATS has it, since it comes back on a host's connection. */

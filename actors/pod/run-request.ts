@@ -18,11 +18,12 @@ export function runRequestBody(scope: EffectScope<Pod>): object {
   return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
 }
 
-/** Marks the agent's copy of a pod whose ServiceAccount declares a NATS identity. */
+/** Marks the agent's copy of a pod whose ServiceAccount may declare a NATS identity. */
 function withNatsIdentity(pod: Pod, { view, self: { namespace } }: EffectScope<Pod>): Pod {
-  const key = keyOf({ plural: 'serviceaccounts', namespace, name: serviceAccountNameOf(pod.spec) });
-  if (!declaredGrant(view.get(key)?.record.object)) return pod;
-  const annotations = { ...pod.metadata.annotations, [HAS_NATS_IDENTITY]: 'true' };
+  const name = serviceAccountNameOf(pod.spec);
+  const account = view.get(keyOf({ plural: 'serviceaccounts', namespace, name }))?.record.object;
+  if (account ? !declaredGrant(account) : name === DEFAULT_ACCOUNT) return pod;
+  const annotations = { ...pod.metadata.annotations, [HAS_NATS_IDENTITY]: account ? 'true' : 'unknown' };
   return { ...pod, metadata: { ...pod.metadata, annotations } };
 }
 

@@ -96,7 +96,8 @@ export async function createServiceCredential(
 function parseGrant(session: Session, flags: ServiceFlags): ServiceGrant {
   const { kind = [], owns = [], watches = [], sends = [], publish = [], stream = [], allNamespaces } = flags;
   const stray = (['subscribe', 'bucket', 'readOnlyBucket', 'service'] as const).find((flag) => flags[flag]);
-  if (stray) throw usageError(`${flagName(stray)} cannot be used with --kind: create a second credential`);
+  if (stray)
+    throw usageError(`${flagName(stray)} cannot be used with --kind: create a second credential without it`);
   if (allNamespaces && session.globals.namespace)
     throw usageError('--all-namespaces and --namespace cannot be used together');
   for (const subject of publish) {

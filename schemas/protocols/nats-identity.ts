@@ -1,7 +1,10 @@
 // The request with which a node gets the NATS credential of one of its pods from a signing host.
 import * as t from 'io-ts';
 
-/** An annotation on the agent's copy of a pod: its ServiceAccount declares a NATS identity. */
+/**
+ * An annotation on the agent's copy of a pod. `true`: its ServiceAccount declares a NATS identity. `unknown`: the host
+ * has not seen that account, so the pod gets an identity if there is one, and otherwise starts without.
+ */
 export const HAS_NATS_IDENTITY = 'nats.troupe.dev/identity';
 
 export const PodCredentialRequest = t.type(

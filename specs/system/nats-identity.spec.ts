@@ -14,7 +14,9 @@ import {
 import { Kvm } from '@nats-io/kv';
 import { connect, credsAuthenticator, headers, type NatsConnection } from '@nats-io/transport-node';
 import { APPLICATION_API, grantSizeProblem } from '../../messaging/application-account.ts';
+import { userInbox } from '../../messaging/user-subjects.ts';
 import { grantFrom } from '../../schemas/access/nats-grant.ts';
+import { grantOf, rule } from '../support/rbac.ts';
 import { busybox, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
 
@@ -108,7 +110,7 @@ describe("on Troupe's own server", () => {
         await consumers.add(name, { durable_name, ack_policy: 'explicit' });
     }
     for (const name of ['cache', 'config'])
-      await new Kvm(jetstream(admin, { apiPrefix: APPLICATION_API })).create(name);
+      await new Kvm(jetstream(admin, { apiPrefix: APPLICATION_API })).create(name, { allow_direct: false });
     await cluster.client.create({
       apiVersion: 'v1',
       kind: 'Secret',
@@ -129,10 +131,7 @@ describe("on Troupe's own server", () => {
   test('a pod reaches the loopback server, and uses what its account declares', async () => {
     const script = 'cat $NATS_CONTEXT; sleep 1 | nc $(echo $NATS_URL | cut -d/ -f3 | tr : " ") | head -c 4';
     const [, context, greeting] = /^(.*})\n(.*)$/s.exec(await shell('worker', script))!;
-    expect([JSON.parse(context!).creds, greeting]).toEqual([
-      '/var/run/secrets/troupe.dev/nats/user.creds',
-      'INFO',
-    ]);
+    expect([JSON.parse(context!).creds, greeting]).toEqual(['/var/run/troupe.dev/nats/user.creds', 'INFO']);
 
     const producer = await program('producer --publish orders.>,quotes.* --bucket config');
     await jetstream(producer).publish('orders.new', 'one');
@@ -181,13 +180,14 @@ describe("on Troupe's own server", () => {
         'LIST.KV_cache',
       ].map((verb) => `$JS.API.CONSUMER.${verb}`),
       '$JS.ACK.ORDERS.other.1.1.1.1.0',
+      '$JS.API.DIRECT.GET.KV_cache.$KV.cache.a',
     ])
       await expect(worker.request(subject, copy)).rejects.toThrow(DENIED);
     for (const subject of ['>', '*.>', '_INBOX.>', '_INBOX.*.>', 'troupe.>', 'orders.>', '$KV.>', '_R_.>'])
       expect(await subscribeError(worker, subject)).toMatch(DENIED);
   });
 
-  test("reply and deliver subjects reach neither the store nor Troupe's subjects", async () => {
+  test("reply and deliver subjects reach neither the store, Troupe's subjects nor other inboxes", async () => {
     const seen: string[] = [];
     const forged = ['$KV.troupe_spec.forged', 'troupe.spec.api.delete.secrets.default.key'];
     const spies = forged.map((subject) =>
@@ -196,13 +196,13 @@ describe("on Troupe's own server", () => {
     await admin.flush();
     const rollup = headers();
     rollup.set('Nats-Rollup', 'all');
-    await worker.request('$KV.cache.record', '{}', { headers: rollup, timeout: 5_000 });
-    for (const reply of [
-      ...forged,
-      `$JS.API.STREAM.DELETE.${STORE}`,
-      `${APPLICATION_API}.STREAM.DELETE.PAYROLL`,
-    ]) {
-      worker.publish('$JS.API.DIRECT.GET.KV_cache.$KV.cache.record', '', { reply });
+    const tap = { name: 'TAP', subjects: ['_INBOX.*.*.*'], republish: { src: '>', dest: 'quotes.tap' } };
+    await worker.request('$KV.cache.record', JSON.stringify(tap), { headers: rollup, timeout: 5_000 });
+    const stored = [`$JS.API.STREAM.DELETE.${STORE}`, '$JS.API.STREAM.CREATE.TAP'];
+    for (const reply of [...forged, ...stored]) {
+      // The status of a pull that finds nothing has no body, and so is a valid request to delete a stream.
+      worker.publish('$JS.API.CONSUMER.MSG.NEXT.ORDERS.worker', '{"no_wait":true}', { reply });
+      worker.publish('$JS.API.STREAM.MSG.GET.KV_cache', '{"last_by_subj":"$KV.cache.record"}', { reply });
       worker.publish('$KV.cache.other', '', { reply });
       const config = { deliver_subject: reply, ack_policy: 'none' };
       await worker.request(
@@ -210,9 +210,15 @@ describe("on Troupe's own server", () => {
         JSON.stringify({ stream_name: 'KV_cache', config }),
       );
     }
-    await admin.flush();
+    // This reply follows the statuses of the earlier pulls.
+    await worker.request('$JS.API.CONSUMER.MSG.NEXT.ORDERS.worker', '{"expires":200000000}', {
+      timeout: 5_000,
+    });
     expect((await cluster.client.get('secrets', 'key')).metadata.name).toBe('key');
-    expect(seen).toEqual([]);
+    const names = await (await jetstreamManager(admin, { apiPrefix: APPLICATION_API })).streams
+      .names()
+      .next();
+    expect([seen, names]).toEqual([[], ['KV_cache', 'KV_config', 'ORDERS', 'PAYROLL']]);
     for (const spy of spies) spy.unsubscribe();
   });
 
@@ -248,6 +254,18 @@ describe("on Troupe's own server", () => {
     await caller.closed();
   });
 
+  test('a limited user calls a Service through a host, with the permission services/proxy', async () => {
+    const { stderr } = await cluster.troupe('kubeconfig', 'create', 'ci', '--nats', join(directory, 'ci'));
+    const id = stderr.split('"')[1]!;
+    const creds = readFileSync(join(directory, 'ci', 'user.creds'), 'utf8');
+    const user = await dial(admin.getServer(), creds, userInbox(id));
+    const call = async (name: string) =>
+      (await user.request(`troupe.spec.user.${id}.svc.default.${name}`, '', { timeout: 10_000 })).string();
+    await cluster.client.apply(grantOf('ci', [rule('create', 'services/proxy', '', 'web')], 'default'));
+    expect(await call('web')).toBe('hello\n');
+    expect(JSON.parse(await call('other'))).toMatchObject({ code: 403 });
+  });
+
   test('the largest grant fits in the line with which a client connects', async () => {
     const subjects = Array.from({ length: 400 }, (_, at) => `s${at}`);
     const grant = () => grantFrom((part) => (part === 'publish' ? subjects : []), 'default');
@@ -255,18 +273,21 @@ describe("on Troupe's own server", () => {
     expect((await program(`large --publish ${subjects}`)).isClosed()).toBe(false);
   });
 
-  test('a changed declaration replaces the credential, also after the agent has restarted', async () => {
-    await cluster.restarted('node', await cluster.kill('node'));
-    await until(
-      'the agent serves',
-      async () => (await cluster.troupe('exec', 'worker', '--', 'true')).code === 0 || undefined,
-    );
-    const before = await asPod('worker');
+  test('a changed declaration replaces the credential', async () => {
     await declare('worker', { publish: 'orders.>' });
-    await before.closed();
+    await worker.closed();
     worker = await asPod('worker');
     expect((await jetstream(worker).publish('orders.new')).seq).toBe(2);
     await expect(worker.request('$KV.cache.a')).rejects.toThrow(DENIED);
+  });
+
+  test('the pod follows a rotation of the keys', async () => {
+    for (const step of ['rotate nats', 'retire nats --force'])
+      expect(
+        await cluster.troupe('keys', ...step.split(' '), '--directory', cluster.directory),
+      ).toMatchObject({ code: 0 });
+    worker = await until('the pod connects', () => asPod('worker').catch(() => undefined));
+    expect((await jetstream(worker).publish('orders.new')).seq).toBe(3);
   });
 
   test('the credential ends with the pod', async () => {

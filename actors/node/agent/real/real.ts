@@ -130,7 +130,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
   const networking = network && (await openNetworkDrivers(network, computerInfo, options, signal));
   // The lock is held until the bridge has its pod CIDR, which other nodes on this computer can then see.
   const lock = network && (await acquirePodCidrLock({ clock, trace: world.trace }));
-  const natsRelay = new RealNatsRelay(signal);
+  const natsRelay = new RealNatsRelay({ hasBridge: network !== undefined, signal });
   const agent = await startAgent({
     natsRelay,
     world,
@@ -157,7 +157,7 @@ async function startComponents(shutdown: AbortController, options: RealNodeOptio
     ...(networking?.parts ?? { podRoutes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
       await network?.open(podCIDR);
-      if (network) natsRelay.setPodCidr(podCIDR);
+      natsRelay.setPodCidr(podCIDR);
       lock?.release();
       await waitForNetwork(runtime, clock, signal);
     },

@@ -11,7 +11,8 @@ import type { PodVolumesOptions } from './options.ts';
 import { tokenAccess } from './payload.ts';
 import { memoryFolder } from './sources.ts';
 
-const MOUNT_PATH = '/var/run/secrets/troupe.dev/nats';
+/** Not below `/run/secrets`, which containers often mount read-only. */
+const MOUNT_PATH = '/var/run/troupe.dev/nats';
 /** A client gets at least the other half of the lifetime, and so does an outage of the signing hosts. */
 const RENEW_AT = 0.5;
 const RETRY_FIRST_MS = 500;
@@ -23,10 +24,11 @@ type Variables = ReadonlyMap<string, string>;
 
 export class PodNatsIdentity {
   private readonly options: PodVolumesOptions;
-  /** Undefined until a host has replied. Empty if the pod's account no longer declares an identity. */
+  /** Undefined until the files exist. Empty if the pod's account no longer declares an identity. */
   private current: Variables | undefined;
   /** Renewals run in order, so that an older credential cannot replace a newer one. */
   private renewing: Promise<unknown> = Promise.resolve();
+  private restored = Promise.resolve();
   private subscription: Subscription | undefined;
   private timer: Timer | undefined;
   private failures = 0;
@@ -38,8 +40,10 @@ export class PodNatsIdentity {
 
   /** Resolves once the files exist. Undefined if the pod has no identity. Errors: a `ConfigProblem`. */
   variables(): Promise<Variables> | undefined {
-    if (!this.isDeclared) return undefined;
-    return this.current?.size ? Promise.resolve(this.current) : this.renew();
+    const { declaration } = this;
+    if (declaration === undefined) return undefined;
+    const variables = this.restored.then(() => (this.current?.size ? this.current : this.renew()));
+    return declaration === 'true' ? variables : variables.catch(() => new Map());
   }
 
   /** The mount for a container with these other mounts. A container's own mount at the path takes precedence. */
@@ -49,9 +53,20 @@ export class PodNatsIdentity {
     return [{ containerPath: MOUNT_PATH, hostPath, readonly: true, propagation: 'private' }];
   }
 
-  /** Continues to renew the credential of a pod that a previous agent started. */
+  /** Takes over the files of a previous agent, so that containers can restart while no host responds. */
   resume(): void {
-    if (this.isDeclared) this.renewInBackground();
+    if (this.declaration === undefined) return;
+    const { volumes } = this.options.node;
+    const restore = async () => {
+      const stored = await volumes.readMachine(volumes.absolute(`${this.folder}/context.json`));
+      if (stored) this.current ??= variablesOf(JSON.parse(new TextDecoder().decode(stored)));
+    };
+    // A file that cannot be read is replaced by the renewal.
+    this.restored = restore()
+      .catch(() => {})
+      .then(() => {
+        if (this.current) this.renewInBackground();
+      });
   }
 
   stop(): void {
@@ -60,9 +75,9 @@ export class PodNatsIdentity {
     this.subscription?.unsubscribe();
   }
 
-  private get isDeclared(): boolean {
+  private get declaration(): string | undefined {
     const { node, pod } = this.options;
-    return node.natsIdentities !== undefined && pod().metadata.annotations?.[HAS_NATS_IDENTITY] !== undefined;
+    return node.natsIdentities && pod().metadata.annotations?.[HAS_NATS_IDENTITY];
   }
 
   /** No volume can have this name. */
@@ -104,25 +119,23 @@ export class PodNatsIdentity {
     const { credential } = await client.podCredential({ namespace, name, uid });
     this.failures = 0;
     if (!credential) {
-      // The account may declare an identity again while the pod runs.
-      this.renewAfter(RETRY_MAX_MS);
-      this.current = new Map();
-      return this.current;
+      // The account may declare an identity again while containers have the files mounted.
+      if (this.current) this.renewAfter(RETRY_MAX_MS);
+      this.current &&= new Map();
+      return new Map();
     }
     const url = (await Promise.all(credential.servers.map((server) => relay.urlForPods(server)))).join(',');
     if (this.isStopped) return new Map();
     const group = pod().spec?.securityContext?.fsGroup;
+    const context = contextOf(credential, url);
     await node.volumes.makeDirectory(this.folder, { mode: 0o755, group });
-    await node.volumes.publish(this.folder, this.filesOf(credential, url), group);
+    await node.volumes.publish(this.folder, this.filesOf(credential, context), group);
     this.renewAfter(credential.lifetimeMs * RENEW_AT);
-    this.current = variablesOf(credential, url);
+    this.current = variablesOf(context);
     return this.current;
   }
 
-  private filesOf(credential: PodCredential, url: string): Map<string, VolumeFile> {
-    const { creds, ca, tlsFirst, inboxPrefix } = credential;
-    const paths = { creds: `${MOUNT_PATH}/user.creds`, ca: ca && `${MOUNT_PATH}/ca.pem` };
-    const context = { url, ...paths, inbox_prefix: inboxPrefix, tls_first: tlsFirst };
+  private filesOf({ creds, ca }: PodCredential, context: NatsContext): Map<string, VolumeFile> {
     const file = (text: string) => ({ content: new TextEncoder().encode(text), mode: PUBLIC_MODE });
     const files = new Map<string, VolumeFile>([
       ['user.creds', { ...file(creds), ...tokenAccess(this.options.pod()) }],
@@ -132,12 +145,20 @@ export class PodNatsIdentity {
   }
 }
 
-function variablesOf({ ca, inboxPrefix }: PodCredential, url: string): Variables {
+/** A context of the `nats` command. */
+function contextOf({ ca, tlsFirst, inboxPrefix }: PodCredential, url: string) {
+  const paths = { creds: `${MOUNT_PATH}/user.creds`, ca: ca && `${MOUNT_PATH}/ca.pem` };
+  return { url, ...paths, inbox_prefix: inboxPrefix, tls_first: tlsFirst };
+}
+
+type NatsContext = ReturnType<typeof contextOf>;
+
+function variablesOf({ url, creds, ca, inbox_prefix }: NatsContext): Variables {
   const variables = new Map([
     ['NATS_URL', url],
-    ['NATS_CREDS', `${MOUNT_PATH}/user.creds`],
-    ['NATS_INBOX_PREFIX', inboxPrefix],
+    ['NATS_CREDS', creds],
+    ['NATS_INBOX_PREFIX', inbox_prefix],
     ['NATS_CONTEXT', `${MOUNT_PATH}/context.json`],
   ]);
-  return ca ? variables.set('NATS_CA', `${MOUNT_PATH}/ca.pem`) : variables;
+  return ca ? variables.set('NATS_CA', ca) : variables;
 }

@@ -17,26 +17,25 @@ export class RealNatsRelay implements NatsRelay {
   private readonly listeners = new Map<string, Promise<void>>();
   /** Open connections and their source addresses. */
   private readonly sockets = new Map<Socket, string>();
-  private podCIDR: string | undefined;
+  /** Pods are adopted before the bridge has its address. Undefined without a bridge. */
+  private readonly podCIDR: Promise<string> | undefined;
+  /** Called when the bridge has its address. */
+  setPodCidr: (podCIDR: string) => void = () => {};
 
   /** Relays until `signal` is aborted. */
-  constructor(signal: AbortSignal) {
+  constructor({ hasBridge, signal }: { hasBridge: boolean; signal: AbortSignal }) {
     this.signal = signal;
+    this.podCIDR = hasBridge ? new Promise((resolve) => (this.setPodCidr = resolve)) : undefined;
     signal.addEventListener('abort', () => {
       for (const socket of this.sockets.keys()) socket.destroy();
     });
-  }
-
-  /** Called when the bridge has its address. */
-  setPodCidr(podCIDR: string): void {
-    this.podCIDR = podCIDR;
   }
 
   async urlForPods(text: string): Promise<string> {
     const url = new URL(text.includes('://') ? text : `nats://${text}`);
     const host = url.hostname.replace(/^\[|\]$/g, '');
     if (!/^(localhost|::1?|0\.0\.0\.0|127(\.\d+){3})$/.test(host)) return text;
-    const { podCIDR } = this;
+    const podCIDR = await this.podCIDR;
     if (podCIDR === undefined) {
       const reason = `the NATS server listens on ${host}, and this node has no bridge to relay it on`;
       throw new TroupeError('SETUP', `${reason}: use an address that pods can reach, such as with --listen`);

@@ -1,0 +1,251 @@
+// NATS identities in virtual time: the declaration, who may make it, and the life of a pod's credential.
+import { PodCredentials } from '../../../actors/cluster/joining/pod-credentials.ts';
+import { type Agent, type AgentOptions, startAgent } from '../../../actors/node/agent/agent.ts';
+import { AgentClient } from '../../../actors/node/agent/api/agent-client.ts';
+import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
+import type { MemoryVolumes } from '../../../actors/node/drivers/volumes/memory.ts';
+import type { ContainerConfig } from '../../../actors/node/ports/runtime.ts';
+import { clientOf } from '../../../client/index.ts';
+import { type Cluster, startCluster } from '../../../library/cluster.ts';
+import { simulatedDrivers } from '../../../library/simulated-node.ts';
+import { coversSubject } from '../../../schemas/access/nats-grant.ts';
+import { grantOf, rule } from '../../support/rbac.ts';
+
+let cluster: Cluster;
+let options: AgentOptions;
+let agent: Agent;
+let signing: PodCredentials;
+let signerId = 'first';
+/** The revoked keys, as the servers have them. */
+let revoked: string[] = [];
+const runs = new Map<string, ContainerConfig[]>();
+const kernel = () => cluster.hosts[0]!.kernel;
+
+/** Work outside the cluster's client does not move its virtual time. */
+async function settle<T>(work: Promise<T>): Promise<T> {
+  await Promise.allSettled([work, cluster.advance('2s')]);
+  return work;
+}
+
+function startSigning(): void {
+  const { world, bucket, view } = kernel();
+  const signer: ConstructorParameters<typeof PodCredentials>[0]['signer'] = {
+    id: () => signerId,
+    sign: async (user) => ({ publicKey: user.keyName, creds: JSON.stringify({ ...user, signerId }) }),
+    connection: () => ({ servers: ['nats://127.0.0.1:4222'], ca: 'PEM' }),
+    publishRevocations: async () => (revoked = Object.keys(signing.revocations())),
+  };
+  signing = new PodCredentials({ ...world, cluster: 'dev', bucket, view, signer });
+}
+
+beforeAll(async () => {
+  cluster = await startCluster({ time: 'virtual' });
+  const { world, limits } = kernel();
+  const run = (config: ContainerConfig) => {
+    runs.set(config.name, [...(runs.get(config.name) ?? []), config]);
+    return config.name.startsWith('brief') ? { exitAfterMs: 20_000 } : {};
+  };
+  const natsRelay = { urlForPods: async (url: string) => url.replace('127.0.0.1', '10.244.0.1') };
+  const drivers = simulatedDrivers({ world, node: 'real', images: { app: { run } } });
+  options = { ...drivers, world, cluster: 'dev', node: 'real', shards: limits.shards, natsRelay };
+  agent = await settle(startAgent(options));
+  await agent.ready;
+  startSigning();
+});
+
+afterAll(async () => {
+  signing.stop();
+  await settle(agent.stop({ leavePods: true }));
+  await cluster.close();
+});
+
+function account(name: string, values: Record<string, string>) {
+  const entries = Object.entries(values).map(([key, value]) => [`nats.troupe.dev/${key}`, value]);
+  return {
+    apiVersion: 'v1',
+    kind: 'ServiceAccount',
+    metadata: { name, annotations: Object.fromEntries(entries) },
+  };
+}
+
+function createPod(name: string, more = {}, env: object[] = []) {
+  const spec = {
+    nodeName: 'real',
+    serviceAccountName: name,
+    containers: [{ name, image: 'app', env }],
+    ...more,
+  };
+  return cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
+}
+
+async function start(name: string, values: Record<string, string>, more = {}, env: object[] = []) {
+  await cluster.apply(account(name, values));
+  await createPod(name, more, env);
+  return cluster.pod(name).until(({ status }) => status?.phase === 'Running');
+}
+
+const lastRun = (name: string) => runs.get(name)!.at(-1)!;
+const variables = (name: string): Record<string, string> =>
+  Object.fromEntries((lastRun(name).env ?? []).map(({ name, value }) => [name, value]));
+const file = (name: string, path: string) =>
+  (options.volumes as MemoryVolumes).read(lastRun(name).mounts!, path);
+const credential = (name: string) => JSON.parse(file(name, variables(name).NATS_CREDS!)!);
+
+test.each([
+  ['publish', '>', 'neither a wildcard'],
+  ['subscribe', '*.dev.>', 'neither a wildcard'],
+  ['subscribe', '_INBOX.>', 'neither a wildcard'],
+  ['subscribe', 'a.> queue', 'must be a subject'],
+  ['publish', 'a, troupe.dev.api.>', '"troupe.dev.api.>"'],
+  ['publish', '$JS.API.>', 'must be a subject'],
+  ['streams', '*', 'without wildcards'],
+  ['streams', 'ORDERS/>', 'without wildcards'],
+  ['streams', 'KV_troupe_dev', "Troupe's buckets"],
+  ['buckets', 'troupe_dev', "Troupe's buckets"],
+  ['read-only-buckets', 'a.b', 'must consist of'],
+  ['services', '*/web', 'of a Service'],
+  ['lifetime', '1s', 'from 10s to 24h'],
+  ['stream', 'ORDERS', 'unknown annotation'],
+  ['streams', 'A,B,C,D,E,F,G,H,I,J', 'the limit is 2000'],
+])('%s: %s is refused', async (key, value, reason) => {
+  const refusal = { code: 'INVALID', message: expect.stringContaining(reason) };
+  await expect(cluster.create(account('bad', { [key]: value }))).rejects.toMatchObject(refusal);
+});
+
+test('a subject covers only the patterns that match no more than it does', () => {
+  const covered = (outer: string) =>
+    ['a', 'a.b', 'a.*', 'a.>', 'a.b.c'].filter((one) => coversSubject(outer, one));
+  expect(['a', 'a.b', 'a.*', 'a.>', 'a.*.>'].map(covered)).toEqual([
+    ['a'],
+    ['a.b'],
+    ['a.b', 'a.*'],
+    ['a.b', 'a.*', 'a.>', 'a.b.c'],
+    ['a.b.c'],
+  ]);
+});
+
+test('a user adds only what a rule gives, and may keep what others have added', async () => {
+  const group = 'nats.troupe.dev';
+  const rules = [
+    rule('create update', 'serviceaccounts'),
+    rule('publish', 'subjects', group, 'orders.*'),
+    rule('consume', 'streams', group, 'ORDERS'),
+    rule('write', 'buckets', group, 'cache'),
+    rule('request', 'services', group, 'default'),
+  ];
+  await cluster.apply(grantOf('eve', rules, 'default'));
+  await cluster.create(account('team', { subscribe: 'audit.>' }));
+  const eve = clientOf({ ...kernel().world, cluster: 'dev', onBehalfOf: { username: 'eve', groups: [] } });
+  const replace = (values: Record<string, string>) => settle(eve.replace(account('team', values)));
+  const given = {
+    publish: 'orders.new',
+    streams: 'ORDERS/worker',
+    'read-only-buckets': 'cache',
+    services: 'web',
+  };
+  await replace({ ...given, subscribe: 'audit.eu' });
+  for (const [key, value] of [
+    ['publish', 'orders.>'],
+    ['subscribe', 'orders.new'],
+    ['subscribe', 'audit.>'],
+    ['streams', 'ORDERS2'],
+    ['buckets', 'config'],
+    ['services', 'other/web'],
+  ] as const) {
+    const refusal = { code: 'FORBIDDEN', message: expect.stringContaining(`ResourceNames:["${value}"]`) };
+    await expect(replace({ [key]: value })).rejects.toMatchObject(refusal);
+  }
+});
+
+test('a pod gets files and variables, which its own variables can use and override', async () => {
+  const env = [
+    { name: 'SERVER', value: '$(NATS_URL)' },
+    { name: 'NATS_CONTEXT', value: 'mine' },
+  ];
+  const { metadata } = await start('web', { publish: 'a.>' }, {}, env);
+  const inbox = `_INBOX.${metadata.uid}`;
+  expect(variables('web')).toMatchObject({
+    SERVER: 'nats://10.244.0.1:4222',
+    NATS_INBOX_PREFIX: inbox,
+    NATS_CONTEXT: 'mine',
+  });
+  expect(file('web', variables('web').NATS_CA!)).toBe('PEM');
+  expect(credential('web').permissions).toEqual({
+    publish: [`${inbox}.>`, 'a.>'],
+    subscribe: [`${inbox}.>`],
+  });
+  await start('plain', {});
+  expect(Object.keys(variables('plain')).filter((name) => name.startsWith('NATS'))).toEqual([]);
+});
+
+test('another node gets no credential for the pod', async () => {
+  const { world, limits } = kernel();
+  const client = new AgentClient({
+    world,
+    cluster: 'dev',
+    node: 'n1',
+    shards: limits.shards,
+    limits: AGENT_LIMITS,
+  });
+  const { uid } = (await cluster.get('pods', 'web')).metadata;
+  const request = client.podCredential({ namespace: 'default', name: 'web', uid: uid! });
+  await expect(settle(request)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+});
+
+test('a credential is renewed at half of its lifetime, and at once for a new grant or signing key', async () => {
+  await start('renewed', { publish: 'a', lifetime: '2m' });
+  const first = credential('renewed');
+  await cluster.advance('65s');
+  expect(Math.round((credential('renewed').expiresAt - first.expiresAt) / 1_000)).toBe(60);
+  await cluster.apply(account('renewed', { publish: 'b' }));
+  await cluster.advance('3s');
+  expect([credential('renewed').permissions.publish[1], revoked]).toEqual(['b', [first.keyName]]);
+  signerId = 'second';
+  await cluster.advance('20s');
+  expect(credential('renewed').signerId).toBe('second');
+  await cluster.advance('4m');
+  expect(revoked).toEqual([]);
+});
+
+test('a credential is revoked when its pod completes, its account is deleted, or its pod went while no host signed', async () => {
+  await start('brief-job', { publish: 'a' }, { restartPolicy: 'Never' });
+  await start('orphan', { publish: 'a' });
+  const keys = ['brief-job', 'orphan', 'web'].map((name) => credential(name).keyName);
+  await cluster.delete('serviceaccounts', 'orphan');
+  await cluster.advance('30s');
+  expect(revoked.toSorted()).toEqual(keys.slice(0, 2).sort());
+  signing.stop();
+  await cluster.delete('pods', 'web');
+  await cluster.advance('40s');
+  startSigning();
+  await cluster.advance('3s');
+  expect(revoked.toSorted()).toEqual(keys.sort());
+});
+
+test('without a signing host a new pod waits and says why, and an adopted pod restarts with its files', async () => {
+  await start('brief-service', { publish: 'a' });
+  const before = [variables('brief-service'), credential('brief-service')];
+  signing.stop();
+  await settle(agent.stop({ leavePods: true }));
+  agent = await settle(startAgent(options));
+  await cluster.apply(account('waiting', { publish: 'a' }));
+  await createPod('waiting');
+  await cluster.advance('45s');
+  expect(runs.get('brief-service')!.length).toBeGreaterThan(1);
+  expect([variables('brief-service'), credential('brief-service')]).toEqual(before);
+  const { status } = await cluster.pod('waiting').until(() => true);
+  expect(status!.containerStatuses![0]!.state!.waiting!.message).toContain('--nats-signing-key');
+  startSigning();
+  await cluster.pod('waiting').until((pod) => pod.status?.phase === 'Running', { withinMs: 400_000 });
+  await cluster.advance('40s');
+  expect(credential('brief-service').expiresAt).toBeGreaterThan(before[1].expiresAt);
+});
+
+test('a pod that started before its account gets the identity when its container restarts', async () => {
+  await createPod('brief-early');
+  await cluster.advance('5s');
+  expect(variables('brief-early').NATS_URL).toBeUndefined();
+  await cluster.apply(account('brief-early', { publish: 'a' }));
+  await cluster.advance('40s');
+  expect(credential('brief-early').name).toBe('pod/default/brief-early');
+});
