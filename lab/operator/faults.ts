@@ -123,6 +123,7 @@ function faultOf(type: OperatorFaultType, target: string, occurrence: number, se
   const [verb, resource] = target.split(':');
   const request = `${verb} #${occurrence} of ${resource}`;
   const event = `event #${occurrence} of ${resource}`;
+  const moment = occurrence > 0 ? `right after step ${occurrence}` : 'before its start';
   const description = {
     'lost-response': `${request} is applied, but ${variant ? `answered with ${variant}` : 'its connection closes'}`,
     conflict: `${request} is rejected with 409`,
@@ -135,7 +136,7 @@ function faultOf(type: OperatorFaultType, target: string, occurrence: number, se
       target === STEP
         ? `the operator sees only the result of steps ${occurrence} and ${occurrence + 1}`
         : `${event} is skipped, so the operator sees only a later state of its object`,
-    'watch-stale': `the operator restarts at the end, and first sees the state ${occurrence > 0 ? `right after step ${occurrence}` : 'before its start'}`,
+    'watch-stale': `the operator restarts at the end, and first sees the state ${moment}`,
     downtime: `the operator is down while step ${occurrence} is applied`,
     rbac: RBAC_RUN.description,
   }[type];

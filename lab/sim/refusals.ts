@@ -1,4 +1,4 @@
-// The admission plugin of the Kubernetes profile: it refuses the writes that Troupe accepts and kube-apiserver does not.
+// The admission plugin of the Kubernetes profile: it refuses writes that Troupe accepts and kube-apiserver does not.
 // specs/system/profile-refusals.spec.ts compares the result with a real control plane.
 import { serviceAccountNameOf } from '../../actors/access/service-account/automount.ts';
 import {
