@@ -1,11 +1,5 @@
 // Gives the unhealthy items of the map their root causes.
-import {
-  type ClusterObjects,
-  diagnose,
-  formatCause,
-  indexObjects,
-  isFailure,
-} from '../../schemas/diagnosis/diagnose.ts';
+import { type ClusterObjects, diagnose, indexObjects, isFailure } from '../../schemas/diagnosis/diagnose.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Item } from './protocol.ts';
 import { MAX_REASON } from './summary.ts';
@@ -22,7 +16,12 @@ export function withRootCause(item: Item, object: KubeObject, objects: ClusterOb
   const chain = diagnose(object, objects);
   if (!isFailure(chain)) return item;
   const root = chain.at(-1)!;
-  const reason = (chain.length === 1 ? root.message : formatCause(root)).slice(0, MAX_REASON);
+  // The end of the line can be cut, so the cause comes before the name of its object.
+  const where = ` (${root.kind} ${root.namespace ? `${root.namespace}/` : ''}${root.name})`;
+  const reason = (chain.length === 1 ? root.message : `${root.reason}: ${root.message}${where}`).slice(
+    0,
+    MAX_REASON,
+  );
   return { ...item, reason, health: chain.length === 1 || !item.owner ? 'bad' : item.health };
 }
 

@@ -1,5 +1,5 @@
 // The types of timeline lanes, and the bars that show an actor's states.
-import type { ActorHistory } from './protocol.ts';
+import type { ActorHistory, Commit } from './protocol.ts';
 import { stateLabel, toneOfState } from './states.ts';
 
 export type Tone = 'good' | 'bad' | 'warn' | 'idle' | 'fault' | 'action';
@@ -28,15 +28,23 @@ export interface Period {
 
 /** Returns one bar for each interval spent in a state, clipped to the period and relative to its start. */
 export function stateBars({ commits }: ActorHistory, { startMs, endMs }: Period): Lane['bars'] {
-  const entered = commits.filter(
-    ({ state }, index) => index === 0 || stateLabel(state) !== stateLabel(commits[index - 1]!.state),
-  );
-  return entered.flatMap(({ atMs, state }, index) => {
+  const entered = commits
+    .map((commit) => ({ ...commit, ...lookOf(commit) }))
+    .filter(({ label }, index, all) => index === 0 || label !== all[index - 1]!.label);
+  return entered.flatMap(({ atMs, state, label, tone }, index) => {
     const untilMs = Math.min(entered[index + 1]?.atMs ?? endMs, endMs);
     if (state === undefined || untilMs < startMs || atMs > endMs) return [];
     const span = { startMs: Math.max(atMs, startMs) - startMs, endMs: untilMs - startMs };
-    return [{ ...span, label: stateLabel(state), tone: toneOfState(state) }];
+    return [{ ...span, label, tone }];
   });
+}
+
+/** A pod looks healthy only while its containers are ready. */
+function lookOf({ state, containers }: Commit): { label: string; tone: Tone } {
+  const tone = toneOfState(state);
+  return containers && (tone === 'good' || (tone === 'warn' && containers.health === 'bad'))
+    ? { label: containers.status, tone: containers.health }
+    : { label: stateLabel(state), tone };
 }
 
 /** Undefined if the actor did not exist then, or its history starts later. */

@@ -98,6 +98,8 @@ export interface Commit {
   readonly revision: number;
   /** Absent for a deletion. */
   readonly state?: unknown;
+  /** For a pod whose containers are not all ready, such as `ImagePullBackOff`. */
+  readonly containers?: { readonly health: Health; readonly status: string };
   readonly cause: ChangeCause;
 }
 

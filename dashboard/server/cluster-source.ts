@@ -16,6 +16,7 @@ import type { PlacementReport } from '../../schemas/placement-report.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
 import { withRootCauses } from '../model/diagnosis.ts';
 import { familyOf } from '../model/map.ts';
+import { containerStates } from '../model/pod-history.ts';
 import type {
   ActorHistory,
   EventRow,
@@ -204,10 +205,12 @@ class ClusterSource implements Source {
   async history(key: string): Promise<ActorHistory> {
     const { kind, path } = await this.#kindOf(key);
     const { changes } = await this.#client.history(qualifiedKindName(kind), path);
-    const commits = changes.map(({ time, revision, state, cause }) => ({
+    const containers = kind.plural === 'pods' ? containerStates(changes) : [];
+    const commits = changes.map(({ time, revision, state, cause }, index) => ({
       atMs: Date.parse(time),
       revision: Number(revision),
       state: state.to,
+      containers: containers[index],
       cause,
     }));
     return { key, commits };

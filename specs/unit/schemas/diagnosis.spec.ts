@@ -116,7 +116,7 @@ test('the dashboard shows a stuck rollout as a problem, with its root cause', as
     const item = changed.find(({ key, health }) => key === 'deployments.default.stuck' && health === 'bad');
     if (!item) continue;
     stop.abort();
-    expect(item.reason).toMatch(/^Pod default\/stuck-.*: ImagePullFailed: /);
+    expect(item.reason).toMatch(/^ImagePullFailed: .* \(Pod default\/stuck-.*\)$/);
   }
   expect.assertions(1);
 });

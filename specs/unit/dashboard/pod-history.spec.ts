@@ -1,0 +1,32 @@
+// The timeline's bars for a pod follow its containers, not only the state of its actor.
+import { diffOf } from '../../../actors/resources/history/diff.ts';
+import { stateBars } from '../../../dashboard/model/lanes.ts';
+import { containerStates } from '../../../dashboard/model/pod-history.ts';
+
+test('a running pod is green only while its containers are ready', () => {
+  const waiting = (reason: string) => ({ ready: false, state: { waiting: { reason } } });
+  const versions = [
+    undefined,
+    waiting('ContainerCreating'),
+    waiting('ImagePullBackOff'),
+    { ready: false, state: { running: {} } },
+    { ready: true, state: { running: {} } },
+  ].map((container) => ({ status: { containerStatuses: container && [container] } }));
+  const changes = versions
+    .slice(1)
+    .map((pod, index) => ({ type: 'MODIFIED', diff: diffOf(versions[index], pod) }));
+  const commits = containerStates(changes as never).map((containers, atMs) => ({
+    atMs,
+    revision: atMs,
+    state: 'running',
+    containers,
+    cause: { type: 'message' as const },
+  }));
+  const bars = stateBars({ key: 'pods.default.web', commits }, { startMs: 0, endMs: 9 });
+  expect(bars.map(({ label, tone }) => `${label} ${tone}`)).toEqual([
+    'ContainerCreating warn',
+    'ImagePullBackOff bad',
+    'NotReady warn',
+    'running good',
+  ]);
+});
