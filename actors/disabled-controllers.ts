@@ -19,7 +19,9 @@ export const OPTIONAL_CONTROLLERS = [
   'StatefulSet',
 ] as const;
 
-export type OptionalController = (typeof OPTIONAL_CONTROLLERS)[number];
+export const GARBAGE_COLLECTOR = 'GarbageCollector';
+
+export type OptionalController = (typeof OPTIONAL_CONTROLLERS)[number] | typeof GARBAGE_COLLECTOR;
 
 /** The status that kube-apiserver gives a new object. */
 const INITIAL_STATUS: Readonly<Record<string, (object: KubeObject) => object>> = {
@@ -28,6 +30,14 @@ const INITIAL_STATUS: Readonly<Record<string, (object: KubeObject) => object>> =
     desiredNumberScheduled: 0,
     numberMisscheduled: 0,
     numberReady: 0,
+  }),
+  PersistentVolume: () => ({ phase: 'Pending' }),
+  PersistentVolumeClaim: () => ({ phase: 'Pending' }),
+  PodDisruptionBudget: () => ({
+    currentHealthy: 0,
+    desiredHealthy: 0,
+    disruptionsAllowed: 0,
+    expectedPods: 0,
   }),
   Pod: (pod) => ({ phase: 'Pending', qosClass: qosClassOf((pod as Pod).spec!) }),
   StatefulSet: () => ({ replicas: 0, availableReplicas: 0 }),

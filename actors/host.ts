@@ -26,6 +26,7 @@ import { PriorityClass, SYSTEM_PRIORITY_CLASSES } from './admission/priority/act
 import { ResourceQuota } from './admission/quota/actor.ts';
 import { RuntimeClass } from './admission/runtime-class.ts';
 import { WEBHOOK_CONFIGURATIONS } from './admission/webhooks/webhooks.ts';
+import { apiOnly } from './api-only.ts';
 import { namespacesInUse, untilStandaloneStopped } from './cluster/adoption.ts';
 import { APIService } from './cluster/api-service/api-service.ts';
 import { ConfigMap, Secret } from './cluster/configuration/actor.ts';
@@ -38,7 +39,7 @@ import { garbageCollection } from './cluster/garbage-collector.ts';
 import { HostedCollector } from './cluster/hosting/hosted-collector.ts';
 import { HostingService } from './cluster/hosting/hosting-service.ts';
 import { INITIAL_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
-import { type OptionalController, withoutController } from './disabled-controllers.ts';
+import { GARBAGE_COLLECTOR, type OptionalController, withoutController } from './disabled-controllers.ts';
 import { nodeActor } from './node/actor.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
@@ -156,6 +157,8 @@ export interface StartHostOptions
   readonly definitions?: readonly ActorDefinition[];
   /** Built-in kinds that are only stored. It must be the same for every host that ever opens the store. */
   readonly disabledControllers?: readonly OptionalController[];
+  /** Runs no controller and no garbage collection. It must be the same for every host that ever opens the store. */
+  readonly apiOnly?: boolean;
   /** @internal Runs in addition to the built-in admission plugins. */
   readonly extraPlugin?: AdmissionPlugin;
   readonly liveness?: Partial<LivenessLimits>;
@@ -187,12 +190,13 @@ const isHosted = (definition: ActorDefinition) => definition.isHosted;
 
 function builtInDefinitions(
   ranges: ServiceRanges,
-  { liveness, disabledControllers, extraPlugin }: StartHostOptions,
+  { liveness, disabledControllers, extraPlugin, apiOnly: isApiOnly }: StartHostOptions,
 ): ActorDefinition[] {
   return definitionsFor(ranges, { ...LIVENESS, ...liveness }).map((definition) => {
     // A plugin names the kinds that it admits, so any definition can carry it.
     if (extraPlugin && definition === RuntimeClass)
       return { ...definition, admission: [...admissionOf(definition), extraPlugin] };
+    if (isApiOnly) return apiOnly(definition);
     const isDisabled = disabledControllers?.some((name) => name === definition.kind.kind);
     return isDisabled ? withoutController(definition) : definition;
   });
@@ -212,14 +216,15 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
     await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
   const given = options.definitions ?? [];
   const definitions = [...builtInDefinitions(ranges, options), ...given.filter((one) => !isHosted(one))];
-  const collector = new HostedCollector(garbageCollection());
+  const collects = !options.apiOnly && !options.disabledControllers?.includes(GARBAGE_COLLECTOR);
+  const collector = collects ? new HostedCollector(garbageCollection()) : undefined;
   const kernel = await Host.start(
     {
       nodeRules,
       nodeEpoch,
       isAllowed: grantFor,
       observeRequest: options.world.audit && auditNatsRequest,
-      sharedRule: collector.rule,
+      sharedRule: collector?.rule,
       prepare: registerCustomKinds,
       ...options,
       definitions,
@@ -232,7 +237,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();
   new AccessService(kernel).start();
-  collector.start(kernel);
+  collector?.start(kernel);
   const hosting = new HostingService(kernel, opened);
   hosting.start();
   let kinds: KindHosts;
@@ -243,7 +248,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
       progress: () => `${view.revision} ${kernel.shardCount}`,
       retryIf: (error: unknown) => isUnanswered(error) && !stopped.aborted,
     });
-    const isNew = view.count('namespaces') === 0;
+    const isNew = view.count('namespaces') === 0 && !options.apiOnly;
     await whileProgressing(options.world, step('the initial objects'), () =>
       createInitialObjects(kernel, ranges, pool, { ...options, isNew }),
     );

@@ -32,6 +32,7 @@ export interface HostProcessOptions {
   /** Without `directory`: another host's state directory, with whose keys this host serves the Kubernetes API. */
   readonly apiDirectory?: string;
   readonly syncAlways?: boolean;
+  readonly apiOnly?: boolean;
   /** JetStream replicas. Default: the existing count, or as many as the servers support. */
   readonly replicas?: number;
   /** When a node is considered unreachable. Default: Kubernetes' values. */
@@ -75,7 +76,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       name,
       defaultStorageClass: true,
       ...hostStoreOptions(options),
-      ...given,
+      ...{ ...given, apiOnly: options.apiOnly },
     });
     // After a failure, the host's timers would keep the process alive, and the supervisor would never restart it.
     stopping.signal.addEventListener('abort', () => host.kernel.stopped.aborted || host.crash());

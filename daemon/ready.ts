@@ -35,7 +35,7 @@ export interface ReadyOptions {
 }
 
 /** Resolves when the node is Ready. Errors: `TIMEOUT`, naming the pending step; `SETUP` if the supervisor exits. */
-export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node> {
+export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node | undefined> {
   const { paths, plan, clock, progress, signal, withinMs = READY_WITHIN_MS } = options;
   const until = clock.monotonic() + withinMs;
   const step = progress.step('waiting for nats-server');
@@ -53,6 +53,7 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
         const node = await fetchNode(connected, plan);
         if (node && isReady(node) && isLocalAgentReady(paths)) return node;
         waiting = node === undefined ? 'the API' : node === null ? `node ${plan.node}` : readiness(node);
+        if (plan.apiOnly && node !== undefined) return undefined;
         step.update(`waiting for ${waiting}`);
       }
       await clock.sleep(POLL_MS, signal);

@@ -63,7 +63,8 @@ type PlanOptions = Omit<UpOptions, 'clock' | 'progress' | 'signal'>;
 export interface StartedCluster {
   readonly paths: StateDirectory;
   readonly plan: ClusterPlan;
-  readonly node: Node;
+  /** Undefined for an API-only cluster. */
+  readonly node: Node | undefined;
   /** True if the cluster was already running, so nothing was started. */
   readonly wasAlreadyUp: boolean;
   readonly supervisor: number | undefined;
@@ -144,6 +145,8 @@ function checkPlan(
       '--listen applies only to a private nats-server, and this cluster uses external servers',
       'up',
     );
+  if (previous && plan.apiOnly !== previous.apiOnly)
+    throw new UsageError('--api-only is fixed when the cluster is created: run troupe down first', 'down');
   if (previous) checkSameRuntime(directory, plan, previous);
   else checkNamesAreFree(directory, plan);
 }

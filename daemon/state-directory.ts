@@ -80,6 +80,8 @@ export interface ClusterPlan {
   /** JetStream replicas. Default: the existing count, or as many as the servers support. */
   readonly replicas?: number;
   readonly runtime: 'containerd' | 'simulated';
+  /** Only the API is served: no node, controller or garbage collection runs. Fixed when the cluster is created. */
+  readonly apiOnly?: true;
   /** The socket of an existing CRI runtime. Default: a private containerd. */
   readonly criSocket?: string;
   /** The node's InternalIP. Default: the address of the default route. */

@@ -104,12 +104,10 @@ export function spawnRole(role: Role, args: readonly string[], paths: StateDirec
 /**
  * Returns the members that run on this computer: a host and a node on the first computer, otherwise the joined role.
  */
-export function localMembers({ node, joined }: ClusterPlan): readonly Member[] {
+export function localMembers({ node, joined, apiOnly }: ClusterPlan): readonly Member[] {
   if (joined) return [joined];
-  return [
-    { role: 'host', name: `${node}-host` },
-    { role: 'node', name: node },
-  ];
+  const host = { role: 'host', name: `${node}-host` } as const;
+  return apiOnly ? [host] : [host, { role: 'node', name: node }];
 }
 
 /** The private nats-server. It is restarted with the same port, credentials and store. */

@@ -1,6 +1,10 @@
 // The options of `startCluster` and their validation, which runs before anything is started.
 
-import { OPTIONAL_CONTROLLERS, type OptionalController } from '../actors/disabled-controllers.ts';
+import {
+  GARBAGE_COLLECTOR,
+  OPTIONAL_CONTROLLERS,
+  type OptionalController,
+} from '../actors/disabled-controllers.ts';
 import {
   imageReference,
   type SimulatedImage,
@@ -66,7 +70,7 @@ export interface ClusterOptions {
   readonly definitions?: readonly ActorDefinition[];
   /** JetStream streams to create unless they exist, as subjects by stream name. */
   readonly streams?: Readonly<Record<string, readonly string[]>>;
-  /** Built-in kinds that are not reconciled, so that a test writes their status. Requires `nats: 'memory'`. */
+  /** Built-in kinds whose status a test writes itself, and `GarbageCollector`. Requires `nats: 'memory'`. */
   readonly disabledControllers?: readonly OptionalController[];
   /** IP and port ranges to allocate from; fixed when the cluster is created. */
   readonly services?: Partial<ServiceRanges>;
@@ -128,6 +132,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
     must('a registry name', (name) => /^\w[\w.:-]*$/.test(String(name))),
   ),
   api: ofType('boolean'),
+  apiOnly: ofType('boolean'),
   time: oneOf('real', 'virtual'),
   seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
   nats: must(
@@ -145,8 +150,10 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   ),
   streams: mapOf(must('an array of subjects', Array.isArray)),
   disabledControllers: must(
-    `an array of ${OPTIONAL_CONTROLLERS.join(', ')}`,
-    (all) => Array.isArray(all) && all.every((one) => OPTIONAL_CONTROLLERS.includes(one)),
+    `an array of ${OPTIONAL_CONTROLLERS.join(', ')}, ${GARBAGE_COLLECTOR}`,
+    (all) =>
+      Array.isArray(all) &&
+      all.every((one) => one === GARBAGE_COLLECTOR || OPTIONAL_CONTROLLERS.includes(one)),
   ),
   services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
   loadBalancerPool: ofType('string'),
@@ -183,6 +190,9 @@ export function checkClusterOptions(options: ClusterOptions): void {
       'disabledControllers',
       'requires nats: "memory"',
     ],
+    [options.apiOnly && nats !== 'memory', 'apiOnly', 'requires nats: "memory"'],
+    [options.apiOnly && (options.nodes || isReal), 'apiOnly', 'runs no nodes: create Node objects instead'],
+    [options.apiOnly && options.api === false, 'apiOnly', 'cannot be combined with api: false'],
     [time && clock, 'time', 'cannot be combined with clock'],
     [seed !== undefined && options.random, 'seed', 'cannot be combined with random'],
     [

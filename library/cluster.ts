@@ -195,7 +195,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const starting = startMembers(options, { cluster, targets, worldOf, closers, computer });
     const members = await (time?.advanceUntil(starting) ?? starting);
     let kubeconfigPath: string | undefined;
-    if (options.api) {
+    if (options.api || options.apiOnly) {
       const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');
       if (time) closers.push(time.followRealTime());
       const api = await serveOnLoopback(cluster, await worldOf('gateway'));
@@ -238,6 +238,7 @@ async function startMembers(
     cluster,
     definitions,
     disabledControllers: options.disabledControllers,
+    apiOnly: options.apiOnly,
     limits,
     historyRetention,
     factRetention,

@@ -89,6 +89,7 @@ export const command: CommandDefinition<HostFlags> = {
       apiDirectory,
       syncAlways,
       factRetention,
+      apiOnly: plan?.apiOnly,
       audit,
       ...given,
       ...ports,

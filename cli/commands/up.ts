@@ -58,6 +58,7 @@ import { declareStore } from '../up/store-flags.ts';
 import { commandName, contextFileFlag, memberHints, nextStepHints, nodeLine } from '../up/summary.ts';
 
 interface UpFlags extends SettingFlags, StoreFlags, ForgetFlags {
+  readonly apiOnly?: boolean;
   readonly detach?: boolean;
   readonly directory?: string;
   readonly node?: string;
@@ -98,6 +99,7 @@ function declare(on: Command): void {
     .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
     .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", collectRepeated)
     .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
+    .option('--api-only', 'serve the API without a node, controllers or garbage collection, as envtest does')
     .option(
       '--listen <address[:port]>',
       'expose NATS on this address over TLS, so that other machines can join',
@@ -178,7 +180,9 @@ export const command: CommandDefinition<UpFlags> = {
         : '';
     const hints = token
       ? memberHints(command, locationFlag, hasInstalledUnit(directory))
-      : nextStepHints(command, context, up.paths, locationFlag);
+      : up.plan.apiOnly
+        ? ['Next:', `  USE_EXISTING_CLUSTER=true KUBECONFIG=${up.paths.kubeconfig} go test ./...`]
+        : nextStepHints(command, context, up.paths, locationFlag);
     for (const line of hints) session.print(line);
     if (flags.detach || flags.systemd) return 0;
     session.print('Press Ctrl-C to stop the cluster; its data is kept.');
@@ -199,6 +203,7 @@ async function joinToken(
 ): Promise<JoinToken | undefined> {
   if (!flags.join && flags.tokenFile !== undefined) throw new UsageError('--token-file needs --join', 'up');
   if (!flags.join) return undefined;
+  if (flags.apiOnly) throw new UsageError('--join cannot be combined with --api-only', 'up');
   if (
     flags.natsKeys !== undefined ||
     flags.replicas !== undefined ||
@@ -250,11 +255,17 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   const syncAlways =
     flags.syncAlways ?? (flags.forget?.includes('syncAlways') ? await canSyncAlways() : undefined);
   const listen = flags.listen === undefined ? undefined : parseListenFlag(flags.listen);
+  if (flags.apiOnly && (flags.runtime || flags.criSocket || listen || keys || external))
+    throw new UsageError(
+      '--api-only cannot be combined with --runtime, --cri-socket, --listen, --server or --nats-keys',
+      'up',
+    );
   if (keys && external)
     throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
   const leafnodePort = parseLeafnodePort(flags.leafnodePort, listen);
   const settings = {
-    ...parseSettings(flags, 'up', parseRuntime(flags.runtime)),
+    ...parseSettings(flags, 'up', flags.apiOnly ? 'simulated' : parseRuntime(flags.runtime)),
+    ...(flags.apiOnly && { apiOnly: true as const }),
     listen,
     leafnodePort,
     flags: given.saved,

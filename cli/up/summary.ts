@@ -17,7 +17,8 @@ export function contextFileFlag(up: Pick<StartedCluster, 'paths'>, defaultDirect
   return up.paths.directory === defaultDirectory ? '' : ` --context-file ${up.paths.context}`;
 }
 
-export function nodeLine(node: Node): string {
+export function nodeLine(node: Node | undefined): string {
+  if (!node) return 'API only: no node, controllers or garbage collection';
   const { capacity = {}, nodeInfo } = node.status ?? {};
   const runtime = nodeInfo?.containerRuntimeVersion ?? 'unknown runtime';
   const cidr = node.spec?.podCIDR ?? 'no addresses';

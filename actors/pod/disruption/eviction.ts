@@ -44,6 +44,10 @@ const evict: KindVerb = async (id, given, host, { options: header, ...sender }) 
   if (isBudgeted(pod)) await requestDisruption(id, pod, host, options.dryRun);
   if (options.dryRun) return;
   const { gracePeriodSeconds: graceSeconds } = options;
+  if (!hasController(host, id.plural)) {
+    const body = { gracePeriodSeconds: graceSeconds, preconditions: { uid: pod.metadata.uid } };
+    return void (await host.router.ask(id, { type: 'object.delete', body }, { ...sender, from: 'api' }));
+  }
   const event = {
     type: 'pod.evict',
     uid: pod.metadata.uid,
@@ -53,6 +57,11 @@ const evict: KindVerb = async (id, given, host, { options: header, ...sender }) 
   };
   await host.router.ask(id, event, { ...sender, from: 'api' });
 };
+
+/** False for a kind whose objects are only stored, because a test has disabled its controller. */
+function hasController({ registry }: VerbHost, plural: string): boolean {
+  return registry.get(plural)?.observe !== undefined;
+}
 
 function parseEvictionOptions(
   { name, namespace }: ActorId,
@@ -128,16 +137,43 @@ async function requestDisruption(
   const { name, namespace } = budget.metadata;
   const candidate = { pod: id.name, uid: pod.metadata.uid!, ready: isPodReady(pod) };
   const budgetId = { plural: BUDGETS, namespace: namespace!, name };
-  const answer = isDryRun
-    ? await decideDryRun(budgetId, candidate, host)
-    : ((await host.router.ask(budgetId, { type: 'budget.claim', ...candidate }, { from: 'host' }))
-        .value as DisruptionReply);
+  const claim = async () =>
+    (await host.router.ask(budgetId, { type: 'budget.claim', ...candidate }, { from: 'host' }))
+      .value as DisruptionReply;
+  const answer = !hasController(host, BUDGETS)
+    ? await decideByStatus(budgetId, budget, host, isDryRun)
+    : await (isDryRun ? decideDryRun(budgetId, candidate, host) : claim());
   if (answer.granted) return;
   if (answer.forbidden) throw new TroupeError('FORBIDDEN', answer.cause ?? VIOLATES);
   const causes = [{ reason: 'DisruptionBudget', message: answer.cause ?? '', field: '' }];
   const { retryAfterSeconds } = answer;
   const details = { causes, ...(retryAfterSeconds === undefined ? {} : { retryAfterSeconds }) };
   throw new TroupeError('TOO_MANY_REQUESTS', VIOLATES, { details });
+}
+
+/** As in kube-apiserver, a budget without a controller allows what its written status says. */
+async function decideByStatus(
+  id: ActorId,
+  { metadata, status }: KubeObject,
+  { router }: VerbHost,
+  isDryRun: boolean,
+): Promise<DisruptionReply> {
+  const { observedGeneration = 0, disruptionsAllowed = 0 } = (status ?? {}) as Record<string, number>;
+  if (observedGeneration < metadata.generation!)
+    return {
+      granted: false,
+      cause: `The disruption budget ${id.name} is still being processed by the server.`,
+    };
+  if (disruptionsAllowed <= 0)
+    return { granted: false, cause: `The disruption budget ${id.name} allows no disruption` };
+  const body = { status: { disruptionsAllowed: disruptionsAllowed - 1 } };
+  if (!isDryRun)
+    await router.ask(
+      id,
+      { type: 'object.patch', body },
+      { from: 'host', options: { subresource: 'status' } },
+    );
+  return { granted: true };
 }
 
 async function decideDryRun(

@@ -2,7 +2,7 @@
 // computes the new object and the event for the actor's machine. Kubernetes' metadata rules are implemented here for
 // all kinds: uid, generation, timestamps, finalizers and resourceVersion.
 
-import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import { withDeletionCounted, withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isTooDeep, MAX_DEPTH, sameJson } from '../../../schemas/json.ts';
@@ -132,7 +132,8 @@ function* create(
     const details = detailsOf(context.id);
     throw new TroupeError('ALREADY_EXISTS', `${qualifiedName(context.id)} already exists`, { details });
   }
-  if (verb === 'create' && document.metadata.resourceVersion) {
+  // In Kubernetes only the storage checks this, and a dry run does not reach it.
+  if (verb === 'create' && document.metadata.resourceVersion && !isDryRun(request.options)) {
     throw new TroupeError('BAD_REQUEST', 'resourceVersion should not be set on objects to be created');
   }
   const own = stripServerMetadata(document);
