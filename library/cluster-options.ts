@@ -22,6 +22,7 @@ import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import { Findings } from '../schemas/findings.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import {
   atLeast,
@@ -39,12 +40,13 @@ import {
 } from '../schemas/options.ts';
 import type { Logger } from './logger.ts';
 import type { NatsTarget } from './nats-target.ts';
+import { type NodeGroup, readNodeGroups } from './node-groups.ts';
 
 export interface ClusterOptions {
   /** Name of the cluster. Default `dev`. */
   readonly cluster?: string;
-  /** Simulated nodes, named `n1`, `n2`, … Default 1. */
-  readonly nodes?: number;
+  /** The number of simulated nodes, named `n1`, `n2`, …, or groups of them. Default 1. */
+  readonly nodes?: number | readonly NodeGroup[];
   /** Number of in-process hosts that share the actors. Default 1. */
   readonly hosts?: number;
   /** Default `simulated`. `containerd` runs real containers on one node, and requires Linux, root and `directory`. */
@@ -53,6 +55,8 @@ export interface ClusterOptions {
   readonly registryMirrors?: Readonly<Record<string, string>>;
   /** Serves the Kubernetes API on a free loopback port, and sets `cluster.kubeconfigPath`. */
   readonly api?: boolean;
+  /** Like `api`, but without nodes, controllers and garbage collection, as in envtest. Requires `nats: 'memory'`. */
+  readonly apiOnly?: boolean;
   /** Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. */
   readonly time?: 'real' | 'virtual';
   /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. */
@@ -104,6 +108,9 @@ const RUN = fields<SimulatedRun>({
   onTerm: ofType('function'),
   termExitCode: ofType('number'),
   writableBytes: atLeast(0),
+  usage: (value, path, findings) =>
+    typeof value === 'function' ||
+    fields({ cpuMillis: atLeast(0), memoryBytes: atLeast(0) })(value, path, findings),
   log: must('an array of lines', Array.isArray),
   writes: mapOf(ofType('string')),
   exec: ofType('function'),
@@ -122,9 +129,16 @@ const IMAGE = fields<SimulatedImage>({
   run: (value, path, findings) => typeof value === 'function' || RUN(value, path, findings),
 });
 
+function checkNodeGroups(groups: unknown, path: string): void {
+  const findings = new Findings();
+  readNodeGroups(groups, path, findings);
+  for (const { field, message } of findings.causes) refuse(field, message);
+}
+
 const RULES: Record<keyof ClusterOptions, Rule> = {
   cluster: text,
-  nodes: integer(0),
+  nodes: (value, path, findings) =>
+    Array.isArray(value) ? checkNodeGroups(value, path) : integer(0)(value, path, findings),
   hosts: integer(1),
   runtime: oneOf('simulated', 'containerd'),
   registryMirrors: mapOf(

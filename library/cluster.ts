@@ -19,6 +19,8 @@ import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { scrape } from '../messaging/telemetry/scrape.ts';
 import { isConditionTrue } from '../schemas/conditions.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { Findings } from '../schemas/findings.ts';
+import { refuse } from '../schemas/options.ts';
 import { ClusterFaults } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
 import { ClusterStreams, createStreams } from './cluster-streams.ts';
@@ -26,8 +28,9 @@ import { DashboardClient } from './dashboard-client.ts';
 import { EmbeddedMember } from './embedded-member.ts';
 import { freeName } from './host-name.ts';
 import { traceOf, warningHandler } from './logger.ts';
+import { capacityOf, numberedNodes, readNodeGroups } from './node-groups.ts';
 import { scopedClock } from './scoped-clock.ts';
-import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
+import { type SimulatedNode, type SimulatedNodeOptions, startSimulatedNode } from './simulated-node.ts';
 import { applicationTracing } from './tracing.ts';
 import { openTransport } from './transport.ts';
 import { VirtualTime } from './virtual-time.ts';
@@ -232,8 +235,7 @@ async function startMembers(
   options: ClusterOptions,
   { cluster, targets, worldOf, closers, computer }: Startup,
 ): Promise<Pick<Parts, 'hosts' | 'nodes'>> {
-  const { definitions, limits, historyRetention, factRetention, services, loadBalancerPool, images } =
-    options;
+  const { definitions, limits, historyRetention, factRetention, services, loadBalancerPool } = options;
   const settings = {
     cluster,
     definitions,
@@ -281,23 +283,43 @@ async function startMembers(
     await computer.withReadyTimeout(untilReady([real]));
     return { hosts, nodes: [] };
   }
+  const nodes = await startSimulatedNodes(options, { targets, worldOf, closers }, shared);
+  await untilReady(nodes);
+  return { hosts, nodes };
+}
+
+async function startSimulatedNodes(
+  options: ClusterOptions,
+  { targets, worldOf, closers }: Pick<Startup, 'targets' | 'worldOf' | 'closers'>,
+  shared: Pick<SimulatedNodeOptions, 'cluster' | 'shards' | 'recordEvent'>,
+): Promise<SimulatedNode[]> {
+  const { images } = options;
   const nodes: SimulatedNode[] = [];
-  for (let index = 1; index <= (options.nodes ?? 1); index += 1) {
-    const node = `n${index}`;
+  const given = options.nodes ?? (options.apiOnly ? 0 : 1);
+  const layouts =
+    typeof given === 'number' ? numberedNodes(given) : readNodeGroups(given, '', new Findings());
+  for (const [index, layout] of layouts.entries()) {
+    const { name: node, labels, taints } = layout;
+    if (targets.has(node)) refuse('options.nodes', `"${node}" is the name of a host`);
     const world = await worldOf(node);
     const clock = scopedClock(world.clock);
     const start = async (): Promise<void> => {
-      const nodeOptions = { world: { ...world, clock }, node, images, machine: nodes[index - 1]?.machine };
-      nodes[index - 1] = await startSimulatedNode({ ...shared, ...nodeOptions });
+      const nodeOptions = { world: { ...world, clock }, node, images, machine: nodes[index]?.machine };
+      nodes[index] = await startSimulatedNode({
+        ...shared,
+        ...nodeOptions,
+        labels,
+        taints,
+        capacity: capacityOf(layout),
+      });
     };
-    const stop = (): Promise<void> => nodes[index - 1]!.agent.stop({ leavePods: true });
-    const killContainers = (): void => nodes[index - 1]!.machine.runtime.losePower();
+    const stop = (): Promise<void> => nodes[index]!.agent.stop({ leavePods: true });
+    const killContainers = (): void => nodes[index]!.machine.runtime.losePower();
     await start();
     closers.push(() => stop().finally(clock.cancelAll));
     targets.set(node, new EmbeddedMember(node, 'node', { start, stop, killContainers }));
   }
-  await untilReady(nodes);
-  return { hosts, nodes };
+  return nodes;
 }
 
 /** Resolves when a host's view shows every node Ready, so that the first pod can be scheduled. */

@@ -1,21 +1,29 @@
 // A simulated node: the real agent on an in-memory container runtime and disk. Only the computer is simulated.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/reservations.ts';
-import type { RecordEvent } from '../actors/node/agent/scope.ts';
+import { LABEL, type RecordEvent } from '../actors/node/agent/scope.ts';
 import { MemoryDnsSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { memoryRequests } from '../actors/node/drivers/nats-proxy/memory.ts';
+import { completionMs, isHookPod } from '../actors/node/drivers/simulated/completion.ts';
 import {
   type RuntimeCall,
   type SimulatedFault,
   SimulatedRuntime,
 } from '../actors/node/drivers/simulated/runtime.ts';
-import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
+import {
+  defaultImage,
+  type SimulatedImage,
+  type SimulatedRun,
+} from '../actors/node/drivers/simulated/runtime-images.ts';
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import type { PodRequest, PodResponse } from '../actors/node/ports/pod-requests.ts';
 import type { Prober } from '../actors/node/ports/prober.ts';
+import type { ContainerConfig } from '../actors/node/ports/runtime.ts';
 import type { World } from '../messaging/ports.ts';
+import type { Taint } from '../schemas/pod/affinity.ts';
+import type { NodeGroup } from './node-groups.ts';
 
 /** A mid-sized computer. */
 export const SIMULATED_CAPACITY: NodeCapacity = { cpuMillis: 8_000, memoryBytes: 32 * 2 ** 30, pods: 110 };
@@ -28,7 +36,9 @@ export interface SimulatedNodeOptions {
   readonly address?: string;
   readonly capacity?: NodeCapacity;
   readonly labels?: Readonly<Record<string, string>>;
-  /** Behaviour of images. Containers of unlisted images run until stopped. */
+  /** The taints with which a new Node registers. */
+  readonly taints?: NodeGroup['taints'];
+  /** Behaviour of images. Containers of unlisted images run until stopped, except in a pod that is a Helm hook. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
@@ -54,18 +64,34 @@ export interface SimulatedNode {
   readonly machine: SimulatedComputer;
 }
 
+/** The latest agent of each runtime, which knows the pods of its containers. */
+const agents = new WeakMap<SimulatedRuntime, Agent>();
+
 /** Starts a simulated node. It is ready when {@link Agent.ready} resolves. */
 export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
   const { world, cluster, node, shards, recordEvent, note, labels } = options;
+  const taints = options.taints as Taint[] | undefined;
   const machine = options.machine ?? createSimulatedComputer(options);
   const drivers = simulatedDrivers({ ...options, machine });
-  return {
-    agent: await startAgent({ ...drivers, world, cluster, node, shards, recordEvent, note, labels }),
-    machine,
-  };
+  const agent = await startAgent({
+    ...drivers,
+    world,
+    cluster,
+    node,
+    shards,
+    recordEvent,
+    note,
+    labels,
+    taints,
+  });
+  agents.set(machine.runtime, agent);
+  return { agent, machine };
 }
 
-type DriverOptions = Omit<SimulatedNodeOptions, 'cluster' | 'shards' | 'recordEvent' | 'note' | 'labels'>;
+type DriverOptions = Omit<
+  SimulatedNodeOptions,
+  'cluster' | 'shards' | 'recordEvent' | 'note' | 'labels' | 'taints'
+>;
 
 /** The options of {@link startAgent} that describe a computer, all simulated. Replace those that you implement. */
 export function simulatedDrivers(
@@ -113,7 +139,12 @@ export function createSimulatedComputer({
   const writeLog = (path: string, line: string) => files.append(path, line);
   const writeFile = (...file: Parameters<MemoryVolumes['write']>) => volumes.write(...file);
   const podCIDR = '10.244.0.0/24';
-  const runtime = new SimulatedRuntime({
+  const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => {
+    const pod = agents.get(runtime)?.pod(labels[LABEL.podUid]!);
+    return isHookPod(pod) ? { exitAfterMs: completionMs(pod, name) } : {};
+  };
+  const runtime: SimulatedRuntime = new SimulatedRuntime({
+    describeImage: (reference) => ({ ...defaultImage(reference), run }),
     clock,
     random,
     podCIDR,

@@ -1,12 +1,13 @@
 // Parses and validates a scenario. Errors name the file, the line and the path of each wrong field.
+
+import { numberedNodes, readNodeGroups } from '../../library/node-groups.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts';
-import { subdomainErrors } from '../../schemas/names.ts';
-import { type Fields, integer, must, oneOf, optional, required, scalar } from '../../schemas/options.ts';
+import { type Fields, integer, must, oneOf, optional, required } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
-import { anyText, quantity } from '../../schemas/scalars.ts';
+import { anyText } from '../../schemas/scalars.ts';
 import { map, type Read } from '../../schemas/shape.ts';
 import { chaosMeshScenario, isChaosMesh } from './chaos-mesh.ts';
 import { DEFAULT_INVARIANTS, DEFAULT_SPEC } from './defaults.ts';
@@ -51,26 +52,13 @@ export interface ScenarioOptions {
 }
 
 const labels = optional(map(anyText).read);
-const nodeName = scalar('a lowercase RFC 1123 subdomain', (value) =>
-  typeof value === 'string' && subdomainErrors(value).length === 0 ? value : undefined,
-);
-const taint = record({
-  key: required(text),
-  value: optional(anyText.read),
-  effect: required(oneOf('NoSchedule', 'PreferNoSchedule', 'NoExecute')),
-});
-const amount = optional(quantity.read);
-const node = record<NodeLayout>({
-  name: required(nodeName),
-  labels,
-  taints: optional(listOf(taint)),
-  capacity: optional(record({ cpu: amount, memory: amount, pods: amount })),
-});
 
 const nodes: Read<NodeLayout[]> = (value, path, findings) => {
-  if (Array.isArray(value)) return listOf(node, 1)(value, path, findings);
-  const length = integer(1, MAX_NODES)(value, path, findings);
-  return Array.from({ length }, (_, index) => ({ name: `n${index + 1}` }));
+  if (!Array.isArray(value)) return numberedNodes(integer(1, MAX_NODES)(value, path, findings));
+  const all = readNodeGroups(value, path, findings);
+  if (all.length > MAX_NODES) findings.tooMany(path, all.length, MAX_NODES);
+  if (all.length === 0 && findings.clean) findings.required(path, 'must not be empty');
+  return all;
 };
 
 const clusterLayout = record({

@@ -33,6 +33,34 @@ const probe: Read<ProbeBehavior> = (value, path, findings) => {
   return read;
 };
 
+/** From `atMs` after the start of the fault phase. A field that is absent keeps its value from the period before. */
+export interface UsagePeriod {
+  readonly atMs: number;
+  /** Quantities for each container. */
+  readonly cpu?: string;
+  readonly memory?: string;
+  /** The CPU that the workload's running containers share evenly, in addition to `cpu`. */
+  readonly sharedCpu?: string;
+}
+
+const cpu = optional(
+  scalar('a quantity, such as 250m', (value) =>
+    /^(string|number)$/.test(typeof value) && !`${value}`.startsWith('-') && parseQuantity(`${value}`).ok
+      ? `${value}`
+      : undefined,
+  ),
+);
+const periods = listOf(
+  record<UsagePeriod>({ atMs: optional(duration, 0), cpu, sharedCpu: cpu, memory: optional(memory) }),
+  1,
+);
+const usage: Read<UsagePeriod[]> = (value, path, findings) => {
+  const read = periods(value, path, findings);
+  const early = read.findIndex((one, index) => index > 0 && one?.atMs <= (read[index - 1]?.atMs ?? 0));
+  if (early > 0) findings.forbidden(`${path}[${early}].at`, 'must be later than that of the entry before');
+  return read;
+};
+
 export const image = record({
   image: required(text),
   namespace: optional(text),
@@ -48,6 +76,7 @@ export const image = record({
   shutdownDelayMs: optional(duration),
   shutdownTimeMs: optional(duration),
   memory: optional(memory),
+  usage: optional(usage),
   quorum: optional(integer(1, 10_000)),
   probes: optional(listOf(probe)),
 });

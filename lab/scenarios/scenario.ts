@@ -1,6 +1,9 @@
 // A parsed scenario: the cluster, the faults and steps, and the invariants. It is plain JSON with all defaults filled
 // in. A duration field of the file, such as `maxGap: 60s`, becomes milliseconds here: `maxGapMs: 60000`.
+import type { NodeLayout } from '../../library/node-groups.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { KindStep, WorkFault, WorkInvariant } from './kind-schema.ts';
+import type { UsagePeriod } from './pod-schema.ts';
 
 export interface Scenario {
   readonly name: string;
@@ -47,13 +50,7 @@ export interface ClientSpec {
   readonly rate: number;
 }
 
-export interface NodeLayout {
-  readonly name: string;
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly taints?: readonly { readonly key: string; readonly value?: string; readonly effect: string }[];
-  /** Quantities by resource name, such as `cpu`, `memory` and `pods`. */
-  readonly capacity?: Readonly<Record<string, string>>;
-}
+export type { NodeLayout, UsagePeriod, WorkFault };
 
 /** How simulated containers behave. The first entry that matches a container applies. */
 export interface ImageBehavior {
@@ -82,6 +79,8 @@ export interface ImageBehavior {
   readonly shutdownTimeMs?: number;
   /** A quantity. With a lower memory limit, the container is OOM-killed while it starts. */
   readonly memory?: string;
+  /** What it uses over time, for autoscalers. */
+  readonly usage?: readonly UsagePeriod[];
   /** It serves only while this many pods of its workload have started, including its own. */
   readonly quorum?: number;
   /** The first entry that matches a probe's request applies. */

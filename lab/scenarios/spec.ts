@@ -1,13 +1,14 @@
 // The `spec` of a scenario file as a TypeScript type, for scenarios that are written in a test.
+import type { NodeGroup } from '../../library/node-groups.ts';
 import type {
   ClientSpec,
   ClusterLayout,
   ImageBehavior,
   InvariantSpec,
-  NodeLayout,
   ProbeBehavior,
   Step,
   Target,
+  UsagePeriod,
 } from './scenario.ts';
 
 /** Fields that are written differently from how they are parsed. */
@@ -18,6 +19,7 @@ interface SpecFieldTypes {
   readonly objects: readonly object[];
   readonly event: { readonly type: string; readonly [field: string]: unknown };
   readonly steps: readonly StepSpec[];
+  readonly usage: readonly SpecFields<UsagePeriod>[];
   readonly probes: readonly SpecFields<ProbeBehavior>[];
 }
 
@@ -38,7 +40,7 @@ export type StepSpec = SpecVariant<Step>;
 /** Durations are strings such as `90s`. */
 export interface ScenarioSpec {
   readonly cluster?: SpecFields<Omit<ClusterLayout, 'nodes'>> & {
-    readonly nodes?: number | readonly NodeLayout[];
+    readonly nodes?: number | readonly NodeGroup[];
   };
   readonly duration?: string;
   readonly endAfterSteps?: boolean;

@@ -16,7 +16,7 @@ import { reachablePorts } from '../engine/service-ports.ts';
 import type { Heal, RunningContainer } from '../engine/world.ts';
 import type { ImageBehavior, ProbeBehavior } from '../scenarios/scenario.ts';
 import type { SimCluster } from './cluster.ts';
-import { behaviorOf, exitOf, matchesImage, outOfMemoryExit } from './images.ts';
+import { behaviorOf, exitOf, matchesImage, outOfMemoryExit, usageAt } from './images.ts';
 import type { SimNode, SimNodeOptions } from './node.ts';
 import { answerCommand, answerRequest, type Health } from './probes.ts';
 
@@ -70,6 +70,7 @@ export class SimContainers {
   readonly #available = new Map<string, boolean>();
   #list: RunningContainer[] | undefined;
   #byPod: Map<string, Instance[]> | undefined;
+  #usageStartMs = Number.POSITIVE_INFINITY;
 
   constructor({ objects, clock, random }: SimCluster, images: readonly ImageBehavior[]) {
     this.#objects = objects;
@@ -210,11 +211,24 @@ export class SimContainers {
     return {
       serve: (request) => answerRequest(probed, request),
       exec: (command) => answerCommand(probed, command),
+      usage: behavior.usage && (() => this.#usageOf(instance)),
       termMs: Math.max(shutdownDelayMs, shutdownTimeMs),
       onTerm: () => this.#enter(instance, 'closed', shutdownDelayMs),
       ...(outOfMemory ??
         exitOf(behavior, { pod, name, hasDependencies: this.#areAvailable(dependsOn) }, this.#random)),
     };
+  }
+
+  /** Call it at the start of the fault phase, from which the periods of `usage` count. */
+  startUsage(): void {
+    this.#usageStartMs = this.#clock.monotonic();
+  }
+
+  #usageOf({ behavior, workload, identity }: Instance): ReturnType<typeof usageAt> {
+    const peers = [...this.running.values()].filter(
+      (one) => workload && one.workload === workload && one.identity.name === identity.name,
+    );
+    return usageAt(behavior.usage!, this.#clock.monotonic() - this.#usageStartMs, peers.length || 1);
   }
 
   #start(node: SimNode, id: string): void {

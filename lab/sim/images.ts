@@ -1,15 +1,15 @@
 // Matches the image patterns of a scenario, and decides when and how a simulated container exits.
 
 import { completionMs } from '../../actors/node/drivers/simulated/completion.ts';
-import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedRun, SimulatedUsage } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import { compareQuantities } from '../../schemas/quantity.ts';
+import { bytesOf, compareQuantities, cpuMillis } from '../../schemas/quantity.ts';
 import { matches, parseSelector } from '../../schemas/selector.ts';
 import { OTHER_WORK_NAMESPACE } from '../engine/other-work.ts';
-import type { ImageBehavior } from '../scenarios/scenario.ts';
+import type { ImageBehavior, UsagePeriod } from '../scenarios/scenario.ts';
 
 /** A container that needs more memory than its limit is killed this long after its start. */
 const OUT_OF_MEMORY_MS = 1_000;
@@ -62,4 +62,21 @@ export function exitOf(
   const canCrash = crashAfterMs !== undefined && crashAfterMs <= (completeAfterMs ?? crashAfterMs);
   if (canCrash && random.next() * 100 < crashPercent) return { exitAfterMs: crashAfterMs, exitCode: 1 };
   return { exitAfterMs, exitCode: hasDependencies ? 0 : 1 };
+}
+
+/** The usage of one of `containers`. `elapsedMs` is negative during the setup, which counts as the start. */
+export function usageAt(
+  periods: readonly UsagePeriod[],
+  elapsedMs: number,
+  containers: number,
+): SimulatedUsage {
+  const begun = periods.filter(({ atMs }) => atMs <= Math.max(0, elapsedMs));
+  const [cpu, sharedCpu, memory] = (['cpu', 'sharedCpu', 'memory'] as const).map(
+    (field) => begun.findLast((one) => one[field] !== undefined)?.[field],
+  );
+  return {
+    cpuMillis:
+      (cpu ?? sharedCpu) ? cpuMillis(cpu ?? '0') + cpuMillis(sharedCpu ?? '0') / containers : undefined,
+    memoryBytes: memory ? bytesOf(memory) : undefined,
+  };
 }

@@ -2,12 +2,13 @@
 import { DEFINITIONS } from '../../actors/host.ts';
 import type { EffectScope, PerformEffect } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
-import { SIMULATED_CAPACITY } from '../../library/simulated-node.ts';
+import type { ActorRecord } from '../../actors/runtime/index.ts';
+import type { ClusterStreams } from '../../library/cluster-streams.ts';
+import { capacityOf } from '../../library/node-groups.ts';
 import type { NetworkFaults } from '../../messaging/memory/index.ts';
 import type { Timer } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
 import { noEndpoints } from '../../schemas/service/backends.ts';
 import { hasCondition } from '../engine/objects.ts';
 import { definitionsFor } from '../engine/request-outcomes.ts';
@@ -107,6 +108,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   startClients(): () => ServiceMeasurement[] {
     const clients = new SimClients(this, this.#scenario, this.#profile.proxyDelayMs);
     this.#isSetUp = true;
+    this.runtimes.startUsage();
     return () => clients.stop();
   }
 
@@ -164,12 +166,9 @@ export class SimWorld extends SimCluster implements LabWorld {
     return this.#isSetUp && isModelled && !this.isAvailable(path) ? noEndpoints(name).message : undefined;
   }
 
-  #newNode({ name, labels, capacity: { cpu, memory, pods } = {} }: NodeLayout, index: number): SimNode {
-    const capacity = {
-      cpuMillis: cpu ? cpuMillis(cpu) : SIMULATED_CAPACITY.cpuMillis,
-      memoryBytes: memory ? bytesOf(memory) : SIMULATED_CAPACITY.memoryBytes,
-      pods: pods ? bytesOf(pods) : SIMULATED_CAPACITY.pods,
-    };
+  #newNode(layout: NodeLayout, index: number): SimNode {
+    const { name, labels } = layout;
+    const capacity = capacityOf(layout);
     const runtime = this.runtimes.runtimeOptions(() => node);
     const node: SimNode = new SimNode(this, {
       name,

@@ -16,7 +16,6 @@ import {
 } from '../../../../schemas/node.ts';
 import type { Taint } from '../../../../schemas/pod/affinity.ts';
 import { volumeLimitKey } from '../../../../schemas/protocols/volume.ts';
-import { formatBytes } from '../../../../schemas/quantity.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 import type { Storage } from '../../ports/storage.ts';
 import type { AgentClient } from '../api/agent-client.ts';
@@ -24,6 +23,7 @@ import { Delivery } from '../api/delivery.ts';
 import type { Pressure } from '../eviction/thresholds.ts';
 import type { ReportedImages } from '../images/report.ts';
 import type { AgentLimits } from '../limits.ts';
+import { amountsOf } from '../resources/allocatable.ts';
 import type { NodeCapacity } from '../resources/reservations.ts';
 import { reconcileCsiNode } from './csi-node.ts';
 
@@ -336,14 +336,5 @@ function pressureCondition(
     status: hasPressure ? 'True' : 'False',
     reason: `KubeletHas${reason}`,
     message: `kubelet has ${text}`,
-  };
-}
-
-function amountsOf({ cpuMillis, memoryBytes, pods, storageBytes }: NodeCapacity): Record<string, string> {
-  return {
-    cpu: cpuMillis % 1_000 === 0 ? String(cpuMillis / 1_000) : `${cpuMillis}m`,
-    memory: formatBytes(memoryBytes),
-    pods: String(pods),
-    ...(storageBytes === undefined ? {} : { 'ephemeral-storage': formatBytes(storageBytes) }),
   };
 }

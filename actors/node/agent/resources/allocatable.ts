@@ -1,5 +1,6 @@
 // Computes a node's allocatable resources: capacity minus reserved resources and hard eviction thresholds. Without the
 // thresholds, pods could be evicted before they used what they requested. Pure.
+import { formatBytes } from '../../../../schemas/quantity.ts';
 import { evictionReserve, type Threshold } from '../eviction/thresholds.ts';
 import type { NodeCapacity } from './reservations.ts';
 import type { ReservedResources } from './reserved.ts';
@@ -24,4 +25,21 @@ export function allocatableOf(
   if (storageBytes === undefined) return rest;
   const storage = evictionReserve('nodefs.available', storageBytes, thresholds);
   return { ...rest, storageBytes: subtract(storageBytes, storage, reserved.storageBytes) };
+}
+
+/** The resources as quantities, for a Node's status. */
+export function amountsOf({
+  cpuMillis,
+  memoryBytes,
+  pods,
+  storageBytes,
+  extended = {},
+}: NodeCapacity): Record<string, string> {
+  return {
+    ...Object.fromEntries(Object.entries(extended).map(([name, amount]) => [name, String(amount)])),
+    cpu: cpuMillis % 1_000 === 0 ? String(cpuMillis / 1_000) : `${cpuMillis}m`,
+    memory: formatBytes(memoryBytes),
+    pods: String(pods),
+    ...(storageBytes === undefined ? {} : { 'ephemeral-storage': formatBytes(storageBytes) }),
+  };
 }

@@ -23,6 +23,8 @@ export interface SimulatedRun {
   readonly termExitCode?: number;
   /** The size of the writable layer. Default 0. */
   readonly writableBytes?: number;
+  /** What it uses, or a function of the clock's time in epoch milliseconds. Default: 1m of CPU and 1Mi of memory. */
+  readonly usage?: SimulatedUsage | ((nowMs: number) => SimulatedUsage);
   /** Lines written to the log on start. */
   readonly log?: readonly string[];
   /** Files written on start, as content by container path. Files outside a volume are discarded. */
@@ -38,6 +40,11 @@ export interface SimulatedRun {
    * succeeds.
    */
   readonly serve?: (request: SimulatedProbeRequest) => SimulatedProbeResponse | undefined;
+}
+
+export interface SimulatedUsage {
+  readonly cpuMillis?: number;
+  readonly memoryBytes?: number;
 }
 
 export interface SimulatedProbeRequest {
