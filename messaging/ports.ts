@@ -5,6 +5,7 @@
 import type { TaskCall } from '../schemas/custom/costly.ts';
 import type { TroupeError } from '../schemas/errors.ts';
 import type { JetStream } from './jetstream.ts';
+import type { SimulatedInvocation } from './simulated-invocation.ts';
 import type { Family } from './telemetry/metrics.ts';
 import type { Tracer } from './telemetry/tracer.ts';
 
@@ -325,6 +326,8 @@ export interface World {
   readonly isSimulated?: boolean;
   /** In a simulation: the error that a call to this Service would get now, if any. */
   readonly simulatedCallError?: (service: { namespace: string; name: string }) => string | undefined;
+  /** @internal In a simulation: takes over each invoked promise. */
+  readonly simulateInvocation?: (invocation: SimulatedInvocation) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly bus: Bus;

@@ -6,7 +6,9 @@ import type { Jiti, TransformOptions } from 'jiti';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { UsageError } from '../../daemon/usage-error.ts';
 import { type Invariant, isInvariant } from '../../lab/engine/user-invariants.ts';
+import type { RunCode } from '../../lab/sim/user-code.ts';
 import { packageFile } from '../../messaging/system/package-files.ts';
+import { isPlainObject } from '../../schemas/json.ts';
 
 /**
  * A `require` that resolves from this package, so that the command and the user's modules share one copy of the
@@ -20,6 +22,8 @@ const PROVIDED = ['troupe', 'troupe/lab', 'xstate', 'io-ts'];
 export interface UserCode {
   readonly definitions: readonly ActorDefinition[];
   readonly invariants: readonly Invariant[];
+  /** From the export `releases`. The lab validates it. */
+  readonly releases?: RunCode['releases'];
 }
 
 const isKind = (value: unknown): value is ActorDefinition => !!(value as ActorDefinition | undefined)?.crd;
@@ -43,21 +47,26 @@ export function moduleLoader(paths: readonly string[]): () => UserCode {
       const isDependency = relative(dirname(paths[0]!), file).split(sep).includes('node_modules');
       if (!isDependency) delete jiti.cache[file];
     }
-    const values = [...new Set(paths.flatMap((path) => exportsOf(jiti, path)))];
-    return { definitions: values.filter(isKind), invariants: values.filter(isInvariant) };
+    const modules = paths.map((path) => exportsOf(jiti, path));
+    const values = [...new Set(modules.flatMap((module) => module.values))];
+    const releases = Object.assign({}, ...modules.map((module) => module.releases));
+    return { definitions: values.filter(isKind), invariants: values.filter(isInvariant), releases };
   };
 }
 
-function exportsOf(jiti: Jiti, path: string): unknown[] {
+function exportsOf(jiti: Jiti, path: string): { values: unknown[]; releases?: object } {
   if (!existsSync(path)) throw new UsageError(`the module "${path}" does not exist`);
-  let values: unknown[];
+  let module: Record<string, unknown>;
   try {
-    values = Object.values(jiti(resolve(path))).flat();
+    module = jiti(resolve(path));
   } catch (error) {
     const { message = String(error), stack = '' } = (error ?? {}) as Partial<Error>;
     const line = /^:\d+/.exec(stack.split(resolve(path))[1] ?? '')?.[0] ?? '';
     throw new UsageError(`cannot load ${path}${line}: ${message}`);
   }
-  if (values.some((value) => isKind(value) || isInvariant(value))) return values;
+  const values = Object.values(module ?? {}).flat();
+  const isReleases = (value: unknown) => isPlainObject(value) && Object.values(value).flat().some(isKind);
+  const releases = isReleases(module?.releases) ? (module.releases as object) : undefined;
+  if (releases || values.some((value) => isKind(value) || isInvariant(value))) return { values, releases };
   throw new UsageError(`${path} exports no result of always(), eventually() or defineKind()`);
 }

@@ -42,6 +42,15 @@ export class ApiSteps {
       }
       return;
     }
+    if (step.type === 'publish') {
+      const { subject, data, headers } = step;
+      const { streams } = this.#world;
+      if (!streams) throw new TroupeError('NOT_FOUND', `no stream stores the subject ${subject}`);
+      // A message that may have been stored is not sent again.
+      const publish = () =>
+        streams.publish(subject, data, { headers }).then(() => hit(subject), ignoring('TIMEOUT'));
+      return this.#retry(publish);
+    }
     const { kind, namespace, name } = step.object;
     const path = `${namespace}/${name}`;
     await this.#retry(async () => {

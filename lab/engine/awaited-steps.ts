@@ -33,6 +33,7 @@ export class AwaitedSteps {
   }
 
   run(step: AwaitedStep, hit: Injection['hit']): Promise<void> {
+    if (step.type === 'deploy') return this.#deploy(step, hit);
     return step.type === 'settle' ? this.#settle(step, hit) : this.#upgradeNodes(step, hit);
   }
 
@@ -45,6 +46,17 @@ export class AwaitedSteps {
       root = labelOf({ kind: schema.kind, metadata: parseObjectId(schema, `${namespace}/${name}`) });
     }
     if (await this.#waitFor(step, () => problemOf?.(root))) hit(root ?? 'the cluster');
+  }
+
+  async #deploy(step: AwaitedStep & { type: 'deploy' }, hit: Injection['hit']): Promise<void> {
+    const { world, signal } = this.#options;
+    for (const [index, host] of world.hosts.entries()) {
+      if (index > 0) await world.clock.sleep(step.intervalMs, signal);
+      if (signal.aborted)
+        return void this.#options.warnings.add(`deploy (${step.id}) did not finish within spec.duration`);
+      hit(host);
+      if (!(await this.#waitFor(step, world.deploy!(host, step.release)))) return;
+    }
   }
 
   async #upgradeNodes(step: AwaitedStep & { type: 'node-upgrade' }, hit: Injection['hit']): Promise<void> {

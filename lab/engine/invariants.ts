@@ -6,7 +6,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { appliedObjects, type InvariantSpec, type Scenario } from '../scenarios/scenario.ts';
-import type { Check } from './check.ts';
+import type { Check, Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
 import { blockedDrains } from './drains.ts';
 import { labelOf, type ObjectIndex, pathOf } from './objects.ts';
@@ -15,6 +15,8 @@ import type { ClusterState, StateFilter } from './state.ts';
 import type { LabWorld } from './world.ts';
 
 type Problems = Check['problems'];
+
+const MIN_COUNT_WITHIN_MS = 600_000;
 
 /** Returns a check for one run, or undefined for an invariant that checks requests instead of states. */
 export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Scenario): Check | undefined {
@@ -37,12 +39,39 @@ export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Sce
       return check(singleWriter(objects));
     case 'drains-finish':
       return check(() => blockedDrains(objects), spec.maxGapMs);
+    case 'work-once':
+      return check(() => world.work?.repeated ?? []);
+    case 'effect-count':
+      return check(() => wrongCounts(spec, world, (count) => count > (spec.max ?? Infinity)));
     case 'error-rate':
     case 'request-outcomes':
       return undefined;
     case 'converges':
       return check((state) => [convergenceProblem(state, objects) ?? []].flat(), spec.withinMs, 'eventually');
   }
+}
+
+/** The part of an invariant that must hold after the faults, besides what `builtInCheck` returns. */
+export function finalCheck(spec: InvariantSpec, world: LabWorld): Check | undefined {
+  if (spec.type !== 'effect-count' || spec.min === undefined) return undefined;
+  const { id, name = spec.type, effect, min } = spec;
+  const problems = () =>
+    world.work?.counts().some((one) => one.name === effect)
+      ? wrongCounts(spec, world, (count) => count < min)
+      : [{ subject: effect, message: `${effect} has never taken effect`, related: [] }];
+  return { id, name, mode: 'eventually', limitMs: MIN_COUNT_WITHIN_MS, isPolled: true, problems };
+}
+
+function wrongCounts(
+  { effect, by }: InvariantSpec & { type: 'effect-count' },
+  { work }: LabWorld,
+  isWrong: (count: number) => boolean,
+): Problem[] {
+  return (work?.counts() ?? []).flatMap(({ object, name, byKey, byInput }) => {
+    const count = by === 'key' ? byKey : byInput;
+    const message = `${effect} of ${object} has taken effect ${count === 1 ? 'once' : `${count} times`}`;
+    return name === effect && isWrong(count) ? [{ subject: object, message, related: [object] }] : [];
+  });
 }
 
 function podLabels(state: ClusterState, filter: StateFilter): string[] {

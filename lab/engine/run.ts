@@ -12,7 +12,7 @@ import { convergenceProblem } from './convergence.ts';
 import { errorRateViolation } from './error-rate.ts';
 import { explain, formatMs } from './explanation.ts';
 import { checkReferences } from './input-errors.ts';
-import { builtInCheck } from './invariants.ts';
+import { builtInCheck, finalCheck } from './invariants.ts';
 import { Monitor } from './monitor.ts';
 import { planSchedule } from './plan.ts';
 import { withRequestOutcomes } from './request-outcomes.ts';
@@ -71,6 +71,8 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
     ? failedSetup(world, problem, setupMs)
     : await withRequestOutcomes(world, options, () => runFaults(world, options, kinds));
   warnings.push(...outcome.warnings);
+  if (!scenario.invariants.some(({ type }) => type === 'work-once'))
+    warnings.push(...new Set(world.work?.repeated.map(({ message }) => message)));
   for (const { service, spans } of outcome.timeline.services) {
     if (!spans.some(({ available }) => available)) warnings.push(`Service ${service} was never available`);
   }
@@ -169,7 +171,9 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
   signal?.addEventListener('abort', run.abort);
   onPhase?.('faults');
   const stopClients = world.startClients?.();
-  const builtIn = scenario.invariants.flatMap((spec) => builtInCheck(spec, world, scenario) ?? []);
+  const builtIn = scenario.invariants.flatMap((spec) =>
+    [builtInCheck(spec, world, scenario) ?? [], finalCheck(spec, world) ?? []].flat(),
+  );
   const monitor = new Monitor({ world, checks: [...builtIn, ...invariants], state, onViolation, onError });
   const random = seededRandom(seed).fork('scenario');
   const plan = planSchedule(scenario, random);

@@ -1,11 +1,13 @@
 // The scenario engine's interface to a cluster under test. The simulation and the lab's machines implement it.
 
 import type { Client } from '../../client/index.ts';
+import type { ClusterStreams } from '../../library/cluster-streams.ts';
 import type { Heal } from '../../library/fault-injection.ts';
 import type { Clock, Random, Timer } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { FaultStep } from '../scenarios/scenario.ts';
+import type { Problem } from './check.ts';
 import type { ObjectIndex } from './objects.ts';
 import type { ServiceMeasurement } from './result.ts';
 import type { ListeningPorts } from './service-ports.ts';
@@ -44,6 +46,21 @@ export type WorldFault = FaultStep & {
   readonly type: Exclude<FaultStep['type'], 'pod-kill' | 'node-drain' | 'zone-outage' | 'cluster-full'>;
 };
 
+/** How often one object's invocation or effect has changed a service that ignores repeated keys, or inputs. */
+export interface EffectCount {
+  readonly object: string;
+  readonly name: string;
+  readonly byKey: number;
+  readonly byInput: number;
+}
+
+/** What the invocations and effects of users' kinds have done. */
+export interface WorkRecord {
+  /** Work that ran again under another key after its result was lost. */
+  readonly repeated: readonly Problem[];
+  counts(): readonly EffectCount[];
+}
+
 /** What the scheduler needs to run steps. */
 export interface StepWorld {
   readonly clock: Clock;
@@ -59,6 +76,9 @@ export interface StepWorld {
   hostOf(key: string): string | undefined;
   /** Leases a drain, so that the node is uncordoned even if this process dies. */
   lease?(node: string, durationMs: number): Promise<Heal>;
+  readonly streams?: Pick<ClusterStreams, 'publish'>;
+  /** Restarts a host with the kinds of a release. Returns a function that tells why it is not running yet. */
+  deploy?(host: string, release: string): () => Problem | undefined;
   inject(fault: WorldFault, injection: Injection): Promise<Heal> | Heal;
 }
 
@@ -68,6 +88,7 @@ export interface LabWorld extends StepWorld {
   newClient?(name: string): Client;
   /** The Events so far, if the world keeps them. */
   readonly events?: { list(): KubeObject[] };
+  readonly work?: WorkRecord;
   containers(): readonly RunningContainer[];
   /** Whether the Service `namespace/name` can serve a request. */
   isAvailable(service: string): boolean;

@@ -5,6 +5,7 @@ export const DEFAULT_INVARIANTS: ScenarioSpec['invariants'] = [
   { type: 'service-available', maxGap: '60s' },
   { type: 'converges' },
   { type: 'drains-finish' },
+  { type: 'work-once' },
 ];
 
 /** At most one node fails, so an application with replicas on two nodes can pass. */

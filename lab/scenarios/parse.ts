@@ -22,6 +22,7 @@ import {
   text,
   variant,
 } from './fields.ts';
+import { streams, WORK_INVARIANT_FIELDS } from './kind-schema.ts';
 import { client, image } from './pod-schema.ts';
 import { checkScenario } from './rules.ts';
 import {
@@ -98,6 +99,7 @@ export const INVARIANT_FIELDS: Readonly<Record<InvariantSpec['type'], Fields>> =
     intervalMs: optional(positiveDuration, '10s'),
   },
   converges: { withinMs: optional(positiveDuration, '10m') },
+  ...WORK_INVARIANT_FIELDS,
 };
 
 interface ParsedFile {
@@ -114,6 +116,7 @@ function fileReader(readFile: ReadFile | undefined): Read<ParsedFile> {
     setupTimeoutMs: optional(positiveDuration),
     images: optional(listOf(image), []),
     clients: optional(listOf(client)),
+    streams: optional(streams),
     faults: steps,
     steps,
     invariants: optional(listOf(variant({ name: optional(text) }, INVARIANT_FIELDS)), DEFAULT_INVARIANTS),

@@ -7,9 +7,8 @@ export function checkScenario(scenario: Scenario, findings: Findings): void {
   const nodes = cluster.nodes.map(({ name }) => name);
   const hosts = Array.from({ length: cluster.hosts }, (_, index) => `h${index + 1}`);
   for (const [index, name] of nodes.entries()) {
-    const path = `spec.cluster.nodes[${index}].name`;
-    if (nodes.indexOf(name) < index) findings.duplicate(path, name);
-    if (hosts.includes(name)) findings.invalid(path, name, 'is the name of a host');
+    if (hosts.includes(name))
+      findings.invalid(`spec.cluster.nodes[${index}].name`, name, 'is the name of a host');
   }
   for (const [index, { crashPercent, crashAfterMs }] of images.entries()) {
     if (crashPercent === undefined || crashAfterMs !== undefined) continue;
@@ -26,6 +25,12 @@ export function checkScenario(scenario: Scenario, findings: Findings): void {
       );
     if (quorum === undefined && probes.some(({ needsQuorum }) => needsQuorum))
       findings.required(`spec.images[${index}].quorum`, 'needsQuorum needs it');
+  }
+  for (const one of invariants) {
+    if (one.type !== 'effect-count') continue;
+    const { id, min, max } = one;
+    if ((min ?? max) === undefined) findings.required(id, 'set min or max');
+    else if ((min ?? 0) > (max ?? Infinity)) findings.invalid(`${id}.min`, min, 'must not exceed max');
   }
   const [, second] = invariants.filter(({ type }) => type === 'request-outcomes');
   if (second) findings.duplicate(`${second.id}.type`, second.type);

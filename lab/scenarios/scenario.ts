@@ -17,6 +17,8 @@ export interface Scenario {
   readonly images: readonly ImageBehavior[];
   /** Absent for a Service: it gets the default rate on its first port. */
   readonly clients?: readonly ClientSpec[];
+  /** Subjects by the name of a JetStream stream. Absent for a stream: those that the kinds subscribe to. */
+  readonly streams?: Readonly<Record<string, readonly string[]>>;
   /** These run in parallel: each entry of `spec.faults`, and one `serial` step that holds `spec.steps`. */
   readonly steps: readonly Step[];
   readonly invariants: readonly InvariantSpec[];
@@ -161,9 +163,10 @@ export interface StoreDegradation {
 /** The simulated NATS cluster has one server at each site. Sites are numbered from 1. */
 export const SITES = 3;
 
-type StepOf<Type extends string, Fields = unknown> = StepBase & { readonly type: Type } & Fields;
+export type StepOf<Type extends string, Fields = unknown> = StepBase & { readonly type: Type } & Fields;
 
 export type FaultStep =
+  | WorkFault
   | StepOf<'node-kill' | 'node-pause' | 'node-drain' | 'disk-full', Targeted & WithDuration>
   | StepOf<'agent-crash' | 'agent-pause', Targeted & WithDuration>
   | StepOf<'host-crash' | 'host-pause' | 'host-restart', Targeted & WithDuration>
@@ -206,6 +209,7 @@ export interface ObjectName {
 
 /** A user action during the run. */
 export type ActionStep =
+  | Extract<KindStep, { type: 'publish' }>
   | StepOf<'apply', { readonly objects: readonly KubeObject[] }>
   | StepOf<'delete', { readonly object: ObjectName }>
   | StepOf<'scale', { readonly object: ObjectName; readonly replicas: number }>
@@ -217,6 +221,7 @@ export type ActionStep =
 
 /** A step that waits for the cluster, and fails the run if it times out. */
 export type AwaitedStep =
+  | Extract<KindStep, { type: 'deploy' }>
   /** Without `object`, it waits for the whole cluster. */
   | StepOf<'settle', { readonly timeoutMs: number; readonly object?: ObjectName }>
   /** `timeoutMs` applies to each drain. An empty node stays cordoned for `upgradeTimeMs`. */
@@ -233,7 +238,7 @@ export type GroupStep =
 
 export type Step = FaultStep | ActionStep | AwaitedStep | GroupStep;
 
-type Check<Type extends string, Fields = unknown> = {
+export type Check<Type extends string, Fields = unknown> = {
   /** The path in the file, such as `spec.invariants[0]`. */
   readonly id: string;
   readonly name?: string;
@@ -241,6 +246,7 @@ type Check<Type extends string, Fields = unknown> = {
 } & Fields;
 
 export type InvariantSpec =
+  | WorkInvariant
   /** `service` is `namespace/name`. Absent: every Service that has a selector. */
   | Check<'service-available', { readonly service?: string; readonly maxGapMs: number }>
   | Check<

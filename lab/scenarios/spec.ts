@@ -47,6 +47,8 @@ export interface ScenarioSpec {
   readonly setupTimeout?: string;
   readonly clients?: readonly SpecFields<ClientSpec>[];
   readonly images?: readonly SpecFields<ImageBehavior>[];
+  /** Subjects by stream name. */
+  readonly streams?: Readonly<Record<string, readonly string[]>>;
   /** These run in parallel. */
   readonly faults?: readonly StepSpec[];
   /** These run one after another. */

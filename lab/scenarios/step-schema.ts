@@ -18,6 +18,7 @@ import {
   text,
   variant,
 } from './fields.ts';
+import { KIND_STEP_FIELDS, WORK_FAULT_FIELDS } from './kind-schema.ts';
 import { type FaultType, type ObjectName, SITES, type Step, type Target } from './scenario.ts';
 
 /** Returns the text of a file that a step names. */
@@ -106,6 +107,7 @@ export const FAULT_FIELDS: Readonly<Record<FaultType, Fields>> = {
   'clock-jump': { ...targeted('Node'), offsetMs: required(offset) },
   'clock-skew': { ...onNodes, offsetMs: required(offset) },
   'disk-full': onNodes,
+  ...WORK_FAULT_FIELDS,
 };
 
 const object = required(
@@ -168,6 +170,7 @@ export function stepReader(readFile: ReadFile | undefined): Read<Step> {
     wait: { durationMs: required(positiveDuration) },
     settle: { timeoutMs, object: optional(object.read) },
     'node-upgrade': { timeoutMs, upgradeTimeMs: optional(duration, '30s'), nodes: optional(listOf(text, 1)) },
+    ...KIND_STEP_FIELDS,
     serial: { steps },
     parallel: { steps },
     random: { steps, count: optional(integer(1, 1_000), 1) },

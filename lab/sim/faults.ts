@@ -34,6 +34,8 @@ export function injectFault(world: SimWorld, fault: WorldFault, injection: Injec
     hit(`Service ${fault.service}`);
     return world.runtimes.startOutage({ service: fault.service });
   }
+  if (fault.type === 'invocation-delay' || fault.type === 'invocation-failure' || fault.type === 'step-crash')
+    return world.work.inject(fault, injection);
   if (!('target' in fault)) return injectClusterFault(world, fault, injection);
   switch (fault.type) {
     case 'container-kill':

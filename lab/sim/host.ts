@@ -12,7 +12,8 @@ export class SimHost extends Member {
   running: RunningHost | undefined;
   /** Used from the next start. */
   settings: Omit<StartHostOptions, 'world' | 'cluster' | 'name'>;
-  simulatedCallError: World['simulatedCallError'];
+  /** What the simulation does in place of the outside world. */
+  outside: Pick<World, 'simulatedCallError' | 'simulateInvocation'> = {};
 
   constructor(cluster: SimCluster, name: string, definitions: readonly ActorDefinition[]) {
     super(name, cluster.newProcess.bind(cluster));
@@ -42,7 +43,7 @@ export class SimHost extends Member {
   }
 
   protected boot(process: SimProcess): void {
-    const world = { ...process.world, simulatedCallError: this.simulatedCallError };
+    const world = { ...process.world, ...this.outside };
     const restart = (reason: unknown): void => this.onExit(process, reason);
     startHost({ world, cluster: CLUSTER, name: this.machine, ...this.settings }).then((running) => {
       if (this.process !== process) return;

@@ -17,7 +17,7 @@ import type { Scenario } from '../scenarios/scenario.ts';
 import { causalChainOf, describeEvent } from './chain.ts';
 import { withProfile } from './profiles.ts';
 import type { SimTrace } from './trace.ts';
-import { CODE_RULES, checkTargetStates, codeForRun, type UserCode } from './user-code.ts';
+import { CODE_RULES, checkKindSteps, checkTargetStates, codeForRun, type UserCode } from './user-code.ts';
 import { SimWorld } from './world.ts';
 
 export interface SeedOptions extends UserCode {
@@ -67,14 +67,16 @@ export async function execute(
   const { seed, skip = [], record } = options;
   const objects = withoutSecretValues(options.objects);
   const scenario = { ...options.scenario, steps: stepsWithoutSecretValues(options.scenario.steps) };
-  const { definitions, invariants } = await codeForRun(options);
+  const code = await codeForRun(options);
+  const { definitions, invariants, releases } = code;
   const requires = {
     kinds: definitions.map(({ kind }) => kind.kind),
     invariants: invariants.map(({ name }) => name),
   };
   if (expected) checkRequired(expected.requires, requires);
-  checkTargetStates(scenario, definitions);
-  const world = new SimWorld(scenario, seed, definitions, objects);
+  checkTargetStates(scenario, [definitions, ...Object.values(releases)].flat());
+  checkKindSteps(scenario, code);
+  const world = new SimWorld(scenario, seed, definitions, objects, releases);
   const { timeline, trace } = world;
   const inputs = { ...withProfile(scenario, objects), seed, invariants, skip };
   const { run, zeroMs, snapshot } = await runInWorld(world, inputs, options.snapshot === true);

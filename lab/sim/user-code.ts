@@ -3,15 +3,18 @@ import type { AnyStateNode } from 'xstate';
 import { DEFINITIONS } from '../../actors/host.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { isPlainObject } from '../../schemas/json.ts';
-import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
+import { checkArgument, fields, mapOf, must, ofType, type Rule } from '../../schemas/options.ts';
 import { invalidField } from '../engine/input-errors.ts';
 import { STATE_ALIASES } from '../engine/targets.ts';
 import { type Invariant, isInvariant } from '../engine/user-invariants.ts';
+import { FIRST_RELEASE } from '../scenarios/kind-schema.ts';
 import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';
 
 export interface RunCode {
   readonly definitions?: readonly ActorDefinition[];
   readonly invariants?: readonly Invariant[];
+  /** Other versions of all `definitions`, by the name that a `deploy` step uses. */
+  readonly releases?: Readonly<Record<string, readonly ActorDefinition[]>>;
 }
 
 export interface UserCode extends RunCode {
@@ -19,10 +22,16 @@ export interface UserCode extends RunCode {
   readonly setup?: (() => RunCode | Promise<RunCode>) | (() => void);
 }
 
+const KINDS = must(
+  'an array of results of defineKind',
+  (all) => Array.isArray(all) && all.every((one) => isPlainObject(one?.kind)),
+);
+
 const RUN_RULES: Record<keyof RunCode, Rule> = {
-  definitions: must(
-    'an array of results of defineKind',
-    (all) => Array.isArray(all) && all.every((one) => isPlainObject(one?.kind)),
+  definitions: KINDS,
+  releases: mapOf(
+    KINDS,
+    must(`a name other than ${FIRST_RELEASE}`, (name) => name !== FIRST_RELEASE),
   ),
   invariants: must(
     'an array of results of always or eventually',
@@ -36,6 +45,7 @@ export const CODE_RULES: Record<keyof UserCode, Rule> = { ...RUN_RULES, setup: o
 export async function codeForRun({
   definitions = [],
   invariants = [],
+  releases,
   setup,
 }: UserCode): Promise<Required<RunCode>> {
   const fresh: RunCode = (await setup?.()) ?? {};
@@ -43,6 +53,7 @@ export async function codeForRun({
   return {
     definitions: [...definitions, ...(fresh.definitions ?? [])],
     invariants: [...invariants, ...(fresh.invariants ?? [])],
+    releases: { ...releases, ...fresh.releases },
   };
 }
 
@@ -53,13 +64,28 @@ export function checkTargetStates({ steps }: Scenario, definitions: readonly Act
   for (const step of flattenSteps(steps)) {
     if (!('target' in step) || step.target.state === undefined) continue;
     const { kind, state } = step.target;
-    const definition = [...DEFINITIONS, ...definitions].find((one) => one.kind.kind === kind);
-    if (!definition) continue;
-    const known = [...pathsBelow(definition.machine.root), ...(STATE_ALIASES[kind]?.keys() ?? [])];
+    const versions = [...DEFINITIONS, ...definitions].filter((one) => one.kind.kind === kind);
+    if (versions.length === 0) continue;
+    const known = [
+      ...new Set(versions.flatMap(({ machine }) => pathsBelow(machine.root))),
+      ...(STATE_ALIASES[kind]?.keys() ?? []),
+    ];
     if (!known.includes(state))
       throw invalidField(
         `${step.id}.target.state`,
         `${kind} has no state "${state}"; its states are ${known.join(', ')}`,
       );
+  }
+}
+
+/** Errors: `INVALID` for a step that names a release or a kind that the user's code does not have. */
+export function checkKindSteps({ steps }: Scenario, { definitions, releases }: Required<RunCode>): void {
+  const names = [FIRST_RELEASE, ...Object.keys(releases)];
+  const kinds = [definitions, ...Object.values(releases)].flat().map(({ kind }) => kind.kind);
+  for (const step of flattenSteps(steps)) {
+    if (step.type === 'deploy' && !names.includes(step.release))
+      throw invalidField(`${step.id}.release`, `the releases are ${names.join(', ')}`);
+    if ('kind' in step && step.kind && !kinds.includes(step.kind))
+      throw invalidField(`${step.id}.kind`, `${step.kind} is not one of your kinds`);
   }
 }

@@ -6,16 +6,19 @@ import type { ActorRecord } from '../../actors/runtime/index.ts';
 import type { ClusterStreams } from '../../library/cluster-streams.ts';
 import { capacityOf } from '../../library/node-groups.ts';
 import type { NetworkFaults } from '../../messaging/memory/index.ts';
-import type { Timer } from '../../messaging/ports.ts';
+import type { Entry, Timer } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { sameJson } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { noEndpoints } from '../../schemas/service/backends.ts';
+import type { Problem } from '../engine/check.ts';
 import { hasCondition } from '../engine/objects.ts';
 import { definitionsFor } from '../engine/request-outcomes.ts';
 import type { Seed, ServiceMeasurement } from '../engine/result.ts';
 import type { ListeningPorts } from '../engine/service-ports.ts';
 import type { Heal, Injection, LabWorld, RunningContainer, WorldFault } from '../engine/world.ts';
 import { withZones, ZONE_LABEL } from '../engine/zones.ts';
+import { FIRST_RELEASE } from '../scenarios/kind-schema.ts';
 import { appliedObjects, type NodeLayout, type Scenario } from '../scenarios/scenario.ts';
 import { SimClients } from './clients.ts';
 import { SimCluster } from './cluster.ts';
@@ -23,8 +26,10 @@ import { SimContainers } from './containers.ts';
 import { SimEvents } from './events.ts';
 import { injectFault } from './faults.ts';
 import { SimHost } from './host.ts';
+import { openStreams, restartWith } from './kind-steps.ts';
 import { NetworkDisks, networkProvisioners } from './network-disks.ts';
 import { SimNode } from './node.ts';
+import { MAX_WORK_MS, OutsideWork } from './outside-work.ts';
 import { type Profile, profileOf } from './profiles.ts';
 import { isHeartbeat } from './trace.ts';
 
@@ -32,8 +37,6 @@ import { isHeartbeat } from './trace.ts';
 const SHARDS = 16;
 const START_MS = 60_000;
 const START_POLL_MS = 100;
-/** A user's effect represents I/O, so its result takes up to this long. A crash in that time makes it run again. */
-const MAX_EFFECT_MS = 100;
 
 /**
  * Latency is constant, so that messages keep their order as in NATS. Heartbeats, the most frequent messages, skip it to
@@ -51,6 +54,10 @@ export class SimWorld extends SimCluster implements LabWorld {
   readonly runtimes: SimContainers;
   readonly events = new SimEvents(this);
   readonly warnings = new Set<string>();
+  readonly work: OutsideWork = new OutsideWork(this, () => this.simHosts, this.warnings);
+  streams: ClusterStreams | undefined;
+  readonly #releases: ReadonlyMap<string, readonly ActorDefinition[]>;
+  readonly #ownKinds: ReadonlySet<string>;
   readonly #scenario: Scenario;
   readonly #profile: Profile;
   readonly #provisioners: readonly string[];
@@ -61,6 +68,7 @@ export class SimWorld extends SimCluster implements LabWorld {
     seed: Seed,
     given: readonly ActorDefinition[] = [],
     manifests: readonly KubeObject[] = [],
+    releases: Readonly<Record<string, readonly ActorDefinition[]>> = {},
   ) {
     const { cluster, images } = scenario;
     const definitions = [...given, ...definitionsFor(scenario)];
@@ -73,6 +81,11 @@ export class SimWorld extends SimCluster implements LabWorld {
     });
     this.addLatency(LATENCY);
     this.#scenario = scenario;
+    const later = Object.entries(releases).map(
+      ([name, own]) => [name, [...own, ...definitionsFor(scenario)]] as const,
+    );
+    this.#releases = new Map([[FIRST_RELEASE, definitions], ...later]);
+    this.#ownKinds = new Set([given, ...Object.values(releases)].flat().map(({ kind }) => kind.kind));
     this.#profile = profileOf(cluster);
     const classes = this.#profile.hasNetworkDisks ? [...manifests, ...appliedObjects(scenario.steps)] : [];
     this.#provisioners = networkProvisioners(classes);
@@ -88,6 +101,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   /** Resolves when all hosts serve and all nodes are Ready. */
   async start(): Promise<void> {
     await this.openStore();
+    this.streams = await openStreams(this, this.#scenario, [...this.#releases.values()].flat());
     const [hosts, nodes] = [[...this.simHosts.values()], [...this.simNodes.values()]];
     await this.#startAll(hosts, ({ running }) => running !== undefined);
     await this.#startAll(nodes, ({ name }) =>
@@ -127,6 +141,18 @@ export class SimWorld extends SimCluster implements LabWorld {
     };
   }
 
+  deploy(host: string, release: string): () => Problem | undefined {
+    const definitions = this.#releases.get(release)!.map((one) => this.#traced(one, host));
+    return restartWith(this.simHosts.get(host)!, definitions);
+  }
+
+  protected override onCommit(entry: Entry, record: ActorRecord | undefined): void {
+    const before = this.objects.at(entry.key)?.state;
+    super.onCommit(entry, record);
+    if (record && this.#ownKinds.has(record.object.kind) && !sameJson(before, record.actor.value))
+      this.work.noteTransition(entry.key, entry.revision, record.object);
+  }
+
   observeAfter(ms: number, run: () => void): Timer {
     return this.clock.after(ms, run, 'observer');
   }
@@ -151,7 +177,10 @@ export class SimWorld extends SimCluster implements LabWorld {
     );
     const { liveness, hasNetworkDisks, admission: extraPlugin } = this.#profile;
     host.settings = { ...host.settings, liveness, extraPlugin, defaultStorageClass: !hasNetworkDisks };
-    host.simulatedCallError = (service) => this.#webhookError(service);
+    host.outside = {
+      simulatedCallError: (service) => this.#webhookError(service),
+      simulateInvocation: this.work.simulatorFor(name),
+    };
     return host;
   }
 
@@ -220,7 +249,11 @@ export class SimWorld extends SimCluster implements LabWorld {
           name,
           await result.then((event) => JSON.stringify([params, event]), String),
         );
-        await scope.world.clock.sleep(1 + random.below(MAX_EFFECT_MS));
+        await result.then(
+          () => this.work.noteEffect(host, scope.object, name, JSON.stringify(params) ?? ''),
+          () => {},
+        );
+        await scope.world.clock.sleep(1 + random.below(MAX_WORK_MS));
         return result;
       };
     const effects = Object.entries(definition.effects).map(([name, perform]) => [

@@ -1,7 +1,7 @@
 // Every fault has its effect, counts its hits and ends. Targets, groups and image behaviours work as documented.
 import { plannedSteps, planSchedule } from '../../lab/engine/plan.ts';
 import { parseScenario, type SimResult } from '../../lab/index.ts';
-import type { FaultType } from '../../lab/scenarios/scenario.ts';
+import type { FaultType, WorkFault } from '../../lab/scenarios/scenario.ts';
 import { matchesImage } from '../../lab/sim/images.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { app, object, PROBED, template } from './support/apps.ts';
@@ -24,7 +24,11 @@ const delaysRollout = (result: SimResult) =>
 const isolates = (result: SimResult) =>
   expect([downtimeOf(result), stored(result).includes('exitCode')]).toEqual([10, false]);
 
-const CASES: Record<FaultType, [fields: object, steps: object[], check: (result: SimResult) => void]> = {
+/** outside-work.long.spec.ts covers the faults of users' kinds. */
+const CASES: Record<
+  Exclude<FaultType, WorkFault['type']>,
+  [fields: object, steps: object[], check: (result: SimResult) => void]
+> = {
   'node-kill': [
     WEB_NODE,
     [],

@@ -1,14 +1,16 @@
 // Runs one promise, callback or observable as an xstate actor of its own. Its parent, and every other actor that it can
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
 
-import { type AnyEventObject, createActor } from 'xstate';
+import { type AnyActorLogic, type AnyEventObject, createActor, fromPromise } from 'xstate';
+import type { InvocationResult } from '../../../messaging/simulated-invocation.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { EffectScope } from '../definition/definition.ts';
 import type { Ref, StoredMachine } from '../record/stored-machine.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
-import { RETRY_MACHINE } from '../xstate/invoke-identity.ts';
+import { isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
 import type { ActorReader, Report } from '../xstate/protocol.ts';
+import { KEY_USERS } from './retry.ts';
 
 export interface LiveActorHost {
   readonly scope: EffectScope;
@@ -19,6 +21,9 @@ export interface LiveActorHost {
 }
 
 const scopes = new WeakMap<object, EffectScope>();
+
+/** The logic of `askActor`. It does no outside work, and the outbox applies its event once. */
+export const ASKING_LOGIC = new WeakSet<object>();
 
 /** The kernel's services for the `self` of an invocation. Undefined outside Troupe. */
 export function scopeOfInvocation(self: object): EffectScope | undefined {
@@ -41,7 +46,8 @@ export class LiveActor {
     const { id, parent, input } = host.stored()!.actors![from]!;
     const reader = host.read();
     const options = { id, input: fromJson(input, (ref) => this.handle(ref)) };
-    const actor = createActor(reader.logicOf(from), options) as unknown as XActor;
+    const logic = reader.logicOf(from);
+    const actor = createActor(logic, options) as unknown as XActor;
     this.actor = actor;
     // All attempts of `withRetry` share one idempotency key.
     const isAttempt = reader.snapshotOf(parent).machine?.id === RETRY_MACHINE;
@@ -50,14 +56,40 @@ export class LiveActor {
     actor._parent = this.handle(parent) as XActor;
     scopes.set(actor, host.scope);
     this.connect(actor);
+    const finish = (result: InvocationResult): void =>
+      host.report(
+        'output' in result
+          ? { type: 'done', from, value: result.output }
+          : { type: 'error', from, value: result.error },
+      );
+    const { simulateInvocation, clock } = host.scope.world;
+    if (!simulateInvocation || !isPromiseLogic(logic) || ASKING_LOGIC.has(logic)) {
+      this.run(actor, finish);
+      return;
+    }
+    const { src, id: workId } = host.stored()!.actors![isAttempt ? parent : from]!;
+    simulateInvocation({
+      name: isInline(src) ? workId : src,
+      object: host.scope.object,
+      key: actor.sessionId,
+      input: JSON.stringify(input) ?? '',
+      signal: host.scope.signal,
+      after: (ms, run) => clock.after(ms, run),
+      start: (onResult) => this.run(actor, (result) => onResult(result, KEY_USERS.has(actor))),
+      finish,
+    });
+  }
+
+  private run(actor: XActor, onResult: (result: InvocationResult) => void): void {
+    const { ref: from, host } = this;
     let { context } = actor.getSnapshot();
     actor.subscribe({
       next: (snapshot: XSnapshot) => {
         if (snapshot.context !== context) host.report({ type: 'snapshot', from, value: snapshot.context });
         context = snapshot.context;
-        if (snapshot.status === 'done') host.report({ type: 'done', from, value: snapshot.output });
+        if (snapshot.status === 'done') onResult({ output: snapshot.output });
       },
-      error: (value: unknown) => host.report({ type: 'error', from, value }),
+      error: (error: unknown) => onResult({ error }),
     });
     actor.start();
   }
@@ -109,4 +141,11 @@ export class LiveActor {
       on: unsupported,
     };
   }
+}
+
+const PROMISE_LOGIC = String(fromPromise(async () => {}).start);
+
+/** xstate does not mark the kinds of logic, but each has its own functions. */
+function isPromiseLogic(logic: AnyActorLogic): boolean {
+  return String(logic.start) === PROMISE_LOGIC;
 }

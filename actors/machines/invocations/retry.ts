@@ -50,6 +50,9 @@ export interface Invocation {
   readonly attempt: number;
 }
 
+/** The `self` of each invocation that has asked for its key, which tells a simulation that its work must not repeat. */
+export const KEY_USERS = new WeakSet<object>();
+
 /**
  * Describes the invocation whose `self` is given. Under `createActor`, the key is unique only within the process.
  *
@@ -57,6 +60,7 @@ export interface Invocation {
  * fromPromise(({ input, self }) => charge(input, { idempotencyKey: invocationOf(self).key }));
  */
 export function invocationOf(self: Pick<AnyActorRef, 'sessionId' | '_parent'>): Invocation {
+  KEY_USERS.add(self);
   const parent = self._parent;
   const snapshot = parent?.getSnapshot();
   if (snapshot?.machine?.id !== RETRY_MACHINE) return { key: self.sessionId, attempt: 1 };

@@ -3,7 +3,7 @@ import { type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { scopeOfInvocation } from '../invocations/live-actor.ts';
+import { ASKING_LOGIC, scopeOfInvocation } from '../invocations/live-actor.ts';
 import { runOfInvocation } from './runs.ts';
 import { targetOf } from './targets.ts';
 
@@ -40,29 +40,33 @@ export function askActor<
 > {
   type Reply = ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>;
   targetOf(kind, '');
-  return fromPromise<Reply, AskInput<Event & { readonly type: Type }>>(async ({ input, self, signal }) => {
-    const scope = scopeOfInvocation(self);
-    if (!scope?.callActor)
-      throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
-    const { id, event, timeoutMs = DEFAULT_TIMEOUT_MS, ...unknown } = input ?? {};
-    const refuse = (text: string) => new TroupeError('BAD_REQUEST', `askActor: ${text}`);
-    const [field] = Object.keys(unknown);
-    if (field) throw refuse(`unknown field "${field}"; the input has id, event and timeoutMs`);
-    if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
-    if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
-      throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
-    const reply = scope.callActor(
-      targetOf(kind, id),
-      event,
-      'reply',
-      runOfInvocation(self.sessionId),
-    ) as Promise<Reply>;
-    if (timeoutMs === null) return reply;
-    return new Promise((resolve, reject) => {
-      const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
-      const timer = scope.world.clock.after(timeoutMs, () => reject(new TroupeError('TIMEOUT', text)));
-      signal.addEventListener('abort', () => timer.cancel());
-      reply.then(resolve, reject).finally(() => timer.cancel());
-    });
-  });
+  const logic = fromPromise<Reply, AskInput<Event & { readonly type: Type }>>(
+    async ({ input, self, signal }) => {
+      const scope = scopeOfInvocation(self);
+      if (!scope?.callActor)
+        throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
+      const { id, event, timeoutMs = DEFAULT_TIMEOUT_MS, ...unknown } = input ?? {};
+      const refuse = (text: string) => new TroupeError('BAD_REQUEST', `askActor: ${text}`);
+      const [field] = Object.keys(unknown);
+      if (field) throw refuse(`unknown field "${field}"; the input has id, event and timeoutMs`);
+      if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
+      if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
+        throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
+      const reply = scope.callActor(
+        targetOf(kind, id),
+        event,
+        'reply',
+        runOfInvocation(self.sessionId),
+      ) as Promise<Reply>;
+      if (timeoutMs === null) return reply;
+      return new Promise((resolve, reject) => {
+        const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
+        const timer = scope.world.clock.after(timeoutMs, () => reject(new TroupeError('TIMEOUT', text)));
+        signal.addEventListener('abort', () => timer.cancel());
+        reply.then(resolve, reject).finally(() => timer.cancel());
+      });
+    },
+  );
+  ASKING_LOGIC.add(logic);
+  return logic;
 }

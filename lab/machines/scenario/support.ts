@@ -25,13 +25,14 @@ export const MACHINE_FAULTS: readonly FaultType[] = [
 ];
 
 /** Errors: `INVALID`, with the path of each unsupported field. */
-export function checkMachineSupport({ steps, cluster, clients, invariants }: Scenario): void {
+export function checkMachineSupport({ steps, cluster, clients, streams, invariants }: Scenario): void {
   const findings = new Findings();
   const refuse = (path: string, what: string): void =>
     findings.forbidden(path, `only troupe sim run supports ${what}`);
   for (const step of flattenSteps(steps)) {
     const { id, type } = step;
     if (type in FAULT_FIELDS && !MACHINE_FAULTS.includes(type as FaultType)) refuse(`${id}.type`, type);
+    else if (type === 'publish' || type === 'deploy') refuse(`${id}.type`, type);
     else if ('subject' in step) refuse(`${id}.subject`, 'faults by subject');
     else if (step.type === 'message-delay' && step.percent < 100)
       refuse(`${id}.percent`, 'delaying only some messages');
@@ -39,8 +40,10 @@ export function checkMachineSupport({ steps, cluster, clients, invariants }: Sce
   if (cluster.profile === 'kubernetes') refuse('spec.cluster.profile', 'the Kubernetes profile');
   if (cluster.proxyDelayMs !== undefined) refuse('spec.cluster.proxyDelay', 'delayed proxies');
   if (cluster.skipIdleTime) refuse('spec.cluster.skipIdleTime', 'skipping idle time');
+  if (streams) refuse('spec.streams', 'streams');
   if (clients) refuse('spec.clients', 'clients');
-  for (const { id, type } of invariants) if (type === 'error-rate') refuse(`${id}.type`, type);
+  for (const { id, type } of invariants)
+    if (type === 'error-rate' || type === 'effect-count') refuse(`${id}.type`, type);
   if (cluster.nodes.length > MAX_LAB_NODES) refuse('spec.cluster.nodes', `more than ${MAX_LAB_NODES} nodes`);
   for (const [index, { name, capacity }] of cluster.nodes.entries()) {
     if (name !== `n${index + 1}`)

@@ -66,11 +66,12 @@ test('fills in defaults, expands short forms and converts durations', () => {
   });
 });
 
-test('the default scenario checks availability, convergence and drains', () => {
+test('the default scenario checks availability, convergence, drains and repeated work', () => {
   expect(defaultScenario().invariants.map(({ type }) => type)).toEqual([
     'service-available',
     'converges',
     'drains-finish',
+    'work-once',
   ]);
 });
 
