@@ -8,7 +8,15 @@ import { type ActorDefinition, admissionOf, defineKind, passiveActor } from './r
 import { CLAIM_PROTECTION, VOLUME_PROTECTION } from './volume/finalizers.ts';
 
 /** Their machines only store the object and a status that a test writes. */
-const STORED = [...OPTIONAL_CONTROLLERS, 'PodDisruptionBudget', 'VolumeSnapshot', 'VolumeSnapshotContent'];
+const STORED = [
+  ...OPTIONAL_CONTROLLERS,
+  'NatsBucket',
+  'NatsConsumer',
+  'NatsStream',
+  'PodDisruptionBudget',
+  'VolumeSnapshot',
+  'VolumeSnapshotContent',
+];
 /** Their machines do what the API server does, such as releasing an address. Only their observers are controllers. */
 const UNOBSERVED = ['CertificateSigningRequest', 'ClusterRole', 'Namespace', 'Secret', 'Service'];
 const NOT_READY = { key: 'node.kubernetes.io/not-ready', effect: 'NoSchedule' } as const;

@@ -38,6 +38,7 @@ import { registerCustomKinds } from './cluster/definitions/registration.ts';
 import { garbageCollection } from './cluster/garbage-collector.ts';
 import { HostedCollector } from './cluster/hosting/hosted-collector.ts';
 import { HostingService } from './cluster/hosting/hosting-service.ts';
+import { JETSTREAM_DEFINITIONS } from './cluster/jetstream/actor.ts';
 import { INITIAL_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { GARBAGE_COLLECTOR, type OptionalController, withoutController } from './disabled-controllers.ts';
 import { nodeActor } from './node/actor.ts';
@@ -145,6 +146,7 @@ function definitionsFor(
     ...RBAC_DEFINITIONS,
     CustomResourceDefinition,
     DeadLetter,
+    ...JETSTREAM_DEFINITIONS,
   ];
 }
 

@@ -75,7 +75,25 @@ export interface Consumers {
   read(stream: string, subject: string, sequence: number): Promise<StoredMessage | undefined>;
 }
 
+/** The account of pods' credentials, or the one that holds the cluster's store. */
+export type Account = 'Application' | 'Cluster';
+
+/** A request of the JetStream API about a stream or, with `consumer`, about one of its consumers. */
+export interface ManageRequest {
+  readonly account: Account;
+  /** The tokens after `STREAM` or `CONSUMER` in the subject, such as `INFO` or `DURABLE.CREATE`. */
+  readonly verb: string;
+  readonly stream: string;
+  readonly consumer?: string;
+  readonly body?: object;
+}
+
 export interface JetStream extends Consumers {
+  /** The prefixes of this connection's inbox and of its JetStream API. A stream on them would store Troupe's data. */
+  readonly ownPrefixes: readonly string[];
+  hasApplicationAccount(): Promise<boolean>;
+  /** Resolves to JetStream's response. Errors: `INVALID` if it refuses the request, and those of {@link Consumers}. */
+  manage(request: ManageRequest): Promise<object>;
   /** Does nothing if the stream exists with these subjects. Errors: `CONFLICT` if they differ or are taken. */
   createStream(stream: string, subjects: readonly string[]): Promise<void>;
   /** Deletes a stream with its consumers; does nothing if it does not exist. */

@@ -11,15 +11,17 @@ import {
   type FetchOptions,
   foreignReceipt,
   type JetStream,
+  type ManageRequest,
   missingConsumer,
   missingStream,
   type StoredMessage,
-  subjectsOverlap,
 } from '../jetstream.ts';
 import type { MemoryNetwork } from './network.ts';
-import { ConsumerState, StreamState } from './stream-state.ts';
+import { addStream, manage, overlapsOthers } from './stream-api.ts';
+import { ConsumerState, type StreamState } from './stream-state.ts';
 
 export class MemoryJetStream implements JetStream {
+  readonly ownPrefixes = [];
   readonly #network: MemoryNetwork;
   readonly #requireConnection: () => Promise<void>;
 
@@ -28,16 +30,23 @@ export class MemoryJetStream implements JetStream {
     this.#requireConnection = requireConnection;
   }
 
+  /** A memory network has one account, which serves as both. */
+  async hasApplicationAccount(): Promise<boolean> {
+    return false;
+  }
+
+  async manage(request: ManageRequest): Promise<object> {
+    await this.#requireConnection();
+    return manage(this.#network, request);
+  }
+
   async createStream(stream: string, subjects: readonly string[]): Promise<void> {
     await this.#requireConnection();
-    const { streams, clock } = this.#network;
-    const existing = streams.byName.get(stream);
+    const existing = this.#network.streams.byName.get(stream);
     if (existing) return checkSameSubjects(stream, existing.subjects, subjects);
-    const taken = [...streams.byName.values()].flatMap((other) => other.subjects);
-    if (subjects.some((subject) => taken.some((other) => subjectsOverlap(subject, other))))
+    if (overlapsOthers(this.#network, stream, subjects))
       throw new TroupeError('CONFLICT', `stream "${stream}": subjects overlap with an existing stream`);
-    const bus = this.#network.bus('jetstream');
-    streams.byName.set(stream, new StreamState(stream, subjects, bus, () => streams.nextTimeMicros(clock)));
+    addStream(this.#network, stream, subjects);
   }
 
   async deleteStream(stream: string): Promise<void> {

@@ -8,12 +8,16 @@ import {
   type StoredMessage,
   subjectsOverlap,
 } from '../jetstream.ts';
-import type { Bus, Clock, Message } from '../ports.ts';
+import type { Bus, Clock, Message, Subscription } from '../ports.ts';
 
 const DUPLICATE_WINDOW_MS = 120_000;
 /** A stream that is full refuses new messages. */
 const MAX_BYTES = 256 * 1_048_576;
 const MESSAGE_BYTES = 256;
+const DEFAULT_ACK_WAIT_NANOS = 30e9;
+
+/** A configuration in the form of the JetStream API. */
+export type Settings = Readonly<Record<string, unknown>>;
 
 /** The streams of one network. */
 export class Streams {
@@ -28,7 +32,8 @@ export class Streams {
 }
 
 export class StreamState {
-  readonly subjects: readonly string[];
+  subjects: readonly string[] = [];
+  settings: Settings = {};
   readonly createdMicros: number;
   readonly consumers = new Map<string, ConsumerState>();
   readonly messages: StoredMessage[] = [];
@@ -38,15 +43,29 @@ export class StreamState {
   readonly #bus: Bus;
   readonly #now: () => number;
   readonly #byId = new Map<string, StoredMessage>();
+  #subscriptions: Subscription[] = [];
   #bytes = 0;
 
   constructor(name: string, subjects: readonly string[], bus: Bus, nowMicros: () => number) {
-    this.subjects = subjects;
     this.createdMicros = nowMicros();
     this.#name = name;
     this.#bus = bus;
     this.#now = nowMicros;
-    for (const subject of subjects) bus.subscribe(subject, (one) => one.respond(encode(this.#store(one))));
+    this.listenTo(subjects);
+  }
+
+  get usage(): Record<string, number> {
+    const [messages, bytes, consumer_count] = [this.messages.length, this.#bytes, this.consumers.size];
+    return { messages, bytes, first_seq: Math.min(1, messages), last_seq: messages, consumer_count };
+  }
+
+  listenTo(subjects: readonly string[]): void {
+    if (String(subjects) === String(this.subjects)) return;
+    for (const subscription of this.#subscriptions) subscription.unsubscribe();
+    this.subjects = subjects;
+    this.#subscriptions = subjects.map((subject) =>
+      this.#bus.subscribe(subject, (one) => one.respond(encode(this.#store(one)))),
+    );
   }
 
   read(filter: string, sequence: number): StoredMessage | undefined {
@@ -80,10 +99,9 @@ export class StreamState {
 }
 
 export class ConsumerState {
+  settings: Settings;
   readonly #name: string;
   readonly #stream: StreamState;
-  readonly #filter: string;
-  readonly #ackWaitMs: number;
   /** When to redeliver each unacknowledged message, by ascending sequence. */
   readonly #unacknowledged = new Map<number, number>();
   #delivered = 0;
@@ -92,14 +110,19 @@ export class ConsumerState {
   constructor(name: string, stream: StreamState, filter: string, ackWaitMs: number) {
     this.#name = name;
     this.#stream = stream;
-    this.#filter = filter;
-    this.#ackWaitMs = ackWaitMs;
+    this.settings = { durable_name: name, filter_subject: filter, ack_wait: ackWaitMs * 1e6 };
+  }
+
+  /** In the form of the JetStream API. */
+  get info(): object {
+    const [config, num_ack_pending] = [structuredClone(this.settings), this.#unacknowledged.size];
+    return { config, num_pending: this.position.pending - num_ack_pending, num_ack_pending };
   }
 
   get position(): ConsumerPosition {
     const [oldest = this.#delivered + 1] = this.#unacknowledged.keys();
     const rest = this.#stream.messages.slice(this.#delivered);
-    const undelivered = rest.filter(({ subject }) => subjectsOverlap(this.#filter, subject)).length;
+    const undelivered = rest.filter((message) => this.#matches(message)).length;
     const pending = undelivered + this.#unacknowledged.size;
     return { ackFloor: oldest - 1, delivered: this.#delivered, deliveries: this.#deliveries, pending };
   }
@@ -115,7 +138,10 @@ export class ConsumerState {
       const { sequence, data } = message;
       left -= data.length;
       if (taken.length >= count || (left < 0 && taken.length > 0)) break;
-      this.#unacknowledged.set(sequence, nowMs + this.#ackWaitMs);
+      this.#unacknowledged.set(
+        sequence,
+        nowMs + Number(this.settings.ack_wait ?? DEFAULT_ACK_WAIT_NANOS) / 1e6,
+      );
       this.#delivered = Math.max(this.#delivered, sequence);
       this.#deliveries += 1;
       taken.push({
@@ -136,7 +162,12 @@ export class ConsumerState {
     const stream = this.#stream;
     for (const [sequence, dueMs] of this.#unacknowledged)
       if (dueMs <= nowMs) yield stream.messages[sequence - 1]!;
-    const next = () => stream.read(this.#filter, this.#delivered + 1);
-    for (let message = next(); message; message = next()) yield message;
+    for (let at = this.#delivered; at < stream.messages.length; at += 1)
+      if (this.#matches(stream.messages[at]!)) yield stream.messages[at]!;
+  }
+
+  #matches({ subject }: StoredMessage): boolean {
+    const { filter_subject, filter_subjects = [filter_subject || '>'] } = this.settings;
+    return (filter_subjects as string[]).some((filter) => subjectsOverlap(filter, subject));
   }
 }

@@ -1,6 +1,7 @@
 // The JetStream port over the JetStream API of nats-server 2.9 and later.
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
+import { APPLICATION_API, applicationApiOf } from '../application-account.ts';
 import { checkSubject } from '../checks.ts';
 import { decode, encode } from '../envelope.ts';
 import {
@@ -14,11 +15,13 @@ import {
   type FetchOptions,
   foreignReceipt,
   type JetStream,
+  type ManageRequest,
   missingConsumer,
   missingStream,
   type StoredMessage,
 } from '../jetstream.ts';
 import { sha256 } from '../system/digest.ts';
+import { NatsBus } from './bus.ts';
 import {
   type ApiError,
   fromJetStreamError,
@@ -35,6 +38,8 @@ const REQUEST_MS = 5_000;
 const PULL_MARGIN_MS = 2_000;
 const MAX_LIMITED_CONSUMERS = 1_024;
 const NANOS_PER_MS = 1_000_000;
+/** Of the errors that JetStream reports with the status 500 or above, these pass without a change of the request. */
+const TRANSIENT = /temporarily unavailable|offline|not leader|not enabled|no metadata leader|incomplete/i;
 const EMPTY = new Uint8Array(0);
 
 interface ConsumerInfo {
@@ -59,6 +64,26 @@ export class NatsJetStream implements JetStream {
 
   constructor(link: Link) {
     this.#link = link;
+  }
+
+  get ownPrefixes(): readonly string[] {
+    return this.#link.prefixes;
+  }
+
+  async hasApplicationAccount(): Promise<boolean> {
+    return (await applicationApiOf(new NatsBus(this.#link), REQUEST_MS)) === APPLICATION_API;
+  }
+
+  async manage({ account, verb, body, ...about }: ManageRequest): Promise<object> {
+    const { stream, consumer } = about;
+    const path = consumer ? `CONSUMER.${verb}.${stream}.${consumer}` : `STREAM.${verb}.${stream}`;
+    try {
+      return await this.#call(path, about, body, account === 'Application' ? APPLICATION_API : undefined);
+    } catch (error) {
+      const { cause } = error as Error;
+      if (!(cause instanceof JetStreamError) || TRANSIENT.test(cause.message)) throw error;
+      throw new TroupeError('INVALID', `stream "${stream}": ${cause.message}`, { cause });
+    }
   }
 
   async createStream(stream: string, subjects: readonly string[]): Promise<void> {
@@ -215,8 +240,13 @@ export class NatsJetStream implements JetStream {
   }
 
   /** A message that does not exist gives an empty result. */
-  async #call<T>(verb: string, about: { stream: string; consumer?: string }, body?: object): Promise<T> {
-    const subject = `$JS.API.${verb}`;
+  async #call<T>(
+    verb: string,
+    about: { stream: string; consumer?: string },
+    body?: object,
+    api = '$JS.API',
+  ): Promise<T> {
+    const subject = `${api}.${verb}`;
     checkSubject(subject);
     const reply = await this.#link.request(subject, body ? encode(body) : EMPTY, undefined, REQUEST_MS);
     const response = decode(reply.data) as T & { error?: ApiError };

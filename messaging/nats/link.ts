@@ -111,6 +111,11 @@ export class Link {
     return this.connection.info?.version ?? '';
   }
 
+  /** The prefixes of its inbox and, if it has one, of its JetStream API. */
+  get prefixes(): string[] {
+    return this.#jsPrefix ? [this.#inboxPrefix, this.#jsPrefix] : [this.#inboxPrefix];
+  }
+
   /** Returns a unique, unguessable reply subject under this connection's inbox prefix. */
   newInbox(): string {
     return `${this.#inboxPrefix}.${secretToken()}`;

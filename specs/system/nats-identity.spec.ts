@@ -16,6 +16,7 @@ import { connect, credsAuthenticator, headers, type NatsConnection } from '@nats
 import { APPLICATION_API, grantSizeProblem } from '../../messaging/application-account.ts';
 import { userInbox } from '../../messaging/user-subjects.ts';
 import { grantFrom } from '../../schemas/access/nats-grant.ts';
+import { natsObject, stateOf } from '../support/jetstream-objects.ts';
 import { grantOf, rule } from '../support/rbac.ts';
 import { busybox, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
@@ -109,8 +110,13 @@ describe("on Troupe's own server", () => {
       for (const durable_name of ['worker', 'other'])
         await consumers.add(name, { durable_name, ack_policy: 'explicit' });
     }
-    for (const name of ['cache', 'config'])
-      await new Kvm(jetstream(admin, { apiPrefix: APPLICATION_API })).create(name, { allow_direct: false });
+    for (const name of ['cache', 'config']) {
+      await cluster.client.apply(natsObject('Bucket', name, {}));
+      await until(
+        `the bucket ${name} is ready`,
+        async () => stateOf(await cluster.client.get('natsbucket', name)) === 'Ready' || undefined,
+      );
+    }
     await cluster.client.create({
       apiVersion: 'v1',
       kind: 'Secret',

@@ -7,13 +7,15 @@ import {
   GRANT_PARTS,
   type GrantPart,
   NATS_GROUP,
+  type NatsGrant,
 } from '../../../schemas/access/nats-grant.ts';
 import type { PolicyRule } from '../../../schemas/access/rbac.ts';
-import { isAdministrator } from '../../../schemas/access/user.ts';
+import { isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import type { ServiceAccount } from '../../../schemas/service-account.ts';
 import type { AdmissionPlugin } from '../../resources/index.ts';
+import type { View } from '../../runtime/index.ts';
 import { grantsOf, waitForCurrentView } from '../authorizer.ts';
 import { ruleAllows } from '../rules.ts';
 
@@ -40,13 +42,7 @@ export const natsGrantAdmission: AdmissionPlugin<ServiceAccount> = {
     if (!grant || !user || isAdministrator(user)) return undefined;
     const before = declaredGrant(oldObject);
     return waitForCurrentView(host).then(() => {
-      const held = [...grantsOf(host.view, user, id.namespace)].flatMap(({ rules = [] }) => rules);
-      const missing = GRANT_PARTS.flatMap((part) =>
-        grant[part]
-          .filter((value) => !before?.[part].some((kept) => covers(part, kept, value)))
-          .filter((value) => !held.some((rule) => gives(rule, part, value)))
-          .map((value) => describeRule(part, value)),
-      );
+      const missing = missingNatsRules(host.view, user, id.namespace, grant, before);
       if (missing.length === 0) return;
       const reason = `user ${JSON.stringify(user.username)} is attempting to grant NATS permissions not currently held`;
       const text = `serviceaccounts "${id.name}" is forbidden: ${reason}:\n${missing.join('\n')}`;
@@ -54,6 +50,23 @@ export const natsGrantAdmission: AdmissionPlugin<ServiceAccount> = {
     });
   },
 };
+
+/** Describes the rules that the user lacks for what `grant` adds to `before`. */
+export function missingNatsRules(
+  view: View,
+  user: UserInfo,
+  namespace: string,
+  grant: NatsGrant,
+  before?: NatsGrant,
+): string[] {
+  const held = [...grantsOf(view, user, namespace)].flatMap(({ rules = [] }) => rules);
+  return GRANT_PARTS.flatMap((part) =>
+    grant[part]
+      .filter((value) => !before?.[part].some((kept) => covers(part, kept, value)))
+      .filter((value) => !held.some((rule) => gives(rule, part, value)))
+      .map((value) => describeRule(part, value)),
+  );
+}
 
 function gives(rule: PolicyRule, part: GrantPart, value: string): boolean {
   const [resource, verb] = RULES[part];

@@ -1,0 +1,86 @@
+// State machine of a NatsStream, NatsConsumer or NatsBucket. Every call to JetStream is the effect of a reconcile, and
+// a reconcile waits for the effects of the one before, so a deletion cannot overtake a creation.
+import * as t from 'io-ts';
+import { assign, enqueueActions, setup } from 'xstate';
+import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
+import { sameJson } from '../../../schemas/json.ts';
+import { effect } from '../../machines/index.ts';
+import { kernelEffects, machineTypes } from '../../resources/index.ts';
+
+const Report = t.intersection([
+  t.type({ generation: t.number, reason: t.string, message: t.string }),
+  t.partial({
+    /** Chosen once, so that the stream is not created again in an account that appears later. */
+    account: t.keyof({ Application: null, Cluster: null }),
+    /** The last spec that JetStream accepted, and the fields that it set. */
+    applied: t.type({ generation: t.number, fields: t.array(t.string) }),
+    state: t.record(t.string, t.number),
+  }),
+]);
+export type Report = t.TypeOf<typeof Report>;
+
+export const JetStreamEvent = t.union([
+  t.type({ type: t.literal('jetstream.reported'), report: Report }),
+  t.type({ type: t.literal('jetstream.removed') }),
+]);
+export type JetStreamEvent = t.TypeOf<typeof JetStreamEvent>;
+
+export const READY = 'Ready';
+
+interface Context {
+  readonly object: JetStreamObject;
+  readonly report?: Report;
+  /** The time of the last report that changed anything. */
+  readonly reportedAt: number;
+  /** The time at which it last became ready or unready. */
+  readonly transitionAt: number;
+}
+
+export const jetStreamMachine = setup({
+  types: machineTypes<Context, JetStreamEvent | { type: 'sync.due' }>(),
+  actions: {
+    note: kernelEffects.note,
+    sync: effect<{ last?: Report }>(),
+    remove: effect<{ last?: Report }>(),
+  },
+  guards: { retainsData: ({ context }) => context.object.spec!.deletionPolicy !== 'Delete' },
+}).createMachine({
+  id: 'jetstream',
+  context: ({ input }) => ({ ...input, reportedAt: 0, transitionAt: 0 }),
+  initial: 'managing',
+  on: {
+    'jetstream.reported': {
+      guard: ({ context, event }) => !sameJson(context.report, event.report),
+      actions: enqueueActions(
+        ({ context: { report: last, transitionAt }, event: { report, at }, enqueue }) => {
+          const { reason, message } = report;
+          const isTransition = !last || (last.reason === READY) !== (reason === READY);
+          enqueue.assign({ report, reportedAt: at, transitionAt: isTransition ? at : transitionAt });
+          if (reason !== READY && message !== last?.message)
+            enqueue({ type: 'note', params: { type: 'Warning', reason, message } });
+        },
+      ),
+    },
+  },
+  states: {
+    managing: {
+      tags: 'settled',
+      on: {
+        'sync.due': { actions: { type: 'sync', params: ({ context }) => ({ last: context.report }) } },
+        'object.deleted': [
+          { guard: 'retainsData', target: 'gone' },
+          { target: 'deleting', actions: assign({ reportedAt: 0 }) },
+        ],
+      },
+    },
+    deleting: {
+      tags: 'settled',
+      on: {
+        'sync.due': { actions: { type: 'remove', params: ({ context }) => ({ last: context.report }) } },
+        'jetstream.removed': 'gone',
+        'object.changed': { guard: 'retainsData', target: 'gone' },
+      },
+    },
+    gone: { type: 'final' },
+  },
+});

@@ -1,0 +1,157 @@
+// NatsStream, NatsConsumer and NatsBucket on two versions of nats-server.
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { Kvm } from '@nats-io/kv';
+import { connect, type NatsConnection } from '@nats-io/transport-node';
+import { type Cluster, startCluster } from 'troupe';
+import { natsObject, stateOf } from '../support/jetstream-objects.ts';
+import { kubectl } from '../support/kubectl.ts';
+import { newerServer } from '../support/newer-server.ts';
+import { until } from '../support/real-cluster.ts';
+import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
+
+jest.setTimeout(60_000);
+
+describe.each([
+  ['the installed nats-server', process.env],
+  ['a newer nats-server', newerServer],
+])('%s', (_name, environment) => {
+  let server: UserNats;
+  let nats: NatsConnection;
+  let cluster: Cluster;
+
+  beforeAll(async () => {
+    server = await userNats(JETSTREAM, {}, environment);
+    nats = await connect({ servers: server.url });
+    cluster = await startCluster({
+      nats: { servers: [server.url], inboxPrefix: 'replies.troupe' },
+      nodes: 0,
+      api: true,
+    });
+  });
+  afterAll(async () => {
+    await cluster?.close();
+    await nats?.close();
+    await server?.[Symbol.asyncDispose]();
+  });
+
+  const api = async (verb: string, body?: object): Promise<any> =>
+    (await nats.request(`$JS.API.${verb}`, body ? JSON.stringify(body) : '', { timeout: 20_000 })).json();
+  const configOf = async (stream: string) => (await api(`STREAM.INFO.${stream}`)).config;
+  /** Resolves to the reason and message of the condition Ready. */
+  const apply = async (kind: string, name: string, spec: object, namespace = 'default') => {
+    await cluster.apply(natsObject(kind, name, spec, namespace));
+    return until(`${name} has a status`, async () => {
+      const object: any = await cluster.get(`nats${kind}`, `${namespace}/${name}`);
+      return stateOf(object) && `${stateOf(object)}: ${object.status.conditions[0].message}`;
+    });
+  };
+  const remove = async (kind: string, name: string) => {
+    await cluster.delete(`nats${kind}`, name);
+    await until(`${name} is gone`, () =>
+      cluster.get(`nats${kind}`, name).then(
+        () => undefined,
+        () => true,
+      ),
+    );
+  };
+
+  test('creates and changes a stream and its consumer, and reports a refused change', async () => {
+    const orders = { name: 'ORDERS', subjects: ['orders.>'], description: 'Orders', retention: 'workqueue' };
+    expect(await apply('Stream', 'orders', { ...orders, max_bytes: '1Mi' })).toMatch(/^Ready/);
+    expect(await configOf('ORDERS')).toMatchObject({ max_bytes: 1_048_576, retention: 'workqueue' });
+    expect(await apply('Stream', 'orders', { ...orders, max_age: '90s' })).toMatch(/^Ready/);
+    const description = 'Orders [managed by Troupe: dev natsstreams.default.orders]';
+    expect(await configOf('ORDERS')).toMatchObject({ max_bytes: -1, max_age: 90e9, description });
+    expect(await apply('Stream', 'orders', { ...orders, storage: 'memory' })).toMatch(/^Refused: .*storage/);
+    for (const id of [1, 2, 3]) await nats.request('orders.new', String(id));
+    expect(await apply('Stream', 'orders', orders)).toMatch(/^Ready/);
+
+    const worker = { stream_name: 'ORDERS', max_deliver: 5 };
+    expect(await apply('Consumer', 'worker', worker)).toMatch(/^Ready/);
+    const deliveries = nats.subscribe('deliveries', { max: 1 });
+    nats.publish('$JS.API.CONSUMER.MSG.NEXT.ORDERS.worker', '1', { reply: 'deliveries' });
+    for await (const message of deliveries) expect(message.string()).toBe('1');
+    expect(await apply('Consumer', 'worker', { ...worker, ack_wait: '10m' })).toMatch(/^Ready/);
+    expect((await api('CONSUMER.INFO.ORDERS.worker')).config).toMatchObject({
+      ack_wait: 600e9,
+      ack_policy: 'explicit',
+    });
+    expect(await apply('Consumer', 'worker', { ...worker, replay_policy: 'original' })).toMatch(
+      /^Refused: .*replay policy/,
+    );
+    const flags = ['--kubeconfig', cluster.kubeconfigPath, '--cache-dir', join(server.directory, 'kubectl')];
+    const run = async (...line: string[]) => (await promisify(execFile)(kubectl, [...flags, ...line])).stdout;
+    const table = await run('get', 'jetstream');
+    expect(table).toMatch(/natsconsumer.*\/worker +Refused +ORDERS +3 +1 /);
+    expect(table).toMatch(/natsstream.*\/orders +Ready +3 /);
+    expect(await run('explain', 'natsstream.spec.max_age')).toContain('max_age');
+
+    await remove('Consumer', 'worker');
+    await remove('Stream', 'orders');
+    expect((await api('STREAM.INFO.ORDERS')).state).toMatchObject({ messages: 3, consumer_count: 1 });
+    expect(await apply('Consumer', 'worker', { ...worker, deletionPolicy: 'Delete' })).toMatch(/^Ready/);
+    await remove('Consumer', 'worker');
+    expect((await api('STREAM.INFO.ORDERS')).state.consumer_count).toBe(0);
+    expect(await apply('Stream', 'orders', { ...orders, deletionPolicy: 'Delete' })).toMatch(/^Ready/);
+    await remove('Stream', 'orders');
+    expect(await configOf('ORDERS')).toBeUndefined();
+  });
+
+  test('adopts a stream only on request, keeps its other settings, and deletes only its own', async () => {
+    await api('STREAM.CREATE.OLD', { name: 'OLD', subjects: ['old'], max_msgs: 7, description: 'Ours' });
+    const old = { name: 'OLD', max_bytes: 4_096, deletionPolicy: 'Delete' };
+    expect(await apply('Stream', 'old', old)).toMatch(/^NotAdopted: .*spec.adopt/);
+    await remove('Stream', 'old');
+    expect(await configOf('OLD')).toMatchObject({ max_bytes: -1, description: 'Ours' });
+    expect(await apply('Stream', 'old', { ...old, adopt: true })).toMatch(/^Ready/);
+    expect(await configOf('OLD')).toMatchObject({ max_bytes: 4_096, max_msgs: 7, subjects: ['old'] });
+    expect(await apply('Stream', 'second', { ...old, adopt: true })).toBe(
+      'Conflict: NatsStream default/old manages stream "OLD"',
+    );
+    await remove('Stream', 'second');
+    expect((await configOf('OLD')).description).toMatch(/^Ours .*default.old]$/);
+  });
+
+  test('a bucket works with a key-value client, and can be mirrored', async () => {
+    expect(await apply('Bucket', 'carts', { history: 3, ttl: '1m', max_value_size: '1Ki' })).toMatch(
+      /^Ready/,
+    );
+    const carts = await new Kvm(nats).open('carts');
+    await carts.put('ada', 'tea');
+    expect((await carts.get('ada'))?.string()).toBe('tea');
+    expect(await carts.status()).toMatchObject({ history: 3, ttl: 60_000 });
+    expect(await apply('Bucket', 'carts', { ttl: '30s' })).toMatch(/^Ready/);
+    expect(await carts.status()).toMatchObject({ history: 1, ttl: 30_000 });
+    expect((await configOf('KV_carts')).allow_direct).toBe(false);
+    expect(await apply('Bucket', 'copy', { mirror: { name: 'carts' } })).toMatch(/^Ready/);
+    await until(
+      'the value is copied',
+      async () => (await api('STREAM.INFO.KV_copy')).state.messages === 1 || undefined,
+    );
+  });
+
+  test('reports a setting that the server ignores', async () => {
+    const isOld = nats.info!.version.startsWith('2.9.');
+    const state = await apply('Stream', 'packed', { compression: 's2', metadata: { team: 'a' } });
+    expect(state).toMatch(isOld ? /^Ignored: JetStream did not apply compression, metadata/ : /^Ready/);
+  });
+
+  test("does not reach Troupe's data through another stream, or through a host's inbox", async () => {
+    await api('STREAM.CREATE.BACKUP', { name: 'BACKUP', mirror: { name: 'KV_troupe_dev' } });
+    await api('STREAM.CREATE.FAR', { name: 'FAR', sources: [{ name: 'BACKUP' }] });
+    const refused = /^Forbidden: stream "BACKUP": mirror.name/;
+    expect(await apply('Stream', 'copy', { sources: [{ name: 'FAR' }] })).toMatch(refused);
+    expect(await apply('Stream', 'backup', { name: 'BACKUP', adopt: true })).toMatch(refused);
+    expect(await apply('Consumer', 'reader', { stream_name: 'BACKUP', deliver_subject: 'out' })).toMatch(
+      refused,
+    );
+    expect(await apply('Stream', 'inbox', { subjects: ['replies.>'] })).toMatch(
+      /^Forbidden: .*Troupe's own subjects/,
+    );
+    const { streams } = await api('STREAM.NAMES');
+    expect(streams.filter((name: string) => ['copy', 'inbox'].includes(name))).toEqual([]);
+    expect((await api('CONSUMER.INFO.BACKUP.reader')).error.description).toBe('consumer not found');
+  });
+});

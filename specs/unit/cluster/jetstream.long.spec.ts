@@ -1,0 +1,137 @@
+// NatsStream, NatsConsumer and NatsBucket in memory. specs/system/jetstream-objects.spec.ts runs them on nats-server.
+import { targetOf } from '../../../actors/cluster/jetstream/targets.ts';
+import { natsObject, stateOf } from '../../support/jetstream-objects.ts';
+import { clusterPerSpec, deployment, eventMessages } from '../../support/policy-cluster.ts';
+
+const spec = clusterPerSpec();
+const after = async (time: string, kind: string, name: string): Promise<any> => {
+  await spec.cluster.advance(time);
+  return spec.cluster.get(kind, name);
+};
+
+test('the status shows the lag, an autoscaler follows it, and an idle object writes nothing', async () => {
+  const { cluster } = spec;
+  await cluster.apply(
+    natsObject('Consumer', 'worker', { stream_name: 'ORDERS', filter_subject: 'orders.new' }),
+  );
+  expect(stateOf(await after('1s', 'natsconsumer', 'worker'))).toBe('StreamNotFound');
+  await cluster.apply(natsObject('Stream', 'orders', { name: 'ORDERS', subjects: ['orders.>'] }));
+  await cluster.apply(deployment(0));
+  const metric = {
+    name: 'jetstream_consumer_backlog',
+    selector: { matchLabels: { stream: 'ORDERS', consumer: 'worker' } },
+  };
+  await cluster.resource('horizontalpodautoscalers').apply({
+    metadata: { name: 'web' },
+    spec: {
+      scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
+      minReplicas: 0,
+      maxReplicas: 5,
+      metrics: [
+        { type: 'External', external: { metric, target: { type: 'AverageValue', averageValue: '1' } } },
+      ],
+    },
+  });
+  expect(stateOf(await after('2s', 'natsconsumer', 'worker'))).toBe('Ready');
+  for (const subject of ['orders.new', 'orders.new', 'orders.paid'])
+    await cluster.streams.publish(subject, 'x');
+  const consumer = await after('11s', 'natsconsumer', 'worker');
+  expect(consumer.status).toMatchObject({ lag: 2, num_pending: 2, num_ack_pending: 0, account: 'Cluster' });
+  expect((await cluster.get('natsstream', 'orders')).status).toMatchObject({
+    messages: 3,
+    last_seq: 3,
+    consumer_count: 1,
+  });
+  expect((await cluster.get('deployment', 'web')).spec).toMatchObject({ replicas: 2 });
+  expect(await after('60s', 'natsconsumer', 'worker')).toEqual(consumer);
+});
+
+test('a stream that is deleted in JetStream is created again, with a warning', async () => {
+  await spec.cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
+  await spec.cluster.advance('1s');
+  await spec.cluster.streams.delete('orders');
+  await spec.cluster.advance('11s');
+  expect(await spec.cluster.streams.publish('orders.new', '')).toEqual({ stream: 'orders', sequence: 1 });
+  expect(await eventMessages(spec.cluster, 'Recreated')).toEqual([
+    'stream "orders" was missing, and was created again',
+  ]);
+});
+
+test('an object that is deleted right after its creation leaves no stream', async () => {
+  await spec.cluster.apply(
+    natsObject('Stream', 'orders', { subjects: ['orders.>'], deletionPolicy: 'Delete' }),
+  );
+  await spec.cluster.delete('natsstream', 'orders');
+  await spec.cluster.advance('5s');
+  expect((await spec.cluster.list('natsstreams')).items).toEqual([]);
+  await expect(spec.cluster.streams.publish('orders.new', '')).rejects.toThrow('no stream stores');
+});
+
+test("rejects every field that names Troupe's streams or subjects, and other bad values", async () => {
+  const source = (more: object) => ({ sources: [{ name: 'A', ...more }] });
+  const subjects = [
+    '>',
+    '*.dev.>',
+    'troupe.dev.>',
+    '$KV.troupe_dev.>',
+    '$KV.*.>',
+    '$JS.API.>',
+    '_INBOX.>',
+    '_INBOX_node_n1.>',
+  ];
+  const cases: (readonly [kind: string, spec: object, field: string])[] = [
+    ...subjects.map((one) => ['Stream', { subjects: ['a', one] }, 'spec.subjects[1]'] as const),
+    ['Stream', { name: 'KV_troupe_dev', adopt: true }, 'spec.name'],
+    ['Stream', { name: 'Troupe_dev_facts' }, 'spec.name'],
+    ['Stream', { name: 'a.b' }, 'spec.name'],
+    ['Stream', { mirror: { name: 'KV_troupe_dev' } }, 'spec.mirror.name'],
+    ['Stream', source({ name: 'KV_troupe_other_events' }), 'spec.sources[0].name'],
+    ['Stream', source({ external: { api: 'troupe.dev.api' } }), 'spec.sources[0].external.api'],
+    ['Stream', source({ external: { api: '$JS.API.STREAM.PURGE' } }), 'spec.sources[0].external.api'],
+    ['Stream', source({ external: { api: '$JS.hub.API', deliver: '$KV.troupe_dev' } }), 'external.deliver'],
+    [
+      'Stream',
+      source({ subject_transforms: [{ src: '>', dest: '$KV.troupe_dev.>' }] }),
+      'subject_transforms[0].dest',
+    ],
+    ['Stream', { subject_transform: { dest: 'troupe.>' } }, 'spec.subject_transform.dest'],
+    ['Stream', { republish: { src: 'a.>', dest: '>' } }, 'spec.republish.dest'],
+    ['Stream', { republish: { src: 'a.*', dest: '{{wildcard(1)}}.dev' } }, 'spec.republish.dest'],
+    ['Stream', { republish: { dest: '$KV.other.>' } }, 'spec.republish.dest'],
+    ['Stream', { max_age: '30' }, 'must be a duration'],
+    ['Stream', { max_bytes: 'much' }, 'must be a size'],
+    ['Bucket', { bucket: 'troupe_dev' }, 'spec.bucket'],
+    ['Bucket', { mirror: { name: 'troupe_dev' } }, 'spec.mirror.name'],
+    ['Bucket', { republish: { dest: 'troupe.dev.api.>' } }, 'spec.republish.dest'],
+    ['Bucket', { history: 65 }, 'spec.history'],
+    ['Consumer', { stream_name: 'KV_troupe_dev' }, 'spec.stream_name'],
+    ['Consumer', { stream_name: 'A', durable_name: 'troupe_dev_devices_1' }, 'spec.durable_name'],
+    [
+      'Consumer',
+      { stream_name: 'A', deliver_subject: '$JS.API.STREAM.DELETE.KV_troupe_dev' },
+      'spec.deliver_subject',
+    ],
+    ['Consumer', {}, 'spec.stream_name: Required'],
+  ];
+  for (const [kind, given, field] of cases)
+    await expect(spec.cluster.apply(natsObject(kind, 'bad', given))).rejects.toThrow(field);
+  await spec.cluster.apply(natsObject('Stream', 'orders', {}));
+  await expect(spec.cluster.apply(natsObject('Stream', 'orders', { name: 'B' }))).rejects.toThrow(
+    'immutable',
+  );
+});
+
+test('unknown fields do not reach JetStream, which would read them in any case', () => {
+  const given = {
+    Mirror: { name: 'x' },
+    republish: { dest: 'a', DEST: 'b' },
+    max_age: '1h',
+    max_bytes: '1Ki',
+  };
+  expect(targetOf(natsObject('Stream', 'a', given)).config).toEqual({
+    name: 'a',
+    republish: { dest: 'a' },
+    max_age: 3_600e9,
+    max_bytes: 1_024,
+  });
+});
