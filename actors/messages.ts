@@ -19,6 +19,7 @@ import {
   TokenKey,
 } from '../schemas/protocols/node.ts';
 import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts';
+import { RateReply, RateRequest } from '../schemas/service/request-rate.ts';
 import { NodeCounters, NodeUse } from '../schemas/usage.ts';
 import { NodeDescribed } from './node/events.ts';
 import { DisruptionReply, DisruptionRequest } from './pod/disruption/events.ts';
@@ -205,6 +206,13 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
     about: "Report the counters for kubelet's statistics.",
     body: 'nothing',
     answer: NodeCounters,
+  },
+  {
+    subject: toNode('requests'),
+    from: 'autoscaler',
+    about: "Report the rate of requests to a Service's subject.",
+    body: RateRequest,
+    answer: RateReply,
   },
   {
     subject: toNode('logfiles'),

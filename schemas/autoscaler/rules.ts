@@ -2,12 +2,14 @@
 
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
+import { serviceNameErrors } from '../names.ts';
 import { nanosOf } from '../quantity.ts';
 import type { LabelSelector } from '../references.ts';
 import {
   BACKLOG_METRIC,
   type HorizontalPodAutoscaler,
   type MetricSpec,
+  REQUESTS_METRIC,
   type ScalingRules,
   SOURCE_FIELDS,
 } from './spec.ts';
@@ -48,10 +50,11 @@ function checkMetric(metric: MetricSpec, path: string, findings: Findings): void
   const external = metric.external?.metric;
   if (external?.name === BACKLOG_METRIC)
     checkConsumer(external.selector ?? {}, `${path}.external.metric.selector`, findings);
+  else if (external?.name === REQUESTS_METRIC)
+    checkService(external.selector ?? {}, `${path}.external.metric.selector`, findings);
   else if (!['cpu', 'memory'].includes((metric.resource ?? metric.containerResource)?.name ?? '')) {
-    findings.warn(
-      `${path}: only cpu, memory and ${BACKLOG_METRIC} are measured; this metric prevents scaling down`,
-    );
+    const measured = `cpu, memory, ${BACKLOG_METRIC} and ${REQUESTS_METRIC}`;
+    findings.warn(`${path}: only ${measured} are measured; this metric prevents scaling down`);
   }
 }
 
@@ -70,6 +73,19 @@ function checkConsumer(
   if (Object.keys(others).length + matchExpressions.length > 0) {
     findings.forbidden(path, 'may only have the matchLabels stream and consumer');
   }
+}
+
+function checkService(
+  { matchLabels = {}, matchExpressions = [] }: LabelSelector,
+  path: string,
+  findings: Findings,
+): void {
+  const { service, ...others } = matchLabels;
+  const field = `${path}.matchLabels[service]`;
+  if (service) findings.invalidEach(field, service, serviceNameErrors(service));
+  else findings.required(field, 'the name of a Service');
+  if (Object.keys(others).length + matchExpressions.length > 0)
+    findings.forbidden(path, 'may only have the matchLabel service');
 }
 
 function checkTarget(metric: MetricSpec, path: string, findings: Findings): void {

@@ -7,8 +7,9 @@ import { labelSelector } from '../references.ts';
 import { choice, int32, int64, quantity, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 
-/** The External metric that hosts read themselves. */
+/** The External metrics that hosts read themselves. */
 export const BACKLOG_METRIC = 'jetstream_consumer_backlog';
+export const REQUESTS_METRIC = 'nats_requests_per_second';
 
 export const reference = struct(
   'CrossVersionObjectReference',
@@ -35,7 +36,7 @@ export const metricSpec = struct(
     ),
     external: meta(
       struct('ExternalMetricSource', { metric, target }, {}),
-      'The metric jetstream_consumer_backlog, with the labels stream and consumer.',
+      'jetstream_consumer_backlog with the labels stream and consumer, or nats_requests_per_second with service.',
     ),
     object: meta(
       struct('ObjectMetricSource', { describedObject: reference, metric, target }, {}),

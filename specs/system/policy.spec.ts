@@ -110,7 +110,7 @@ test("a consumer's backlog scales its workers to zero and back; unacknowledged m
   const readNow = () => autoscalers().patch('worker', { spec: { maxReplicas: ++maxReplicas } });
   await until('the missing stream is reported', async () =>
     (await autoscalers().get('worker')).status?.conditions?.find(({ message }) =>
-      message?.includes('stream not found'),
+      message?.includes('stream "JOBS" not found'),
     ),
   );
   await untilPods('worker', 1);

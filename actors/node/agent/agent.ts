@@ -261,6 +261,7 @@ class RunningAgent implements Agent {
       epoch: () => this.client.epoch,
       onNodeNameTaken: () => this.membership.check(),
       telemetry: this.telemetry,
+      networking: this.networking,
       ...subsystems,
     };
     this.closers.push(() => this.subscription?.unsubscribe());

@@ -1,14 +1,11 @@
-// Reads the backlog of a JetStream consumer in the cluster's NATS account.
-import { decode } from '../../../messaging/envelope.ts';
-import type { Bus } from '../../../messaging/ports.ts';
-import { BACKLOG_METRIC, type MetricSpec } from '../../../schemas/autoscaler/spec.ts';
-
-const REQUEST_TIMEOUT_MS = 5_000;
+// Reads the backlog of a JetStream consumer in the cluster's NATS account, or else in the application account.
+import { type Account, jetStreamOf } from '../../../messaging/jetstream.ts';
+import type { Store } from '../../../messaging/ports.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 
 interface ConsumerInfo {
   readonly num_pending: number;
   readonly num_ack_pending: number;
-  readonly error?: { readonly description: string };
 }
 
 /**
@@ -16,19 +13,16 @@ interface ConsumerInfo {
  * token.
  */
 export async function readBacklog(
-  bus: Bus,
-  { metric }: NonNullable<MetricSpec['external']>,
+  store: Store,
+  { stream = '', consumer }: Readonly<Record<string, string>>,
 ): Promise<number> {
-  if (metric.name !== BACKLOG_METRIC) throw new Error(`the only external metric is ${BACKLOG_METRIC}`);
-  const { stream, consumer } = metric.selector!.matchLabels!;
-  const reply = await bus
-    .request(`$JS.API.CONSUMER.INFO.${stream}.${consumer}`, new Uint8Array(), {
-      timeoutMs: REQUEST_TIMEOUT_MS,
-    })
-    .catch((cause: Error) => {
-      throw new Error(`JetStream is unavailable: ${cause.message}`, { cause });
-    });
-  const info = decode(reply.data) as ConsumerInfo;
-  if (info.error) throw new Error(`${stream} > ${consumer}: ${info.error.description}`);
+  const jetStream = jetStreamOf(store);
+  const read = (account: Account) => jetStream.manage({ account, verb: 'INFO', stream, consumer });
+  const info = (await read('Cluster').catch(async (error) => {
+    // A host may be allowed to read only the application account's consumers.
+    if (hasCode(error, 'NOT_FOUND', 'FORBIDDEN') && (await jetStream.hasApplicationAccount()))
+      return read('Application');
+    throw error;
+  })) as ConsumerInfo;
   return info.num_pending + info.num_ack_pending;
 }

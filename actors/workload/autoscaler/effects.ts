@@ -10,6 +10,7 @@ import type { EffectScope } from '../../machines/index.ts';
 import { readModel, replicasPatch, scaleOf } from '../../resources/index.ts';
 import type { AutoscalerEvent, Rescale } from './events.ts';
 import { readMetrics } from './metrics.ts';
+import { SCALE_FROM_ZERO } from './service-requests.ts';
 
 const SCALE_ATTEMPTS = 5;
 
@@ -56,6 +57,7 @@ function failed(reason: string, action: string, error: unknown): AutoscalerEvent
 
 export async function measure(_params: unknown, scope: Scope): Promise<AutoscalerEvent> {
   const { metadata, spec } = scope.object;
+  SCALE_FROM_ZERO.of(scope.view).markRead(keyOf(scope.self));
   try {
     const target = targetOf(scope);
     const names = autoscalersOfTarget(scope);

@@ -1,5 +1,11 @@
-// Reads an autoscaler's metrics: resource usage from the nodes of the target's pods, and backlogs from JetStream.
-import { type AutoscalerSpec, type MetricSpec, SOURCE_FIELDS } from '../../../schemas/autoscaler/spec.ts';
+// Reads an autoscaler's metrics: resource usage and requests from the nodes, and backlogs from JetStream.
+import {
+  type AutoscalerSpec,
+  BACKLOG_METRIC,
+  type MetricSpec,
+  REQUESTS_METRIC,
+  SOURCE_FIELDS,
+} from '../../../schemas/autoscaler/spec.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { matches, parseSelector } from '../../../schemas/selector.ts';
@@ -9,7 +15,8 @@ import type { EffectScope } from '../../machines/index.ts';
 import { summarize } from '../../resources/index.ts';
 import { readBacklog } from './backlog.ts';
 import type { Failure, Proposal } from './events.ts';
-import { estimateExternal, estimateResource, type Sample, type Workload } from './replicas.ts';
+import { type Estimate, estimateExternal, estimateResource, type Sample, type Workload } from './replicas.ts';
+import { readRequestRate } from './service-requests.ts';
 
 const NODE_TIMEOUT_MS = 5_000;
 
@@ -60,19 +67,39 @@ async function samplesOf(pods: readonly Pod[], scope: Scope): Promise<Map<string
   return samples;
 }
 
-async function propose(metric: MetricSpec, workload: Workload, { world }: Scope): Promise<Proposal> {
+async function propose(metric: MetricSpec, workload: Workload, scope: Scope): Promise<Proposal> {
   const { type, external } = metric;
   const resource = metric.resource ?? metric.containerResource;
   if (!resource && !external) throw new Error('custom metrics are not supported');
-  const { target, ...identity } = resource ?? external!;
+  const { target: _target, ...identity } = resource ?? external!;
   const { replicas, current } = resource
     ? estimateResource(resource, workload)
-    : estimateExternal(await readBacklog(world.bus, external!), target, workload);
+    : await readExternal(external!, workload, scope);
   return {
     replicas,
     description: descriptionOf(metric),
     status: { type, [SOURCE_FIELDS[type]]: { ...identity, current } },
   };
+}
+
+async function readExternal(
+  external: NonNullable<MetricSpec['external']>,
+  workload: Workload,
+  scope: Scope,
+): Promise<Estimate> {
+  const { metric, target } = external;
+  if (metric.name === BACKLOG_METRIC)
+    return estimateExternal(
+      await readBacklog(scope.world.store, metric.selector!.matchLabels!),
+      target,
+      workload,
+    );
+  if (metric.name !== REQUESTS_METRIC)
+    throw new Error(`the only external metrics are ${BACKLOG_METRIC} and ${REQUESTS_METRIC}`);
+  const { value, isComplete } = await readRequestRate(metric.selector!.matchLabels!.service!, scope);
+  const estimate = estimateExternal(value, target, workload);
+  if (isComplete || estimate.replicas >= workload.replicas) return estimate;
+  throw new Error('a node did not report the requests of its pods');
 }
 
 function descriptionOf({ type, resource, containerResource, external, pods, object }: MetricSpec): string {

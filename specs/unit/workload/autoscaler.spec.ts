@@ -98,7 +98,7 @@ describe('in a cluster', () => {
       /must be the name of a JetStream stream.*matchLabels\[consumer\]: Required/,
     );
     await autoscale(external('queue_length'));
-    expect(spec.warnings).toEqual([expect.stringContaining('spec.metrics[0]: only cpu, memory and')]);
+    expect(spec.warnings).toEqual([expect.stringContaining('spec.metrics[0]: only cpu, memory, ')]);
   });
 });
 

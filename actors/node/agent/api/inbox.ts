@@ -7,6 +7,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import { decodeOrThrow } from '../../../../schemas/or-throw.ts';
 import { LogFilesRequest } from '../../../../schemas/protocols/log-files.ts';
 import { type OfferAnswer, TokenKey } from '../../../../schemas/protocols/node.ts';
+import { RateRequest } from '../../../../schemas/service/request-rate.ts';
 import type { NodeCounters, NodeUse } from '../../../../schemas/usage.ts';
 import { readLogFiles } from '../logs/log-files.ts';
 import type { PodWorkers } from '../pod/pod-workers.ts';
@@ -27,6 +28,7 @@ export interface InboxOptions {
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
   readonly counters: () => Promise<NodeCounters>;
+  readonly networking: { requestsPerSecond(service: string): number };
   readonly storage: StorageRequestHandler;
   readonly telemetry: AgentTelemetry;
   /** The epoch of this computer's registration. It increases each time another computer takes over the node name. */
@@ -88,6 +90,10 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
     }
     case 'usage':
       return options.usage();
+    case 'requests': {
+      const { service } = decodeOrThrow(RateRequest, body, 'a request for the rate of requests');
+      return { perSecond: options.networking.requestsPerSecond(service) };
+    }
     case 'logfiles':
       return readLogFiles(podWorkers, decodeOrThrow(LogFilesRequest, body, 'a request for log files'));
     case 'counters':

@@ -117,6 +117,11 @@ export class NodeNetworking {
     return this.nameServer?.servers ?? [];
   }
 
+  /** The rate of requests that this node has received on the subject of a Service. */
+  requestsPerSecond(service: string): number {
+    return this.subjects?.requestsPerSecond(service) ?? 0;
+  }
+
   enforcePolicies(worker: PodToIsolate): Promise<void> | undefined {
     return this.policies?.enforceFor(worker);
   }

@@ -6,6 +6,7 @@ import type { Message, Subscription, World } from '../../../../../messaging/port
 import { serveMicroService } from '../../../../../messaging/service.ts';
 import type { Subjects } from '../../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
+import { RequestRate } from '../../../../../schemas/service/request-rate.ts';
 import { VERSION } from '../../../../../schemas/version.ts';
 import type { PodRequests } from '../../../ports/pod-requests.ts';
 import type { ServiceView } from '../../../ports/services.ts';
@@ -28,6 +29,8 @@ export class ServiceSubjects {
   private readonly options: ServiceSubjectsOptions;
   /** By Service key, then by backend. */
   private readonly subscriptions = new Map<string, Map<string, Subscription>>();
+  /** By Service key, until the Service is deleted. */
+  private readonly rates = new Map<string, RequestRate>();
   private stopListening: () => void = () => {};
   private inFlight = 0;
 
@@ -48,8 +51,13 @@ export class ServiceSubjects {
     this.subscriptions.clear();
   }
 
+  requestsPerSecond(key: string): number {
+    return this.rates.get(key)?.perSecond(this.options.world.clock.monotonic()) ?? 0;
+  }
+
   private reconcile(key: string): void {
     const { services, node } = this.options;
+    if (!services.service(key)) this.rates.delete(key);
     const wanted = new Map(
       subjectBackendsOn(node, services.service(key), services.slices(key)).map((one) => [
         JSON.stringify(one),
@@ -81,12 +89,12 @@ export class ServiceSubjects {
         { name: 'path', subject: `${root}.>` },
       ],
     };
-    return serveMicroService(
-      world.bus,
-      world,
-      description,
-      (message) => void this.forward(message, root, backend),
-    );
+    const rate = this.rates.get(key) ?? new RequestRate();
+    this.rates.set(key, rate);
+    return serveMicroService(world.bus, world, description, (message) => {
+      rate.add(world.clock.monotonic());
+      void this.forward(message, root, backend);
+    });
   }
 
   private async forward(message: Message, root: string, backend: SubjectBackend): Promise<void> {
