@@ -20,6 +20,7 @@ import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { realPodOverhead, realPodsStart } from './real-pods.ts';
 import { versusRestate } from './restate/index.ts';
 import { growth, hostScaling } from './scaling.ts';
+import { serveCost } from './serve.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
 import { simCheck } from './sim-check.ts';
 import { simIdle, simKernel, simSample } from './simulation.ts';
@@ -63,6 +64,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   'idle-actors': idleActors,
+  serve: serveCost,
   soak,
   // It needs playwright-core, which the installed package lacks.
   dashboard: async () => (await import('./dashboard.ts')).dashboard(),

@@ -1,0 +1,133 @@
+// `troupe/actors` in the installed package: what it loads, bundling, and the test kit under Jest and Vitest.
+import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
+import { JETSTREAM, userNats } from '../support/user-nats.ts';
+
+const ROOT = resolve(import.meta.dirname, '../..');
+const blockOf = (page: string, pattern: RegExp) =>
+  pattern.exec(readFileSync(join(ROOT, 'docs', page), 'utf8'))![1]!;
+
+/** Invocations, messages between actors, deferred events, a failing request and a deletion. */
+const SHOP = `
+import assert from 'node:assert';
+import { actorOf, defer } from 'troupe/actors';
+import { fromPromise, sendTo } from 'xstate';
+const Receipt = defineKind({
+  kind: 'Receipt',
+  machine: createMachine({ initial: 'open', states: { open: { on: { print: 'printed' } }, printed: {} } }),
+});
+const Order = defineKind({
+  kind: 'Order',
+  concurrency: 1,
+  machine: createMachine({
+    initial: 'new',
+    states: {
+      new: { on: { pay: 'paying' } },
+      paying: { invoke: { src: fromPromise(async () => 1), onDone: 'cooling' } },
+      cooling: { after: { 50: 'paid' }, on: { ship: { actions: defer() } } },
+      paid: { entry: sendTo(actorOf(Receipt, 'r'), { type: 'print' }), on: { ship: 'shipped' } },
+      shipped: {},
+    },
+  }),
+});
+async function shop(options) {
+  const app = await serve({ kinds: [Order, Receipt], ...options });
+  await Promise.all(['a', 'b'].map((id) => app.actor(Order, id).ask({ type: 'pay' }, { until: 'cooling' })));
+  assert.equal((await app.actor(Order, 'a').ask({ type: 'ship' })).status.phase, 'shipped');
+  await app.actor(Receipt, 'r').until(({ status }) => status.phase === 'printed');
+  await assert.rejects(app.actor(Order, 'c').get(), { code: 'NOT_FOUND' });
+  assert.equal((await app.resource(Order).list()).length, 2);
+  await app.actor(Order, 'a').delete();
+  await app.close();
+}`;
+
+const PROGRAM = `
+import { defineKind, serve } from 'troupe/actors';
+import { createMachine } from 'xstate';
+${SHOP}
+await shop({ nats: process.argv[2] });`;
+
+const TESTS = `${blockOf('guides/testing-actors.md', /```js\n(.*?)```/s)}${SHOP}
+test('a shop', () => shop({ time: 'virtual' }), 60_000);`;
+
+let installed: InstalledPackage;
+beforeAll(async () => {
+  installed = await installPackage();
+}, INSTALL_TIMEOUT_MS);
+afterAll(() => installed?.remove());
+jest.setTimeout(180_000);
+
+const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
+const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
+
+test('a replica loads no built-in workload kind, agent, gateway or CEL', async () => {
+  await using server = await userNats(JETSTREAM);
+  const report = `
+    const require = (await import('node:module')).createRequire(import.meta.url);
+    console.log(JSON.stringify(Object.keys(require.cache)));`;
+  await write('loaded.js', PROGRAM + report);
+  const files: string[] = JSON.parse(await node('loaded.js', server.url));
+  const packages = new Set(files.map((file) => /node_modules\/([^/]+)/.exec(file)![1]));
+  expect([...packages].sort()).toEqual(['@nats-io', 'fp-ts', 'io-ts', 'troupe', 'tweetnacl', 'xstate']);
+  const own = files.filter((file) => file.includes('/troupe/dist/'));
+  expect(own).toEqual([expect.stringMatching(/core\.cjs$/)]);
+  const modules: string[] = readFileSync(own[0]!, 'utf8').match(/(?<=^\/\/ )\S+\.ts$/gm)!;
+  expect(modules).toContain('library/actors/serve.ts');
+  const ofCluster =
+    /^(actors\/(pod|node|workload|service|volume)|gateway|schemas\/(pod|service|volume))\/|kind\.ts$|\/cel\.ts$/;
+  const ofUsers = ['schemas/kind.ts', 'schemas/custom/custom-kind.ts'];
+  expect(
+    modules.filter((path) => ofCluster.test(path) && !path.startsWith('actors/resources/')).sort(),
+  ).toEqual(ofUsers.sort());
+});
+
+test('troupe and troupe/actors share their classes, with import and with require', async () => {
+  await write(
+    'shared.js',
+    `const require = (await import('node:module')).createRequire(import.meta.url);
+    const all = [await import('troupe/actors'), require('troupe/actors'), await import('troupe'), require('troupe')];
+    console.log(new Set(all.flatMap(({ TroupeError, defineKind }) => [TroupeError, defineKind])).size);`,
+  );
+  expect(await node('shared.js')).toBe('2\n');
+});
+
+test('the documented esbuild command makes a bundle that runs without node_modules', async () => {
+  await using server = await userNats(JETSTREAM);
+  await write('main.ts', PROGRAM);
+  const command = blockOf('reference/serve.md', /^(esbuild .*?)```/ms);
+  await installed.run('sh', '-c', `${ROOT}/node_modules/.bin/${command}mv main.mjs ${server.directory}`);
+  const bundle = join(server.directory, 'main.mjs');
+  expect(await promisify(execFile)(process.execPath, [bundle, server.url])).toEqual({
+    stdout: '',
+    stderr: '',
+  });
+});
+
+test('the test kit works in Jest, with real timers and with fake ones from before the import', async () => {
+  const tests = TESTS.replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
+  await write('real.test.cjs', tests);
+  await write('fake.test.cjs', `jest.useFakeTimers();\n${tests}`);
+  const jest = join(ROOT, 'node_modules/jest/bin/jest.js');
+  const report = await node(jest, '--json', '--runInBand', '--testTimeout=60000', '.test.cjs');
+  expect(JSON.parse(report).numPassedTests).toBe(4);
+});
+
+test('the test kit works in Vitest, with real timers and with fake ones from before the import', async () => {
+  const tests = TESTS.replace(/import (\{.+) from (.+);/g, 'const $1 = await import($2);');
+  await write('real.test.mjs', tests);
+  await write('fake.test.mjs', `vi.useFakeTimers();\n${tests}`);
+  const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
+  const report = await node(
+    vitest,
+    'run',
+    '--globals',
+    '--reporter=json',
+    '--testTimeout=60000',
+    '.test.mjs',
+  );
+  expect(JSON.parse(report).numPassedTests).toBe(4);
+});

@@ -1,0 +1,163 @@
+// `serve` on a nats-server that runs nothing else: replicas, signals, commands, permissions and adoption by a cluster.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Kvm } from '@nats-io/kv';
+import { connect as connectToNats } from '@nats-io/transport-node';
+import { connect, hostKinds, startCluster } from 'troupe';
+import { type App, defineKind, type ServeOptions, serve } from 'troupe/actors';
+import { assign, createMachine } from 'xstate';
+import { MAIN, troupe, until } from '../support/real-cluster.ts';
+import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
+
+const ADD = { type: 'add' } as const;
+const Counter = defineKind({
+  kind: 'Counter',
+  machine: createMachine({
+    context: { n: 0 },
+    on: { add: { actions: assign({ n: ({ context }) => context.n + 1 }) } },
+  }),
+  replies: { add: ({ context }) => context.n },
+});
+
+jest.setTimeout(120_000);
+
+let logged: string[];
+const children: ChildProcess[] = [];
+beforeEach(() => {
+  logged = [];
+});
+afterEach(() => {
+  for (const child of children.splice(0)) child.kill('SIGKILL');
+});
+
+const log = (fields: object, message: string) => logged.push(`${message} ${JSON.stringify(fields)}`);
+const logger = { debug: log, info: log, warn: log, error: log };
+const start = (nats: ServeOptions['nats']) => serve({ nats, kinds: [Counter], logger });
+const addToEach = (app: Pick<App, 'actor'>) =>
+  Promise.all(Array.from({ length: 20 }, (_, index) => app.actor(Counter, `c${index}`).ask(ADD)));
+const each = (count: number) => Array(20).fill(count);
+
+/** Resolves when the program has printed something. */
+async function run(...args: string[]) {
+  const child = spawn(process.execPath, args);
+  children.push(child);
+  const output = { stdout: '', stderr: '' };
+  for (const name of ['stdout', 'stderr'] as const) child[name].on('data', (text) => (output[name] += text));
+  const closed = once(child, 'close');
+  await Promise.race([once(child.stdout, 'data'), closed]);
+  return { child, output, closed };
+}
+const replica = (url: string, ...more: string[]) =>
+  run(join(import.meta.dirname, '../support/serve-replica.mjs'), JSON.stringify(url), ...more);
+
+test('replicas start together from a URL, options and a connection, and their actors outlive them', async () => {
+  await using server = await userNats(JETSTREAM);
+  const connection = await connectToNats({ servers: server.url });
+  try {
+    const apps = await Promise.all([server.url, { servers: server.url }, connection].map(start));
+    for (const [index, app] of apps.entries()) expect(await addToEach(app)).toEqual(each(index + 1));
+    await Promise.all(apps.map((app) => app.close()));
+    expect(connection.isClosed()).toBe(false);
+  } finally {
+    await connection.close();
+  }
+  await using later = await start([server.url]);
+  expect(await addToEach(later)).toEqual(each(4));
+});
+
+test('SIGTERM hands the actors over, and ends a program that has no listener of its own', async () => {
+  await using server = await userNats(JETSTREAM);
+  const [plain, listening] = [await replica(server.url), await replica(server.url, 'listens')];
+  listening.child.kill('SIGTERM');
+  expect(await listening.closed).toEqual([0, null]);
+  expect(listening.output.stdout).toBe('2\n3\n');
+  plain.child.kill('SIGTERM');
+  expect(await plain.closed).toEqual([null, 'SIGTERM']);
+  // A crash would leave its leases in the bucket.
+  const connection = await connectToNats({ servers: server.url });
+  const leases = await new Kvm(connection).open('troupe_dev_leases');
+  const holders = [];
+  for await (const key of await leases.keys()) holders.push(key);
+  await connection.close();
+  expect(holders).toEqual([]);
+});
+
+test('a replica without a logger writes warnings to standard error', async () => {
+  const server = await userNats(JETSTREAM);
+  const { output } = await replica(server.url).finally(() => server[Symbol.asyncDispose]());
+  const line = await until('a warning', () => /^.*\n/.exec(output.stderr)?.[0]);
+  expect(JSON.parse(line)).toMatchObject({ level: 'warn', message: expect.any(String) });
+});
+
+test('replicas and commands work with only the documented permissions', async () => {
+  const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/shared-nats.md'), 'utf8');
+  await using server = await userNats(`${JETSTREAM}\n${/^authorization \{.*?^\}/ms.exec(guide)![0]}`);
+  const nats = { servers: server.url, user: 'cluster', pass: 'CHANGE-ME', inboxPrefix: '_TROUPE.cluster' };
+  await using first = await start(nats);
+  {
+    await using second = await start(nats);
+    expect(await addToEach(second)).toEqual(each(1));
+  }
+  expect(await addToEach(first)).toEqual(each(2));
+  const as = (user: string) => {
+    const url = server.url.replace('//', `//${user}:CHANGE-ME@`);
+    return ['--server', url, '--inbox-prefix', `_TROUPE.${user}`];
+  };
+  const command = async (line: string, user = 'client') => {
+    const { code, stdout, stderr } = await troupe([...as(user), ...line.split(' ')]);
+    return code === 0 ? stdout : `exit ${code}: ${stderr}`;
+  };
+  expect(await command('actor send counter/c0 add')).toContain('c0 handled add');
+  expect(await command('get counters')).toMatch(/^c19 /m);
+  expect(await command('describe counter c0')).toMatch(/N: +3\n/);
+  expect((await command('history counter/c0')).match(/ADDED|MODIFIED/g)).toHaveLength(3);
+  expect(await command(`backup ${server.directory}/backup`, 'cluster')).toMatch(/^saved \d+ records/);
+  const { output } = await run(MAIN, ...as('client'), 'dashboard');
+  expect(output.stdout + output.stderr).toContain('http://127.0.0.1:');
+  expect(logged.filter((line) => line.includes('Permissions Violation'))).toEqual([]);
+});
+
+test('a cluster adopts the store while replicas run, and serve then acts as a service', async () => {
+  await using server = await userNats(JETSTREAM);
+  const nats = { servers: server.url };
+  const apps = [await start(nats), await start(nats)];
+  try {
+    const inShop = { namespace: 'shop', id: 'cus_AbC' };
+    await addToEach(apps[0]!);
+    await apps[0]!.actor(Counter, inShop).ask(ADD);
+    await expect(hostKinds({ ...nats, definitions: [Counter], withinMs: 0 })).rejects.toThrow(
+      'only replicas of serve() run under the name "dev"',
+    );
+    await using cluster = await startCluster({ nats });
+    await expectPodRuns(cluster);
+    expect((await cluster.get('namespaces', 'shop')).status).toEqual({ phase: 'Active' });
+    const retried = (app: App) => app.actor(Counter, inShop).ask(ADD, { requestId: 'second' });
+    expect(await until('a replica has joined', () => retried(apps[1]!).catch(() => undefined))).toBe(2);
+    apps.push(await start(nats));
+    expect(await addToEach(apps[2]!)).toEqual(each(2));
+    await expect(apps[2]!.actor(Counter, { namespace: 'absent', id: 'a' }).ask(ADD)).rejects.toThrow(
+      'namespaces "absent" not found',
+    );
+    await apps[2]!.close();
+    await using client = await connect(nats);
+    expect(await addToEach(client)).toEqual(each(3));
+    expect(logged.filter((line) => /older than this service|cannot join/.test(line))).toEqual([]);
+    await Promise.all(apps.map((app) => app.close()));
+  } finally {
+    await Promise.all(apps.map((app) => app.close()));
+  }
+});
+
+test('a second embedded cluster without nodes takes another host name', async () => {
+  await using server = await userNats(JETSTREAM);
+  const options = { nats: { servers: server.url }, nodes: 0, definitions: [Counter] };
+  await using first = await startCluster(options);
+  await using second = await startCluster(options);
+  expect([first, second].map(({ hosts }) => hosts[0]!.kernel.name)).toEqual([
+    'h1',
+    expect.stringMatching(/^h1-/),
+  ]);
+  expect([await addToEach(first), await addToEach(second)]).toEqual([each(1), each(2)]);
+});
