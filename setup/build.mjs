@@ -51,6 +51,9 @@ function sourcesDigest(root) {
     'setup/debian.json',
     'setup/dist.mjs',
     'setup/bundle.mjs',
+    'setup/bundle-library.mjs',
+    'setup/bundle-vendor.mjs',
+    'setup/library-parts.mjs',
   ];
   const hash = createHash('sha256');
   for (const path of [...settings, ...sourceRoots(root).flatMap((each) => filesUnder(root, each))]) {

@@ -1,25 +1,22 @@
-// Bundles the command into dist/bin, the library into dist/lib (for Node) and dist/esm (for bundlers), and the
-// dashboard's page into dist/web. The package ships these instead of the compiler's output.
+// Bundles the command into dist/bin, the library into dist/lib, and the dashboard's page into dist/web. The package
+// ships these instead of the compiler's output.
 // See docs/decisions/0045-bundling.md.
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire, isBuiltin } from 'node:module';
 import { dirname, join, relative } from 'node:path';
-import { bundleParts } from './library-parts.mjs';
+import { bundleLibrary, LIBRARY_ENTRIES } from './bundle-library.mjs';
+import { bundledValidators } from './bundle-vendor.mjs';
 
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
 
-const LIBRARY_ENTRIES = { index: 'index', actors: 'library/actors/index', lab: 'lab/index' };
+/** Lines stay short, because Node prints the line of an uncaught error. The licenses are in dist/lib/LICENSES.txt. */
+const COMPACT = { minifyWhitespace: true, minifySyntax: true, lineLimit: 200, legalComments: 'none' };
 
-/** Example programs that import Troupe's internal modules, by their names in dist/esm. */
+/** Example programs that import Troupe's internal modules, by their names in dist/bin. */
 const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
 
 /** Bundled CommonJS dependencies of the command call `require`. */
 const REQUIRE =
   "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
-
-/** Dependencies that an in-memory cluster may never use. Each loads when one of its exports is first read. */
-const DEFERRED =
-  /^(\s*(?:var )?import_\w+ = )(require\("(?:@grpc\/.+|@nats-io\/.+|croner|dns-packet|ipaddr\.js|yaml)"\));$/gm;
 
 /**
  * esbuild puts everything that an index.ts exports into each command that imports it. This plugin gives each importer
@@ -44,31 +41,34 @@ const NARROW_INDEXES = {
   },
 };
 
-const LIBRARY_BANNER = `"use strict";
-const __url = require("node:url").pathToFileURL(__filename).href;
-const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= load())[name] });`;
-
 /** Bundles the sources. Call it after they have compiled. */
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
-  const { build, stop } = await import('esbuild');
-  const bundles = [bundleCommand, bundleLibrary, bundlePage, bundleBrowser].map((make) => make(root, build));
-  const [command, vendor] = await Promise.all(bundles);
-  await bundleModules(root, build, vendor.specifiers);
+  const { build: buildWith, transform, stop } = await import('esbuild');
+  const build = (options) => buildWith({ ...SHARED, absWorkingDir: root, ...options });
+  for (const folder of ['bin', 'lib']) rmSync(join(root, 'dist', folder), { recursive: true, force: true });
+  const bundles = [bundleCommand, bundleLibrary, bundlePage, bundleBrowser];
+  const [command, library] = await Promise.all(bundles.map((make) => make(root, build)));
+  await Promise.all(library.files.map((file) => minify(file, transform)));
   await stop();
   copyDeclarations(root);
-  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [command, vendor.metafile]));
+  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [command, ...library.metafiles]));
+}
+
+/** In a CommonJS file, esbuild keeps the names of top-level functions and of methods, which stack traces show. */
+async function minify(file, transform) {
+  const options = { ...COMPACT, minifyIdentifiers: true, target: 'node20' };
+  writeFileSync(file, (await transform(readFileSync(file, 'utf8'), options)).code);
 }
 
 /** Copies the declarations that the library's entry points reach from dist/types to dist/lib/types. */
 function copyDeclarations(root) {
   const outdir = join(root, 'dist/lib/types');
-  rmSync(outdir, { recursive: true, force: true });
   const modules = new Set([...Object.values(LIBRARY_ENTRIES), 'browser/index']);
   for (const path of modules) {
     const text = readFileSync(join(root, 'dist/types', `${path}.d.ts`), 'utf8');
     mkdirSync(join(outdir, dirname(path)), { recursive: true });
-    writeFileSync(join(outdir, `${path}.d.ts`), text);
+    writeFileSync(join(outdir, `${path}.d.ts`), text.replace(/^ +(?![ *])/gm, ''));
     const code = text.replace(/^\s*\/\*\*.*?\*\//gms, '');
     for (const [, imported] of code.matchAll(/['"](\.\.?\/[^'"]+)\.[jt]sx?['"]/g)) {
       modules.add(join(dirname(path), imported));
@@ -83,15 +83,17 @@ function licenses(root, metafiles) {
   const folders = new Set(
     inputs.flatMap((path) => /^[^:]*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
   );
-  const sections = [...folders].sort().map((folder) => {
+  const packagesByText = new Map();
+  for (const folder of [...folders].sort()) {
     const read = (file) => readFileSync(join(root, folder, file), 'utf8');
     const { name, version, license } = JSON.parse(read('package.json'));
     const files = readdirSync(join(root, folder)).filter((file) =>
       /^(licen[cs]e|notice|copyright)/i.test(file),
     );
-    return [`${name} ${version} (${license})`, ...files.map(read)].join('\n\n');
-  });
-  return sections.join('\n\n');
+    const text = files.map(read).join('\n\n');
+    packagesByText.set(text, `${packagesByText.get(text) ?? ''}${name} ${version} (${license})\n`);
+  }
+  return [...packagesByText].map(([text, packages]) => `${packages}\n${text}`).join('\n\n');
 }
 
 /** The packages whose code is in the page. */
@@ -100,8 +102,6 @@ const IN_PAGE = ['@dagrejs/dagre', '@dagrejs/graphlib', 'fp-ts', 'preact'];
 async function bundlePage(root, build) {
   const outdir = join(root, 'dist/web');
   await build({
-    ...SHARED,
-    absWorkingDir: root,
     entryPoints: ['main.tsx', 'main.css', 'index.html', 'icon.svg'].map((name) => `dashboard/app/${name}`),
     outdir,
     platform: 'browser',
@@ -117,7 +117,7 @@ async function bundlePage(root, build) {
 
 /** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */
 async function bundleBrowser(root, build) {
-  const shared = { ...SHARED, absWorkingDir: root, entryPoints: ['browser/index.ts'], platform: 'browser' };
+  const shared = { entryPoints: ['browser/index.ts'], platform: 'browser' };
   for (const [format, file] of Object.entries({ esm: 'browser.js', cjs: 'browser.cjs' }))
     await build({ ...shared, target: 'es2022', format, outfile: join(root, 'dist/lib', file) });
   writeFileSync(join(root, 'dist/lib/browser.d.ts'), "export * from './types/browser/index.js';\n");
@@ -125,22 +125,26 @@ async function bundleBrowser(root, build) {
 
 async function bundleCommand(root, build) {
   const outdir = join(root, 'dist/bin');
-  rmSync(outdir, { recursive: true, force: true });
   const { metafile } = await build({
-    ...SHARED,
-    absWorkingDir: root,
     entryPoints: {
       main: 'cli/main.ts',
       'sim-worker': 'cli/sim/sim-worker.ts',
       'task-worker': 'daemon/worker/task-worker.ts',
+      ...Object.fromEntries(Object.entries(EXAMPLES).map(([name, path]) => [name, `${path}.ts`])),
     },
     outdir,
     splitting: true,
     format: 'esm',
+    ...COMPACT,
     banner: { js: REQUIRE },
-    plugins: [NARROW_INDEXES],
+    plugins: [NARROW_INDEXES, bundledValidators('../lib/vendor')],
   });
   chmodSync(join(outdir, 'main.js'), 0o755);
+  for (const [name, path] of Object.entries(EXAMPLES)) {
+    const file = join(root, 'dist', `${path}.js`);
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, `import '${relative(dirname(file), outdir)}/${name}.js';\n`);
+  }
   rejectDynamicCommonJs(metafile);
   return metafile;
 }
@@ -158,113 +162,4 @@ function rejectDynamicCommonJs({ inputs }) {
       );
     }
   }
-}
-
-/**
- * Two CommonJS files that evaluate each module on first use: core.cjs has what `troupe/actors` needs, and bundle.cjs the
- * rest. Small modules re-export them, so that all entry points share their classes, with `import` and with `require`.
- */
-async function bundleLibrary(root, build) {
-  const entries = Object.entries(LIBRARY_ENTRIES);
-  const options = {
-    ...SHARED,
-    absWorkingDir: root,
-    format: 'cjs',
-    packages: 'external',
-    // Jest rejects import() unless Node runs with --experimental-vm-modules.
-    supported: { 'dynamic-import': false },
-    define: { 'import.meta.url': '__url', 'import.meta.dirname': '__dirname' },
-    banner: { js: LIBRARY_BANNER },
-  };
-  const sources = entries.map(([, path]) => `${path}.ts`);
-  const parts = await bundleParts(build, options, sources, `${LIBRARY_ENTRIES.actors}.ts`);
-  const vendor = await bundleVendor(root, build, parts.metafile);
-  mkdirSync(join(root, 'dist/lib'), { recursive: true });
-  for (const [file, text] of parts.files) {
-    const code = text
-      .replace(DEFERRED, '$1__defer(() => $2);')
-      .replace(/\brequire\("([^"]+)"\)/g, (call, specifier) =>
-        vendor.specifiers.includes(specifier) ? `require("./vendor.cjs")["${specifier}"]()` : call,
-      );
-    writeFileSync(join(root, 'dist/lib', file), code);
-  }
-  const write = (file, text) => writeFileSync(join(root, 'dist', file), `${text}\n`);
-  for (const [name, path] of entries) {
-    const [file, source] = [`./${parts.fileOf(`${path}.ts`)}`, `${path}.ts`];
-    const names = Object.keys(createRequire(join(root, 'dist/lib/'))(file)[source]()).join(', ');
-    const load = `{ ...require('${file}')['${source}']() }`;
-    // The second line names the exports for Node's static analysis of CommonJS modules.
-    write(`lib/${name}.cjs`, `module.exports = ${load};\n0 && (module.exports = { ${names} });`);
-    // An import statement would make Node scan the whole bundle for its exports.
-    write(`lib/${name}.js`, `${REQUIRE}\nexport const { ${names} } = ${load};`);
-    write(`lib/${name}.d.ts`, `export * from './types/${path}.js';`);
-  }
-  return vendor;
-}
-
-/**
- * Bundles the packages that the library imports and that are not among its `dependencies` into dist/lib/vendor.cjs,
- * which exports a loader for each import specifier.
- */
-async function bundleVendor(root, build, library) {
-  const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const external = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
-  const isInstalled = (path) => isBuiltin(path) || external.some((name) => `${path}/`.startsWith(`${name}/`));
-  const imports = Object.values(library.outputs).flatMap((output) => output.imports.map(({ path }) => path));
-  const specifiers = [...new Set(imports)].filter((path) => !isInstalled(path)).sort();
-  const contents = specifiers.map((path) => `exports['${path}'] = () => require('${path}');`).join('\n');
-  const { metafile } = await build({
-    ...SHARED,
-    absWorkingDir: root,
-    stdin: { contents, resolveDir: root },
-    outfile: join(root, 'dist/lib/vendor.cjs'),
-    format: 'cjs',
-    external,
-  });
-  return { specifiers, metafile };
-}
-
-/** Bundles the library as ES modules with static imports, which a user's bundler can follow, and the examples with it. */
-async function bundleModules(root, build, vendored) {
-  const outdir = join(root, 'dist/esm');
-  rmSync(outdir, { recursive: true, force: true });
-  const entries = Object.entries({ ...LIBRARY_ENTRIES, ...EXAMPLES });
-  await build({
-    ...SHARED,
-    absWorkingDir: root,
-    entryPoints: entries.map(([out, path]) => ({ in: `${path}.ts`, out })),
-    outdir,
-    splitting: true,
-    format: 'esm',
-    packages: 'external',
-    plugins: [vendorPlugin(root, vendored)],
-  });
-  for (const [name, path] of Object.entries(EXAMPLES)) {
-    const file = join(root, 'dist', `${path}.js`);
-    mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, `import '${relative(dirname(file), outdir)}/${name}.js';\n`);
-  }
-}
-
-/** Replaces each vendored package with an ES module that re-exports it from vendor.cjs. */
-function vendorPlugin(root, vendored) {
-  const namespace = 'vendor';
-  const loaders = createRequire(join(root, 'package.json'))('./dist/lib/vendor.cjs');
-  const reexport = (path) => {
-    const names = Object.keys(loaders[path]()).filter((name) => name !== 'default');
-    return `import loaders from '../lib/vendor.cjs';
-      const all = loaders['${path}']();
-      export default all;
-      export const { ${names.join(', ')} } = all;`;
-  };
-  return {
-    name: namespace,
-    setup({ onResolve, onLoad }) {
-      onResolve({ filter: /^[^.]/ }, ({ path }) =>
-        vendored.includes(path) ? { path, namespace } : undefined,
-      );
-      onResolve({ filter: /./, namespace }, ({ path }) => ({ path, external: true }));
-      onLoad({ filter: /./, namespace }, ({ path }) => ({ contents: reexport(path) }));
-    },
-  };
 }

@@ -6,7 +6,7 @@ import { filesUnder, sourceRoots } from './tree.mjs';
 
 const COMPILED = /\.(js|js\.map|d\.ts)$/;
 /** Written by bundle.mjs. */
-const BUNDLED = /^(bin|esm|lib|web)\//;
+const BUNDLED = /^(bin|lib|web)\//;
 
 /** Only its bundle is shipped. */
 const PAGE = 'dashboard/app/';

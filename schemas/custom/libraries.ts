@@ -1,6 +1,6 @@
 // The libraries that validate custom resources, loaded on first use.
-import { createRequire } from 'node:module';
 import type { Ajv, Options } from 'ajv';
+import { loadPackage as load } from './load-package.ts';
 
 /** The operation codes of a compiled pattern. */
 interface Re2Instructions
@@ -29,10 +29,9 @@ let loaded: Libraries | undefined;
 
 export function libraries(): Libraries {
   if (loaded) return loaded;
-  const load = createRequire(import.meta.url);
   const [{ Ajv }, addFormats] = [load('ajv'), load('ajv-formats')];
   // The package does not export its parser. Its version is pinned.
-  const re2Module = createRequire(load.resolve('@bufbuild/re2'));
+  const re2Module = (file: string) => load('@bufbuild/re2', file);
   const [{ Parser }, { PERL }] = [re2Module('./Parser.js'), re2Module('./RE2Flags.js')];
   const options: Options = {
     strict: false,

@@ -1,8 +1,8 @@
 // Table columns that are given as JSONPath expressions, as in `additionalPrinterColumns`.
-import { createRequire } from 'node:module';
 import { ageOf } from '../columns/age.ts';
 import { age, type Column, name } from '../columns/column.ts';
 import { isPlainObject } from '../json.ts';
+import { loadPackage } from './load-package.ts';
 
 export interface PrinterColumn {
   readonly name: string;
@@ -26,7 +26,7 @@ export function valueAt(object: unknown, path: string): unknown {
   const quoted = path.replace(/"[^"]*"|'[^']*'|\.([A-Za-z_](?:\\\.|[\w/-])*)/g, (whole, member?: string) =>
     (member === undefined || /^\w+$/.test(member) ? whole : `['${member}']`).replaceAll('\\.', '.'),
   );
-  library ??= createRequire(import.meta.url)('jsonpath-rfc9535');
+  library ??= loadPackage('jsonpath-rfc9535');
   return library!.query(object as never, `$${quoted}`)[0];
 }
 

@@ -1,5 +1,5 @@
 // The installed package works in the common test runners without configuration, and passes the packaging linters.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
@@ -95,8 +95,11 @@ import { promisify } from 'node:util';
 import { startCluster, TroupeError } from 'troupe';`;
 
 let installed: InstalledPackage;
+/** Of the package and its dependencies, before the tools are added. */
+let diskUsageKib: number;
 beforeAll(async () => {
   installed = await installPackage();
+  diskUsageKib = Number.parseInt(await installed.run('du', '-sk', 'node_modules'), 10);
   await installed.run('npm', 'install', '--prefer-offline', '--no-audit', '--ignore-scripts', ...TOOLS);
 }, INSTALL_TIMEOUT_MS);
 afterAll(() => installed?.remove());
@@ -104,6 +107,21 @@ jest.setTimeout(180_000);
 
 const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
+
+test('the package takes less than 35 MB of disk with its dependencies', () => {
+  expect(diskUsageKib).toBeLessThan(35 * 1024);
+});
+
+test('the build makes the command executable', () => {
+  expect(statSync(join(MODULES, '../dist/bin/main.js')).mode & 0o777).toBe(0o755);
+});
+
+test('a stack trace names the functions of the library', async () => {
+  const program = "require('troupe').defineKind({ kind: 'Cart', machine: {} })";
+  await expect(node('--eval', program)).rejects.toThrow(
+    /^TroupeError: Cart: .*\n(.*\n)*? +at .*defineKind /m,
+  );
+});
 
 test('works in Jest with the default configuration', async () => {
   const requires = (IMPORTS + LAB_TESTS).replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
@@ -135,19 +153,19 @@ test('import and require share their exports, and a first pod loads only the cor
     console.log(Object.keys(require.cache).join(' '));`,
   );
   const loaded = await node('loaded.js');
-  expect(loaded).not.toContain('vendor.cjs');
+  expect(loaded).not.toContain('/vendor/');
   const packages = new Set(loaded.match(/(?<=node_modules\/)[^/]+/g));
   expect([...packages].sort()).toEqual(['fp-ts', 'io-ts', 'ipaddr.js', 'troupe', 'xstate']);
 });
 
-test('a bundler follows the module condition', async () => {
+test('a bundle of a program works without node_modules', async () => {
   await write('entry.js', `import { test } from 'node:test'; ${IMPORTS}${LAB_TESTS}${TESTS}`);
   const banner =
     "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
-  const options = '--bundle --platform=node --format=esm --conditions=module --outfile=bundled.js'.split(' ');
+  const options = '--bundle --platform=node --format=esm --outfile=../bundled/main.js'.split(' ');
   await installed.run(join(MODULES, '.bin/esbuild'), 'entry.js', ...options, `--banner:js=${banner}`);
-  expect(readFileSync(join(installed.directory, 'bundled.js'), 'utf8')).toContain('troupe/dist/esm/lab.js');
-  expect(await node('--test', '--test-reporter=tap', 'bundled.js')).toContain('# pass 4');
+  await write('../bundled/package.json', '{ "type": "module", "version": "1.0.0" }');
+  expect(await node('--test', '--test-reporter=tap', '../bundled/main.js')).toContain('# pass 4');
 });
 
 test('the package has every file that its README links to', () => {

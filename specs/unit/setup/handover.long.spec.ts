@@ -1,6 +1,5 @@
 // The whole setup in a small fake clone, whose tools are stubs that print their arguments.
 import { spawnSync } from 'node:child_process';
-import { statSync } from 'node:fs';
 import { chmod, cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +9,6 @@ const LOCK = JSON.stringify({ packages: { 'node_modules/typescript': { version: 
 const TSC = 'node_modules/typescript/bin/tsc';
 const BIOME = 'node_modules/@biomejs/biome/bin/biome';
 const JEST = 'node_modules/jest/bin/jest.js';
-const ESBUILD = 'node_modules/esbuild/index.js';
 const NEWER_SERVER = 'node_modules/.cache/nats-server';
 const SHOW = 'console.log(JSON.stringify(process.argv.slice(2)));';
 
@@ -31,20 +29,13 @@ beforeEach(async () => {
     'cli/main.ts': '',
     'dist/index.js': '',
     'dist/types/index.d.ts': '',
-    'dist/types/lab/index.d.ts': '',
-    [ESBUILD]: `exports.build = async ({ outdir, outfile }) => {
-      require('fs').mkdirSync(outdir ?? require('path').dirname(outfile), { recursive: true });
-      if (outfile) require('fs').writeFileSync(outfile, 'exports.index = exports.lab = () => ({});');
-      else require('fs').writeFileSync(outdir + '/main.js', ${JSON.stringify(`${SHOW} process.exit(5);`)});
-      return { metafile: { inputs: {}, outputs: {} } };
-    };
-    exports.stop = async () => {};`,
-    ...Object.fromEntries(
-      ['@dagrejs/dagre', '@dagrejs/graphlib', 'fp-ts', 'preact'].map((name) => [
-        `node_modules/${name}/LICENSE`,
-        '',
-      ]),
-    ),
+    'setup/bundle.mjs': `import { mkdirSync, writeFileSync } from 'node:fs';
+      export function bundle(root) {
+        for (const path of ['bin/main.js', 'lib/index.js', 'web/main.js']) {
+          mkdirSync(root + '/dist/' + path.split('/')[0], { recursive: true });
+          writeFileSync(root + '/dist/' + path, ${JSON.stringify(`${SHOW} process.exit(5);`)});
+        }
+      }`,
     [TSC]: '',
     [BIOME]: '',
     'specs/conformance/c.spec.ts': '',
@@ -98,7 +89,6 @@ test('demo compiles once, receives its arguments, and returns its exit code', ()
     stderr: 'compiling …\ncompiling: done in 0.0 s\n',
   });
   expect(bootstrap('demo')).toEqual({ status: 5, stdout: '["demo"]\n', stderr: '' });
-  expect(statSync(join(root, 'dist/bin/main.js')).mode & 0o777).toBe(0o755);
 });
 
 test('recompiles after a source file is changed, added or removed', async () => {
