@@ -75,7 +75,9 @@ test('a replica loads no built-in workload kind, agent, gateway or CEL', async (
   expect([...packages].sort()).toEqual(['@nats-io', 'fp-ts', 'io-ts', 'troupe', 'tweetnacl', 'xstate']);
   const own = files.filter((file) => file.includes('/troupe/dist/'));
   expect(own).toEqual([expect.stringMatching(/core\.cjs$/)]);
-  const modules: string[] = readFileSync(own[0]!, 'utf8').match(/(?<=^\/\/ )\S+\.ts$/gm)!;
+  // The minifier continues a long string on the next line.
+  const code = readFileSync(own[0]!, 'utf8').replaceAll('\\\n', '');
+  const modules: string[] = code.match(/(?<=")[\w/-]+\.ts(?="\()/g)!;
   expect(modules).toContain('library/actors/serve.ts');
   const ofCluster =
     /^(actors\/(pod|node|workload|service|volume)|gateway|schemas\/(pod|service|volume))\/|kind\.ts$|\/cel\.ts$/;
