@@ -40,7 +40,7 @@ async function shop(options) {
   assert.equal((await app.actor(Order, 'a').ask({ type: 'ship' })).status.phase, 'shipped');
   await app.actor(Receipt, 'r').until(({ status }) => status.phase === 'printed');
   await assert.rejects(app.actor(Order, 'c').get(), { code: 'NOT_FOUND' });
-  assert.equal((await app.resource(Order).list()).length, 2);
+  assert.equal((await app.resource(Order).list()).items.length, 2);
   await app.actor(Order, 'a').delete();
   await app.close();
 }`;
