@@ -75,13 +75,14 @@ test('SIGTERM hands the actors over, and ends a program that has no listener of 
   expect(listening.output.stdout).toBe('2\n3\n');
   plain.child.kill('SIGTERM');
   expect(await plain.closed).toEqual([null, 'SIGTERM']);
-  // A crash would leave its leases in the bucket.
+  // A crash would leave the replica's name in its leases.
   const connection = await connectToNats({ servers: server.url });
   const leases = await new Kvm(connection).open('troupe_dev_leases');
-  const holders = [];
-  for await (const key of await leases.keys()) holders.push(key);
+  const keys = [];
+  for await (const key of await leases.keys()) keys.push(key);
+  const entries = await Promise.all(keys.map((key) => leases.get(key)));
   await connection.close();
-  expect(holders).toEqual([]);
+  expect(new Set(entries.map((entry) => entry!.json<{ host: string }>().host))).toEqual(new Set(['']));
 });
 
 test('a replica without a logger writes warnings to standard error', async () => {
