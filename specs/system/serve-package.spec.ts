@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
@@ -74,9 +74,9 @@ test('a replica loads no built-in workload kind, agent, gateway or CEL', async (
   const packages = new Set(files.map((file) => /node_modules\/([^/]+)/.exec(file)![1]));
   expect([...packages].sort()).toEqual(['@nats-io', 'fp-ts', 'io-ts', 'troupe', 'tweetnacl', 'xstate']);
   const own = files.filter((file) => file.includes('/troupe/dist/'));
-  expect(own).toEqual([expect.stringMatching(/core\.cjs$/)]);
+  expect(own.map((file) => basename(file))).toEqual(['actors.cjs', 'core.cjs']);
   // The minifier continues a long string on the next line.
-  const code = readFileSync(own[0]!, 'utf8').replaceAll('\\\n', '');
+  const code = readFileSync(own[1]!, 'utf8').replaceAll('\\\n', '');
   const modules: string[] = code.match(/(?<=")[\w/-]+\.ts(?="\()/g)!;
   expect(modules).toContain('library/actors/serve.ts');
   const ofCluster =
