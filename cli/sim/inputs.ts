@@ -1,9 +1,9 @@
 // Reads the manifests and the scenario of a run, and adds file and line to errors that the run finds in them.
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { isInstalled } from '../../lab/check/hooks.ts';
 import { readManifests, withNamespace, withNamespaces } from '../../lab/check/input.ts';
 import { stubsFor } from '../../lab/check/stubs.ts';
+import { isInstalled } from '../../lab/engine/hooks.ts';
 import type { Fork } from '../../lab/fork/fork.ts';
 import { defaultScenario, parseScenario, scenarioDocument } from '../../lab/scenarios/parse.ts';
 import type { Scenario } from '../../lab/scenarios/scenario.ts';

@@ -5,8 +5,8 @@ import { type Manifest, parseManifests } from '../../schemas/manifest.ts';
 import { labelErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import { hookEventsOf, isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
-import { hookEventsOf, isInstalled } from './hooks.ts';
 import { withField } from './patch.ts';
 import { stubsFor } from './stubs.ts';
 

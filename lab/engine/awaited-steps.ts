@@ -1,11 +1,12 @@
-// Runs the steps that wait for the cluster, `settle` and `node-upgrade`. A timeout fails the run.
+// Runs the steps that wait for the cluster, `settle`, `release` and `node-upgrade`. A timeout fails the run.
 import { parseObjectId } from '../../client/target.ts';
-import type { AwaitedStep } from '../scenarios/scenario.ts';
+import type { AwaitedStep, ReleaseStep } from '../scenarios/scenario.ts';
 import type { ApiSteps } from './api-steps.ts';
 import type { Problem } from './check.ts';
 import { unfinishedDrain } from './drains.ts';
 import { formatMs } from './explanation.ts';
 import { labelOf } from './objects.ts';
+import { Release } from './release-step.ts';
 import type { Violation } from './result.ts';
 import type { Injection, StepWorld } from './world.ts';
 
@@ -34,7 +35,21 @@ export class AwaitedSteps {
 
   run(step: AwaitedStep, hit: Injection['hit']): Promise<void> {
     if (step.type === 'deploy') return this.#deploy(step, hit);
+    if (step.type === 'release') return this.#release(step, hit);
     return step.type === 'settle' ? this.#settle(step, hit) : this.#upgradeNodes(step, hit);
+  }
+
+  async #release(step: ReleaseStep, hit: Injection['hit']): Promise<void> {
+    const { world, problemOf, elapsedMs, onTimeout } = this.#options;
+    const { id, name: invariant = step.type } = step;
+    const now = (): number => Math.round(elapsedMs());
+    await new Release(step, {
+      world,
+      hit,
+      problemOf: (root) => problemOf?.(root),
+      waitFor: (findProblem) => this.#waitFor(step, findProblem),
+      fail: (problem) => onTimeout?.({ id, invariant, ...problem, sinceMs: now(), atMs: now() }),
+    }).run();
   }
 
   async #settle(step: AwaitedStep & { type: 'settle' }, hit: Injection['hit']): Promise<void> {

@@ -5,8 +5,9 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { Step } from '../scenarios/scenario.ts';
 
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
-/** Annotations that Troupe needs. Any other annotation may contain a copy of the Secret's values. */
-const PRESERVED_ANNOTATIONS = ['kubernetes.io/service-account.name', 'kubernetes.io/service-account.uid'];
+/** Annotations that Troupe needs, and those that order a release. Any other annotation may contain a copy of the Secret's values. */
+const PRESERVED_ANNOTATIONS =
+  /^(kubernetes\.io\/service-account\.(name|uid)|(helm\.sh|argocd\.argoproj\.io)\/(hook.*|resource-policy|sync-.*))$/;
 
 /** Placeholders for keys whose values must have a specific format. */
 const FORMATTED_PLACEHOLDERS = new Map([
@@ -34,7 +35,7 @@ export function withoutSecretValues<T extends KubeObject>(
     if (isPlainObject(annotations)) {
       delete annotations[LAST_APPLIED];
       for (const key of Object.keys(annotations))
-        if (!PRESERVED_ANNOTATIONS.includes(key)) annotations[key] = placeholder;
+        if (!PRESERVED_ANNOTATIONS.test(key)) annotations[key] = placeholder;
     }
     return secret;
   });
@@ -44,6 +45,10 @@ export function withoutSecretValues<T extends KubeObject>(
 export function stepsWithoutSecretValues(steps: readonly Step[]): Step[] {
   return steps.map((step) => {
     if ('steps' in step) return { ...step, steps: stepsWithoutSecretValues(step.steps) };
+    if (step.type === 'release') {
+      const previous = step.previous && { previous: withoutSecretValues(step.previous) };
+      return { ...step, objects: withoutSecretValues(step.objects), ...previous };
+    }
     if (step.type !== 'apply') return step;
     const objects = step.objects.flatMap((object) =>
       withoutSecretValues(

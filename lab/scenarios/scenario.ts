@@ -219,9 +219,25 @@ export type ActionStep =
   | StepOf<'send', { readonly object: ObjectName; readonly event: { readonly type: string } }>
   | StepOf<'wait', { readonly durationMs: number }>;
 
+export const RELEASE_ACTIONS = ['install', 'upgrade', 'rollback'] as const;
+export type ReleaseAction = (typeof RELEASE_ACTIONS)[number];
+
+/** Replaces the `previous` objects as Helm does. `timeoutMs` applies to each hook, and to `wait`. */
+export type ReleaseStep = StepOf<
+  'release',
+  {
+    readonly action: ReleaseAction;
+    readonly objects: readonly KubeObject[];
+    readonly previous?: readonly KubeObject[];
+    readonly wait?: boolean;
+    readonly timeoutMs: number;
+  }
+>;
+
 /** A step that waits for the cluster, and fails the run if it times out. */
 export type AwaitedStep =
   | Extract<KindStep, { type: 'deploy' }>
+  | ReleaseStep
   /** Without `object`, it waits for the whole cluster. */
   | StepOf<'settle', { readonly timeoutMs: number; readonly object?: ObjectName }>
   /** `timeoutMs` applies to each drain. An empty node stays cordoned for `upgradeTimeMs`. */
@@ -272,7 +288,7 @@ export function flattenSteps(steps: readonly Step[]): Step[] {
   return steps.flatMap((step) => ('steps' in step ? [step, ...flattenSteps(step.steps)] : [step]));
 }
 
-/** The objects of all `apply` steps. */
+/** The objects of all `apply` and `release` steps. */
 export function appliedObjects(steps: readonly Step[]): KubeObject[] {
-  return flattenSteps(steps).flatMap((step) => (step.type === 'apply' ? step.objects : []));
+  return flattenSteps(steps).flatMap((step) => ('objects' in step ? step.objects : []));
 }

@@ -17,6 +17,7 @@ interface SpecFieldTypes {
   readonly selector: string | Readonly<Record<string, string>>;
   readonly object: string;
   readonly objects: readonly object[];
+  readonly previous: readonly object[];
   readonly event: { readonly type: string; readonly [field: string]: unknown };
   readonly steps: readonly StepSpec[];
   readonly usage: readonly SpecFields<UsagePeriod>[];

@@ -19,7 +19,14 @@ import {
   variant,
 } from './fields.ts';
 import { KIND_STEP_FIELDS, WORK_FAULT_FIELDS } from './kind-schema.ts';
-import { type FaultType, type ObjectName, SITES, type Step, type Target } from './scenario.ts';
+import {
+  type FaultType,
+  type ObjectName,
+  RELEASE_ACTIONS,
+  SITES,
+  type Step,
+  type Target,
+} from './scenario.ts';
 
 /** Returns the text of a file that a step names. */
 export type ReadFile = (path: string) => string;
@@ -153,16 +160,24 @@ export function stepReader(readFile: ReadFile | undefined): Read<Step> {
       if (!names.some((name) => name in (value as object)))
         findings.required(path, `set one of ${names.join(', ')}`);
     }
-    if (parsed.type !== 'apply') return parsed;
+    if (parsed.type !== 'apply' && parsed.type !== 'release') return parsed;
     if (file && parsed.objects)
       findings.forbidden(child(path, 'file'), 'may not be set together with objects');
     if (!file && !parsed.objects) findings.required(child(path, 'file'), 'set file or objects');
     return { ...parsed, objects: file ?? parsed.objects };
   };
   const steps = required(listOf(step, 1));
+  const manifests = { file: optional(manifestFile(readFile)), objects: optional(listOf(manifest, 1)) };
   const types: Record<Step['type'], Fields> = {
     ...FAULT_FIELDS,
-    apply: { file: optional(manifestFile(readFile)), objects: optional(listOf(manifest, 1)) },
+    apply: manifests,
+    release: {
+      ...manifests,
+      action: optional(oneOf(...RELEASE_ACTIONS), 'upgrade'),
+      previous: optional(listOf(manifest)),
+      wait: optional(flag),
+      timeoutMs,
+    },
     delete: { object },
     scale: { object, replicas: required(integer(0, 10_000)) },
     rollout: { object, image: optional(text), container },

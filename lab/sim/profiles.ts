@@ -58,7 +58,7 @@ export function withProfile(
 
 function stepForKubernetes(step: Step): Step {
   if ('steps' in step) return { ...step, steps: step.steps.map(stepForKubernetes) };
-  return step.type === 'apply' ? { ...step, objects: step.objects.map(objectForKubernetes) } : step;
+  return 'objects' in step ? { ...step, objects: step.objects.map(objectForKubernetes) } : step;
 }
 
 function objectForKubernetes(object: KubeObject): KubeObject {

@@ -1,7 +1,8 @@
 // Lets the pods of a Job or CronJob hang.
+
+import { hookEventsOf } from '../../engine/hooks.ts';
 import { pathOf } from '../../engine/objects.ts';
 import { objectsOf, type Workload } from '../application.ts';
-import { hookEventsOf } from '../hooks.ts';
 import { belongsTo, durationText } from '../measure.ts';
 import { valueAt } from '../patch.ts';
 import type { Experiment } from '../trial.ts';

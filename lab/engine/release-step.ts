@@ -1,0 +1,166 @@
+// Runs the `release` step as Helm installs, upgrades or rolls back a release: the hooks before, the objects in the
+// order of their kinds, the deletion of those that the release no longer has, the wait, and the hooks after.
+import { qualifiedKindName } from '../../client/target.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { BUILT_IN } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { ReleaseStep } from '../scenarios/scenario.ts';
+import type { Problem } from './check.ts';
+import { hooksAt, inKindOrder, isDeletedAt, isHook, isKept, waveOf } from './hooks.ts';
+import { hasCondition, labelOf, pathOf } from './objects.ts';
+import type { Injection, StepWorld } from './world.ts';
+
+const AWAITED_KINDS = [
+  'Deployment',
+  'StatefulSet',
+  'DaemonSet',
+  'ReplicaSet',
+  'ReplicationController',
+  'Pod',
+];
+/** The API quotes the whole value of an immutable field. */
+const QUOTED_VALUE = /Invalid value: .{80,}?: (field is immutable|may not change)/s;
+
+export interface ReleaseScope {
+  readonly world: StepWorld;
+  readonly hit: Injection['hit'];
+  /** Why the object with this label has not converged. */
+  problemOf(root: string): Problem | undefined;
+  /** Resolves to false if the step timed out or the fault phase ended. */
+  waitFor(findProblem: () => Problem | undefined): Promise<boolean>;
+  /** Fails the run. */
+  fail(problem: Problem): void;
+}
+
+function problem(object: KubeObject, reason: string): Problem {
+  const subject = labelOf(object);
+  return { subject, message: `${isHook(object) ? 'hook ' : ''}${subject} ${reason}`, related: [subject] };
+}
+
+function inNamespace(object: KubeObject): KubeObject {
+  if (object.metadata.namespace || BUILT_IN.of(object)?.namespaced === false) return object;
+  return { ...object, metadata: { ...object.metadata, namespace: 'default' } };
+}
+
+/** Each method resolves to false if the release has failed. */
+export class Release {
+  readonly #step: ReleaseStep;
+  readonly #scope: ReleaseScope;
+  readonly #objects: readonly KubeObject[];
+  readonly #previous: readonly KubeObject[];
+
+  constructor(step: ReleaseStep, scope: ReleaseScope) {
+    this.#step = step;
+    this.#scope = scope;
+    this.#objects = step.objects.map(inNamespace);
+    this.#previous = (step.previous ?? []).map(inNamespace);
+  }
+
+  async run(): Promise<boolean> {
+    return (await this.#runHooks('pre')) && (await this.#update()) && this.#runHooks('post');
+  }
+
+  async #update(): Promise<boolean> {
+    const own = inKindOrder(this.#objects.filter((one) => !isHook(one)));
+    const waves = [...new Set(own.map(waveOf))].sort((left, right) => left - right);
+    for (const wave of waves) {
+      const members = own.filter((one) => waveOf(one) === wave);
+      for (const object of members) if (!(await this.#adopt(object))) return false;
+      if (wave !== waves.at(-1) && !(await this.#untilReady(members))) return false;
+    }
+    const labels = new Set(own.map(labelOf));
+    for (const old of this.#previous)
+      if (!isHook(old) && !isKept(old) && !labels.has(labelOf(old))) await this.#delete(old);
+    return !this.#step.wait || this.#untilReady(own);
+  }
+
+  /** Helm does not mark the objects of hooks as its own, so it refuses to take one over. */
+  async #adopt(object: KubeObject): Promise<boolean> {
+    const earlier = this.#previous.filter((one) => labelOf(one) === labelOf(object));
+    const isForeign =
+      earlier.length > 0 && earlier.every((one) => one.metadata.annotations?.['helm.sh/hook']);
+    if (this.#step.action === 'upgrade' && isForeign && this.#stored(object))
+      return this.#fail(object, 'already exists as a hook, and cannot be imported into the release');
+    return this.#apply(object);
+  }
+
+  async #runHooks(phase: 'pre' | 'post'): Promise<boolean> {
+    const hooks = hooksAt(this.#objects, phase, this.#step.action);
+    for (const hook of hooks) {
+      if (isDeletedAt(hook, 'before-hook-creation') && !(await this.#remove(hook))) return false;
+      if (hook.kind !== 'CustomResourceDefinition' && this.#stored(hook))
+        return this.#fail(hook, 'already exists');
+      if (!(await this.#apply(hook)) || !(await this.#untilComplete(hook))) return false;
+    }
+    for (const hook of hooks.reverse())
+      if (isDeletedAt(hook, 'hook-succeeded') && !(await this.#remove(hook))) return false;
+    return true;
+  }
+
+  /** Only Jobs and Pods are awaited. One that is gone has outlived its TTL. */
+  async #untilComplete(hook: KubeObject): Promise<boolean> {
+    if (hook.kind !== 'Job' && hook.kind !== 'Pod') return true;
+    const isIn = (condition: string, phase: string): boolean => {
+      const stored = this.#stored(hook);
+      return !!stored && (hasCondition(stored, condition) || stored.status?.phase === phase);
+    };
+    const hasEnded = await this.#scope.waitFor(() =>
+      !this.#stored(hook) || isIn('Complete', 'Succeeded') || isIn('Failed', 'Failed')
+        ? undefined
+        : problem(hook, 'has not completed'),
+    );
+    return hasEnded && (!isIn('Failed', 'Failed') || this.#fail(hook, 'has failed'));
+  }
+
+  #untilReady(objects: readonly KubeObject[]): Promise<boolean> {
+    const problemOf = (object: KubeObject): Problem | undefined => {
+      if (AWAITED_KINDS.includes(object.kind)) return this.#scope.problemOf(labelOf(object));
+      const isUnbound =
+        object.kind === 'PersistentVolumeClaim' && this.#stored(object)?.status?.phase !== 'Bound';
+      return isUnbound ? problem(object, 'is not bound') : undefined;
+    };
+    // A workload that does not start also leaves its claim unbound, so workloads are examined first.
+    const ordered = [...objects].reverse();
+    return this.#scope.waitFor(() =>
+      ordered.reduce<Problem | undefined>((found, one) => found ?? problemOf(one), undefined),
+    );
+  }
+
+  async #apply(object: KubeObject): Promise<boolean> {
+    try {
+      await this.#scope.world.client.apply(object, { fieldValidation: 'Strict' });
+      this.#scope.hit(labelOf(object));
+      return true;
+    } catch (error) {
+      if (!(error instanceof TroupeError)) throw error;
+      return this.#fail(object, `is refused: ${error.message.replace(QUOTED_VALUE, '$1')}`);
+    }
+  }
+
+  async #remove(hook: KubeObject): Promise<boolean> {
+    await this.#delete(hook);
+    const remains = (): Problem | undefined => this.#stored(hook) && problem(hook, 'is still terminating');
+    return !remains() || this.#scope.waitFor(remains);
+  }
+
+  async #delete(object: KubeObject): Promise<void> {
+    const { client } = this.#scope.world;
+    const stored = this.#stored(object);
+    if (!stored) return;
+    const kind = BUILT_IN.of(stored) ?? (await client.kinds.named(stored.kind));
+    await client
+      .delete(qualifiedKindName(kind), pathOf(stored), { propagationPolicy: 'Background' })
+      .catch((error) => (hasCode(error, 'NOT_FOUND') ? undefined : Promise.reject(error)));
+  }
+
+  #stored(object: KubeObject): KubeObject | undefined {
+    const { objects } = this.#scope.world;
+    return (objects.get(object.kind, pathOf(object)) ?? objects.get(object.kind, object.metadata.name))
+      ?.object;
+  }
+
+  #fail(object: KubeObject, reason: string): false {
+    this.#scope.fail(problem(object, reason));
+    return false;
+  }
+}
