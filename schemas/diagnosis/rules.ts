@@ -20,6 +20,17 @@ import {
   waiting,
 } from './cause.ts';
 import { podRule } from './pod.ts';
+import type { Peer } from './policies.ts';
+import {
+  backendsOf,
+  blockageOf,
+  controllersFor,
+  otherProtocol,
+  portOf,
+  type ServicePort,
+  strayPods,
+  unknownPortText,
+} from './requests.ts';
 
 /** The kinds in which the children of a custom resource are sought. */
 const CHILD_KINDS = ['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'Pod', 'PersistentVolumeClaim'];
@@ -105,15 +116,43 @@ const cronJob: Rule<Kinds['cronjobs']> = (object, objects) => {
   return isHealthy ? undefined : waiting('JobNotComplete', 'its newest Job has not completed', [newest]);
 };
 
+function selectedPods(object: Kinds['services'], objects: ClusterObjects): Pod[] {
+  const selector = Object.entries(object.spec?.selector ?? {});
+  return (neighbors<Pod>(object, 'Pod', objects) ?? []).filter(
+    ({ metadata }) =>
+      selector.length > 0 && selector.every(([name, value]) => metadata.labels?.[name] === value),
+  );
+}
+
+const isServing = (pod: Pod): boolean => !!conditionOf(pod, 'Ready') && !pod.metadata.deletionTimestamp;
+
+/** Why no ready pod accepts the port from any of the peers. */
+function blockedRequests(
+  object: Kinds['services'],
+  servicePort: ServicePort,
+  peers: readonly Peer[],
+  objects: ClusterObjects,
+): Problem | undefined {
+  const blockages = selectedPods(object, objects)
+    .filter(isServing)
+    .map((pod) =>
+      blockageOf({ isolated: pod, direction: 'ingress' }, { peers, servicePort, to: pod }, objects),
+    );
+  const [first] = blockages;
+  if (!first || blockages.includes(undefined)) return undefined;
+  return failure(
+    'BlockedByNetworkPolicy',
+    `NetworkPolicy "${first.policy.metadata.name}" ${first.message} (${first.path})`,
+  );
+}
+
 const service: Rule<Kinds['services']> = (object, objects) => {
   const [selector, all] = [
     Object.entries(object.spec?.selector ?? {}),
     neighbors<Pod>(object, 'Pod', objects),
   ];
   if (selector.length === 0 || !all) return undefined;
-  const pods = all.filter(({ metadata }) =>
-    selector.every(([name, value]) => metadata.labels?.[name] === value),
-  );
+  const pods = selectedPods(object, objects);
   if (pods.length === 0) {
     const selects = (labels: Record<string, string> = {}) =>
       selector.every(([name, value]) => labels[name] === value);
@@ -126,7 +165,16 @@ const service: Rule<Kinds['services']> = (object, objects) => {
   }
   const ports = pods.flatMap(({ spec }) => [...spec!.containers, ...(spec!.initContainers ?? [])]);
   const names = new Set(ports.flatMap(({ ports = [] }) => ports.map(({ name }) => name)));
-  for (const [index, { targetPort }] of (object.spec?.ports ?? []).entries()) {
+  for (const [index, port] of (object.spec?.ports ?? []).entries()) {
+    const { targetPort, protocol: own = 'TCP' } = port;
+    const protocol = otherProtocol(object, port, pods);
+    // A container port without a protocol is TCP, so only its name shows that a UDP port is a mistake.
+    if (protocol && (protocol !== 'TCP' || typeof targetPort === 'string'))
+      return failure(
+        'ProtocolMismatch',
+        `port ${port.port} is ${own}, but its pods declare ${protocol}`,
+        `spec.ports[${index}].protocol`,
+      );
     if (typeof targetPort === 'string' && !names.has(targetPort))
       return failure(
         'UnknownPort',
@@ -134,18 +182,33 @@ const service: Rule<Kinds['services']> = (object, objects) => {
         `spec.ports[${index}].targetPort`,
       );
   }
-  const isServed = pods.some((pod) => conditionOf(pod, 'Ready') && !pod.metadata.deletionTimestamp);
-  return isServed ? undefined : waiting('NoEndpoints', `none of its ${pods.length} pods is ready`, pods);
+  if (!pods.some(isServing)) return waiting('NoEndpoints', `none of its ${pods.length} pods is ready`, pods);
+  const [first] = object.spec?.ports ?? [];
+  if (!first || object.spec?.clusterIP === 'None') return undefined;
+  const [stray] = strayPods(first, pods.filter(isServing));
+  if (stray) {
+    const text = `it also selects pod ${stray.metadata.name}, which does not declare port ${first.targetPort}`;
+    return failure('SelectsOtherPods', text, 'spec.selector');
+  }
+  const blocked = object.spec!.ports!.map((port) =>
+    blockedRequests(object, port, [{ type: 'anyone' }], objects),
+  );
+  return blocked.includes(undefined) ? undefined : blocked[0];
 };
 
-const ingress: Rule<Kinds['ingresses']> = ({ metadata, spec }, objects) => {
-  const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
-  for (const backend of [spec?.defaultBackend, ...paths.map((path) => path.backend)]) {
-    const name = backend?.service?.name;
-    const { object, isMissing } = lookUp('Service', metadata.namespace ?? '', name ?? '', objects);
-    if (name && isMissing) return failure('ServiceNotFound', `Service "${name}" does not exist`);
-    if (object && service(object as Kinds['services'], objects))
-      return waiting('BackendUnavailable', `Service "${name}" is unavailable`, [object]);
+const ingress: Rule<Kinds['ingresses']> = (object, objects) => {
+  for (const { name, port, path, portPath } of backendsOf(object)) {
+    const found = lookUp('Service', object.metadata.namespace ?? '', name, objects);
+    const backend = found.object as Kinds['services'] | undefined;
+    if (found.isMissing) return failure('ServiceNotFound', `Service "${name}" does not exist`, path);
+    if (!backend || backend.spec?.type === 'ExternalName') continue;
+    const servicePort = portOf(backend, port);
+    if (!servicePort) return failure('ServicePortNotFound', unknownPortText(backend, port), portPath);
+    if (service(backend, objects))
+      return waiting('BackendUnavailable', `Service "${name}" is unavailable`, [backend]);
+    const blocked = blockedRequests(backend, servicePort, controllersFor(object, objects), objects);
+    if (blocked)
+      return { ...blocked, message: `its controller cannot reach Service "${name}": ${blocked.message}` };
   }
   return undefined;
 };
