@@ -6,32 +6,40 @@ import type { Command } from 'commander';
 import { type CheckOptions, checkApplication, EXPERIMENT_NAMES } from '../../lab/check/check.ts';
 import { readConfig } from '../../lab/check/config.ts';
 import type { CheckReport } from '../../lab/check/findings.ts';
-import { loadInput } from '../../lab/check/input.ts';
-import { byWorkload } from '../../lab/check/summary.ts';
+import { type CheckInput, loadInput } from '../../lab/check/input.ts';
 import type { ReplayFile } from '../../lab/engine/result.ts';
 import { checkHtml } from '../../lab/reports/check-html.tsx';
 import { checkJunit } from '../../lab/reports/check-junit.ts';
 import { checkSarif } from '../../lab/reports/check-sarif.ts';
-import { checkVerdict, findingLines } from '../../lab/reports/check-text.ts';
 import { type Manifest, parseManifests } from '../../schemas/manifest.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText } from '../print/output.ts';
-import { oneLine } from '../print/table.ts';
 import type { Session } from '../session.ts';
 import { Progress } from '../up/progress.ts';
+import { terminalReport } from './check-terminal.ts';
+import { checkFixable, fixFiles } from './fix.ts';
 import { declareChartFlags, firstSeed, integerFlag, MAX_WORKERS, type RunFlags, shellWord } from './flags.ts';
 import { localError } from './inputs.ts';
 import { prepareOutput } from './output.ts';
-import { renderingSources } from './render.ts';
+import { Revisions } from './revisions.ts';
 import { WorkerPool } from './worker-pool.ts';
 
 export interface CheckFlags extends RunFlags {
   readonly config?: string;
   readonly only?: string[];
+  readonly from?: string[];
+  readonly fromValues?: string[];
+  readonly fromSet?: string[];
+  readonly wait?: boolean;
+  readonly all?: boolean;
+  readonly fix?: boolean;
   readonly workers?: string;
 }
+
+/** A worker takes seconds to warm up, which is worth it for about this many experiments. */
+const EXPERIMENTS_PER_WORKER = 25;
 
 type Format = (report: CheckReport, version: string) => string;
 
@@ -48,6 +56,8 @@ Exit codes: 0 if there is no error-level finding, 1 if there is one, 2 for inval
 Examples:
   troupe sim check app/
   troupe sim check ./chart --values prod.yaml
+  troupe sim check --from main ./chart --values prod.yaml
+  troupe sim check app/ --fix
   troupe sim check app/ --report out/
   troupe sim check - -o sarif < app.yaml`;
 
@@ -55,9 +65,30 @@ export function declareCheck(sim: Command): void {
   const command = sim
     .command('check')
     .description('Find the outages that manifests will have, with experiments derived from them')
-    .argument('[paths...]', 'manifest files, directories, Helm charts or kustomizations, or - for stdin')
+    .argument(
+      '[paths...]',
+      'manifest files, directories, Helm charts or kustomizations, REVISION:PATH, or - for stdin',
+    )
     .option('-f, --filename <path>', 'the same as a path; may be repeated', collectRepeated)
     .option('-R, --recursive', 'read directories recursively')
+    .option(
+      '--from <release>',
+      'upgrade from this path, git revision or REVISION:PATH; may be repeated',
+      collectRepeated,
+    )
+    .option(
+      '--from-values <file>',
+      'values of the chart of --from (default: --values); may be repeated',
+      collectRepeated,
+    )
+    .option(
+      '--from-set <key=value>',
+      'value of the chart of --from (default: --set); may be repeated',
+      collectRepeated,
+    )
+    .option('--wait', "the release is installed with Helm's --wait or --atomic")
+    .option('--all', 'show advice and repeated findings in full')
+    .option('--fix', 'write the verified patches of the findings shown to plain manifest files')
     .option('--config <file>', 'Check with the cluster, the behaviour of images and accepted findings')
     .option(
       '--only <experiment>',
@@ -65,7 +96,7 @@ export function declareCheck(sim: Command): void {
       collectRepeated,
     )
     .option('--seed <number>', 'seed of every run (default: 1)')
-    .option('--workers <number>', 'number of experiments to run in parallel (default: one per core)')
+    .option('--workers <number>', 'number of experiments to run in parallel (default: up to one per core)')
     .option(
       '--report <directory>',
       'write HTML, JSON, JUnit and SARIF reports and replay files to this directory',
@@ -88,16 +119,24 @@ export async function check(session: Session, args: readonly string[], flags: Ch
   }
   await prepareOutput(flags, Object.keys(FORMATS));
   const replays = new Map<string, ReplayFile>();
-  const replayOf: CheckOptions['replayOf'] = ({ id, seed, experiment }, file) => {
-    if (flags.report === undefined) return `repeat the command with --seed ${seed} --only ${experiment.name}`;
+  const replayOf: CheckOptions['replayOf'] = ({ id, seed, experiment, advisory }, file) => {
+    if (flags.report === undefined)
+      return `repeat the command with --seed ${seed} --only ${experiment.name}${advisory ? ' --all' : ''}`;
     const path = join(flags.report, `replay-${replays.size + 1}-${id}.json`);
     replays.set(path, file);
     return `troupe sim replay ${shellWord(path)}`;
   };
-  const report = await runCheck(session, paths, flags, replayOf).catch((error: unknown) => {
+  const { input, report } = await runCheck(session, paths, flags, replayOf).catch((error: unknown) => {
     throw localError(error);
   });
-  session.io.stdout.write((FORMATS[flags.output ?? '']?.render ?? terminalReport)(report, session.version));
+  const format = FORMATS[flags.output ?? ''];
+  session.io.stdout.write(
+    format ? format.render(report, session.version) : terminalReport(report, flags.all),
+  );
+  if (flags.fix) {
+    const shown = report.findings.filter(({ advisory }) => flags.all || !advisory);
+    for (const line of await fixFiles(shown, input)) session.warn(line);
+  }
   if (flags.report !== undefined) {
     for (const { file, render } of Object.values(FORMATS))
       await writeFile(join(flags.report, file), render(report, session.version));
@@ -112,24 +151,32 @@ async function runCheck(
   paths: readonly string[],
   flags: CheckFlags,
   replayOf: CheckOptions['replayOf'],
-): Promise<CheckReport> {
+): Promise<{ input: CheckInput; report: CheckReport }> {
   const { io, clock, globals } = session;
   const seed = firstSeed(flags);
-  const workers = integerFlag('workers', flags.workers, 1, MAX_WORKERS) ?? availableParallelism();
+  const workers = integerFlag('workers', flags.workers, 1, MAX_WORKERS);
   const { recursive, only } = flags;
   const { namespace } = globals;
-  const sources = renderingSources(io, paths, { ...flags, namespace });
-  const input = await loadInput({ paths, recursive, namespace, sources });
+  await using revisions = new Revisions(io);
+  const sides = await revisions.sidesOf(paths, { ...flags, namespace });
+  if (flags.fix) checkFixable(paths);
+  const input = await loadInput({ ...sides, recursive, namespace, waits: flags.wait });
   const config = readConfig(
     input,
     flags.config === undefined ? undefined : await readDocument(session, flags.config),
   );
-  await using pool = new WorkerPool(workers, [], io);
+  await using pool = new WorkerPool(workers ?? availableParallelism(), [], io);
   const map: CheckOptions['map'] = (items, work) =>
-    pool.map(items, (item, run) => work(item, (options) => run({ type: 'runSeed', ...options })));
+    pool.map(
+      items,
+      (item, run) => work(item, (options) => run({ type: 'runSeed', ...options })),
+      workers ?? Math.ceil(items.length / EXPERIMENTS_PER_WORKER),
+    );
   const progress = new Progress(io.stderr, clock).step('installing');
   try {
-    return await checkApplication({ input, config, seed, only, map, replayOf, onProgress: progress.update });
+    const verifiesAdvice = flags.all || (flags.output ?? flags.report) !== undefined;
+    const options = { input, config, seed, only, verifiesAdvice, map, replayOf, onProgress: progress.update };
+    return { input, report: await checkApplication(options) };
   } finally {
     progress.done();
   }
@@ -140,27 +187,4 @@ async function readDocument({ io }: Session, path: string): Promise<Manifest> {
   const [document, second] = sources.flatMap(({ text, name }) => orThrow(parseManifests(text, name)));
   if (!document || second) throw new UsageError(`${path} must contain exactly one document, of kind Check`);
   return document;
-}
-
-export function terminalReport(report: CheckReport): string {
-  const { findings, accepted, assumptions, warnings, passed } = report;
-  const paragraphs = [
-    ...byWorkload(findings).flatMap(([workload, group]) =>
-      group.map((finding, index) => [
-        ...(index === 0 ? [workload] : []),
-        `  ${finding.severity.toUpperCase()} ${finding.id}  ${finding.file}:${finding.line}`,
-        ...findingLines(finding).map((line) => `    ${line}`),
-      ]),
-    ),
-    [
-      ...accepted.map(({ id, workload, acceptedBy }) => `Accepted: ${id} of ${workload} (${acceptedBy})`),
-      ...assumptions.map((assumption) => `Assumed: ${assumption}`),
-      ...warnings.map((warning) => `Warning: ${warning}`),
-    ],
-    [`${passed ? 'PASS' : 'FAIL'}: ${checkVerdict(report)}`],
-  ];
-  return paragraphs
-    .filter((lines) => lines.length > 0)
-    .map((lines) => `${lines.map(oneLine).join('\n')}\n`)
-    .join('\n');
 }

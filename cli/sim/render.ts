@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { parse } from 'yaml';
 import { KUBERNETES } from '../../gateway/discovery/documents.ts';
-import type { InputOptions, Source } from '../../lab/check/input.ts';
+import type { InputOptions, Located, Source } from '../../lab/check/input.ts';
 import { withField } from '../../lab/check/patch.ts';
 import { runTool } from '../../lab/registry/tool.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
@@ -13,16 +13,22 @@ import type { Manifest } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
+import { copyForUpgrade } from './chart-files.ts';
 import type { ChartFlags } from './flags.ts';
 import { inTemplate } from './template-lines.ts';
 
 const CHART_FILE = 'Chart.yaml';
 const KUSTOMIZATION_FILES = ['kustomization.yaml', 'kustomization.yml', 'Kustomization'];
 const ORIGIN = 'config.kubernetes.io/origin';
+const KEEP_PATH = 'metadata.annotations[helm.sh/resource-policy]';
 const TIMEOUT_MS = 120_000;
 
 type RenderIo = Pick<Io, 'env' | 'sources'>;
-type RenderOptions = ChartFlags & { readonly namespace?: string };
+type RenderOptions = ChartFlags & {
+  readonly namespace?: string;
+  /** Also renders charts for an upgrade, to the `same` version or to the `next`. */
+  readonly upgrade?: 'same' | 'next';
+};
 
 /** The one of `names` that the path is, or that it contains. */
 function markerOf(path: string, names: readonly string[]): string | undefined {
@@ -36,6 +42,7 @@ function chartAt(path: string): string | undefined {
   return marker && dirname(marker);
 }
 
+export const isChart = (path: string): boolean => chartAt(path) !== undefined;
 export const isRendered = (path: string): boolean => !!(chartAt(path) ?? markerOf(path, KUSTOMIZATION_FILES));
 
 /** Returns a reader for `paths` that renders charts and kustomizations. Errors: a UsageError, `SETUP`. */
@@ -70,8 +77,15 @@ async function run(
     return await runTool(program, args, { env, timeoutMs: TIMEOUT_MS });
   } catch (error) {
     const { cause, message } = error as Error;
-    if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT')
-      throw new UsageError(`cannot render ${path}: ${message}`);
+    const failure = cause as NodeJS.ErrnoException | undefined;
+    // Helm's last lines only suggest --debug.
+    const stated = /^Error: .*?(?=\s*Use --debug|$(?!\n.))/ms
+      .exec(failure?.message ?? '')?.[0]
+      .replace(/\s+/g, ' ');
+    if (failure?.code !== 'ENOENT')
+      throw new UsageError(
+        `cannot render ${path}: ${stated ? `${program} ${args[0]}: ${stated.slice(0, 500)}` : message}`,
+      );
     throw new UsageError(
       `cannot render ${path}: ${program} is not on the PATH. Install it, or pass the rendered manifests`,
     );
@@ -81,27 +95,37 @@ async function run(
 async function renderChart(io: RenderIo, chart: string, options: RenderOptions): Promise<Source> {
   const { values = [], set = [], release, namespace = 'default' } = options;
   const args = [
-    'template',
-    '--include-crds',
     `--namespace=${namespace}`,
     `--kube-version=${KUBERNETES.major}.${KUBERNETES.minor}.0`,
     // Without a cluster, Helm knows no kinds, and charts that ask for one fall back to removed API versions.
     ...BUILT_IN.all.map(({ apiVersion, kind }) => `--api-versions=${apiVersion}/${kind}`),
     ...values.map((file) => `--values=${file}`),
     ...set.map((assignment) => `--set=${assignment}`),
-    '--',
-    release ?? 'release-name',
-    resolve(chart),
   ];
-  const text = await run(io, 'helm', args, chart);
+  const render = (flag: string, path: string): Promise<string> =>
+    run(io, 'helm', ['template', flag, ...args, '--', release ?? 'release-name', resolve(path)], chart);
+  const text = await render('--include-crds', chart);
+  await using copy = options.upgrade && (await copyForUpgrade(chart, options.upgrade === 'next', io.env));
+  const upgradeText = copy && (await render('--is-upgrade', copy.path));
+  const looksUp = copy?.looksUp;
   // Helm writes the template's path, which starts with the chart's name, above each document.
   const comments = text.split('\n').flatMap((line, index) => {
     const template = /^# Source: [^/]+\/(.+?)\s*$/.exec(line)?.[1];
     return template ? [{ line: index + 1, file: join(chart, template) }] : [];
   });
-  const locate = (manifest: Manifest): Manifest =>
-    inTemplate(manifest, comments.findLast(({ line }) => line < manifest.line)?.file ?? chart);
-  return { name: `${chart} (rendered)`, text, locate };
+  const locate = (manifest: Manifest): Located => {
+    const file = comments.findLast(({ line }) => line < manifest.line)?.file ?? chart;
+    const template = relative(chart, file);
+    // Helm never deletes the definitions in a chart's crds directory.
+    const isKept = /^(charts\/[^/]+\/)*crds\//.test(template);
+    const value = isKept ? withField(manifest.value, KEEP_PATH, 'keep') : manifest.value;
+    const prefix = [...template.matchAll(/charts\/([^/]+)\//g)].map(([, name]) => `${name}.`).join('');
+    return {
+      ...inTemplate({ ...manifest, value }, file, prefix),
+      looksUp: () => looksUp?.(template) ?? false,
+    };
+  };
+  return { name: `${chart} (rendered)`, text, upgradeText, locate };
 }
 
 /** Kustomize names the file of each object only if the top kustomization asks for it, so a temporary one does. */

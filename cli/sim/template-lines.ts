@@ -1,6 +1,7 @@
 // Finds the fields of a rendered object in the file that it came from. A template is not YAML, so this follows keys
 // and indentation. A field that comes from values, a helper or a patch gets the line of its nearest parent.
 import { readFileSync } from 'node:fs';
+import type { Located } from '../../lab/check/input.ts';
 import { valueAt } from '../../lab/check/patch.ts';
 import { type Manifest, segmentsOf } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -14,13 +15,58 @@ interface Entry {
   readonly value: string;
 }
 
-export function inTemplate({ value }: Manifest, file: string): Manifest {
+const VALUES_KEY = /\.Values\.([\w.]+\w)/;
+
+/** `valuesPrefix` is given for a chart: empty, or the name of a subchart with a dot. */
+export function inTemplate({ value }: Manifest, file: string, valuesPrefix?: string): Located {
+  let text: string | undefined;
   let entries: Entry[] | undefined;
   const lineOf = (path: string): number => {
-    entries ??= documentOf(value as KubeObject, read(file));
+    text ??= read(file);
+    entries ??= documentOf(value as KubeObject, text);
     return lineIn(entries, value, segmentsOf(path)) ?? entries[0]?.line ?? 1;
   };
-  return { value, file, line: lineOf(''), lineOf };
+  const valuesKeyOf = (path: string): string | undefined => {
+    const line = lineOf(path);
+    const key = valuesKeyAt(
+      text!.split('\n'),
+      entries!.find((one) => one.line === line),
+      segmentsOf(path),
+    );
+    return key && (key.startsWith('global.') ? key : `${valuesPrefix}${key}`);
+  };
+  return { value, file, line: lineOf(''), lineOf, ...(valuesPrefix !== undefined && { valuesKeyOf }) };
+}
+
+/** `entry` is the field or its nearest parent. A block that is copied from the values keeps the rest of the path. */
+function valuesKeyAt(
+  lines: readonly string[],
+  entry: Entry | undefined,
+  segments: readonly string[],
+): string | undefined {
+  if (!entry) return undefined;
+  const rest = segments.slice(segments.lastIndexOf(entry.key) + 1);
+  const below = lines.slice(entry.line);
+  const end = below.findIndex(
+    (line) => /^\s*(- )?[\w"']/.test(line) && line.search(/[\w"']/) <= entry.column,
+  );
+  const block = [entry.value, ...below.slice(0, end < 0 ? undefined : end)];
+  const keyIn = (line: string | undefined): string | undefined => VALUES_KEY.exec(line ?? '')?.[1];
+  const head = block
+    .slice(0, 2)
+    .filter((line, index) => index === 0 || (!entry.value && /^\s*\{\{/.test(line)));
+  const outer = /\{\{-? *with /.test(lines[entry.line - 2] ?? '') ? keyIn(lines[entry.line - 2]) : undefined;
+  const isCopied = head.some((line) => /toYaml|tplvalues/.test(line));
+  const own =
+    head.map(keyIn).find(Boolean) ?? (isCopied || /\{\{-? *\. /.test(entry.value) ? outer : undefined);
+  if (own && (isCopied || rest.length === 0))
+    return rest.reduce((key, one) => (/^\d+$/.test(one) ? `${key}[${one}]` : `${key}.${one}`), own);
+  // A key that is named like the field, or like the part of it that the template does not spell out.
+  const name = (rest[0] ?? entry.key).toLowerCase();
+  const keys = block.flatMap((line) => keyIn(line) ?? []);
+  const named = keys.find((key) => key.toLowerCase().endsWith(name));
+  const inner = keys.map((key) => key.split('.')).find((parts) => parts.at(-2)?.toLowerCase().endsWith(name));
+  return named ?? inner?.slice(0, -1).join('.');
 }
 
 /** The templates of a packed chart cannot be read. */

@@ -28,6 +28,7 @@ export class WorkerPool implements AsyncDisposable {
   async map<Item, Result>(
     items: readonly Item[],
     work: (item: Item, run: RunTask) => Promise<Result>,
+    maxWorkers = this.#size,
   ): Promise<Result[]> {
     this.#io.signal.throwIfAborted();
     const results: Result[] = [];
@@ -35,7 +36,7 @@ export class WorkerPool implements AsyncDisposable {
     const drain = async (_: unknown, slot: number): Promise<void> => {
       for (const [index, item] of queue) results[index] = await work(item, (task) => this.#run(slot, task));
     };
-    await Promise.all(Array.from({ length: this.#size }, drain));
+    await Promise.all(Array.from({ length: Math.min(this.#size, maxWorkers) }, drain));
     return results;
   }
 
@@ -60,6 +61,8 @@ export class WorkerPool implements AsyncDisposable {
     const worker = new Worker(packageFile('dist/bin/sim-worker.js'), {
       workerData: this.#modules,
       stdout: true,
+      // Simulations allocate many short-lived objects.
+      resourceLimits: { maxYoungGenerationSizeMb: 96 },
     });
     // Redirects the output of the user's code to stderr, because stdout is reserved for the report.
     worker.stdout.setEncoding('utf8').on('data', (text: string) => this.#io.stderr.write(text));

@@ -4,6 +4,7 @@ import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Container } from '../../schemas/pod/container.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
 import { matches, selectorOf } from '../../schemas/selector.ts';
@@ -48,6 +49,23 @@ export interface Workload {
 export interface Application {
   readonly objects: readonly KubeObject[];
   readonly workloads: readonly Workload[];
+  readonly release?: Release;
+}
+
+/** The objects as a release has them: without stubs, and with each copy of a hook. */
+export interface Release {
+  readonly installed: readonly KubeObject[];
+  /** The two sides of the upgrade. */
+  readonly before: readonly KubeObject[];
+  readonly after: readonly KubeObject[];
+  /** `given`: the user named both sides. Otherwise `after` is the same `chart` or `manifests` in a new version. */
+  readonly origin: 'given' | 'chart' | 'manifests';
+  /** The keys of Secrets and ConfigMaps whose values differ at each rendering, as `Secret default/db password`. */
+  readonly generated: readonly string[];
+  /** The Secrets whose templates look up their current values, as labels. */
+  readonly reused: readonly string[];
+  /** It is installed with Helm's `--wait`. */
+  readonly waits: boolean;
 }
 
 export interface ContainerField {
@@ -113,6 +131,11 @@ function workloadOf(object: KubeObject, objects: readonly KubeObject[]): Workloa
 
 export function selects(selector: Parameters<typeof selectorOf>[0], labels: Workload['podLabels']): boolean {
   return !!selector && matches(orThrow(selectorOf(selector)), labels);
+}
+
+/** A pod as the workload creates it. */
+export function podOf({ namespace, name, podLabels: labels, pod: spec }: Workload): Pod {
+  return { apiVersion: 'v1', kind: 'Pod', metadata: { namespace, name, labels }, spec };
 }
 
 /** The label selector for the workload's own pods. */

@@ -3,16 +3,18 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { labelOf } from '../engine/objects.ts';
 import { type Application, objectsOf, type Workload } from './application.ts';
 import type { Cause } from './cause.ts';
+import { keysOf } from './created-stubs.ts';
 import type { Edit, Observation } from './findings.ts';
 import { needsOwnNode } from './nodes.ts';
 import { type Reference, referencesIn } from './references.ts';
 
 export type Attribution = Pick<
   Observation,
-  'id' | 'object' | 'path' | 'cause' | 'advice' | 'edits' | 'workload'
+  'id' | 'object' | 'path' | 'cause' | 'advice' | 'edits' | 'unverifiable' | 'workload'
 >;
 
 const PLACEHOLDER = 'CHANGE-ME';
+const unverifiable = 'The patch has a placeholder instead of the real value';
 /** A word of a message, and the field of the pod that it is about. */
 const FIELDS: readonly [RegExp, string][] = [
   [/anti-affinity/, 'affinity.podAntiAffinity'],
@@ -79,6 +81,8 @@ export function attribute(app: Application, workload: Workload, cause: Cause): A
         };
       return { ...base, id: 'never-ready', advice: 'Correct what the message names' };
     default:
+      if (field === 'serviceAccountName')
+        return { ...base, id: 'pods-rejected', ...missingAccount(app, workload) };
       return {
         ...base,
         id: 'pods-rejected',
@@ -87,12 +91,23 @@ export function attribute(app: Application, workload: Workload, cause: Cause): A
   }
 }
 
+function missingAccount({ objects }: Application, { namespace, pod }: Workload) {
+  const others = objects
+    .filter(({ kind, metadata }) => kind === 'ServiceAccount' && metadata.namespace === namespace)
+    .map(({ metadata }) => metadata.name);
+  const metadata = { name: pod.serviceAccountName ?? pod.serviceAccount ?? 'default', namespace };
+  const value = { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
+  return {
+    advice: `Add the ServiceAccount${others.length > 0 ? `, or use one of: ${others.slice(0, 10).join(', ')}` : ''}`,
+    edits: [{ object: labelOf(value), path: '', value }],
+    unverifiable: 'A new ServiceAccount has none of the permissions that the pods may need',
+  };
+}
+
 function missingConfig(app: Application, workload: Workload, message: string) {
   const { namespace, pod, podPath } = workload;
   const find = ({ kind, name }: Reference): KubeObject | undefined =>
     app.objects.find((one) => labelOf(one) === `${kind} ${namespace}/${name}`);
-  const keysOf = (one: KubeObject): string[] =>
-    [one.data, one.stringData, one.binaryData].flatMap((values) => Object.keys(values ?? {}));
   const references = [...referencesIn(pod, podPath)];
   const words = message.split(/[\s"/:,]+/);
   const missing = references.find((reference) => {
@@ -110,10 +125,20 @@ function missingConfig(app: Application, workload: Workload, message: string) {
   if (found) {
     const edits: Edit[] = [{ object, path: `${field}[${key}]`, value: PLACEHOLDER }];
     const keys = keysOf(found).slice(0, 10).join(', ') || 'none';
-    return { path: `${path}.key`, advice: `Add the key, or use one that ${object} has: ${keys}`, edits };
+    return {
+      path: `${path}.key`,
+      advice: `Add the key, or use one that ${object} has: ${keys}`,
+      edits,
+      unverifiable,
+    };
   }
   const used = references.flatMap((one) => (one.kind === kind && one.name === name && one.key) || []);
   const data = Object.fromEntries(used.map((one) => [one, PLACEHOLDER]));
   const value = { apiVersion: 'v1', kind, metadata: { name, namespace }, [field]: data };
-  return { path, advice: `Add ${object}, or correct the name`, edits: [{ object, path: '', value }] };
+  return {
+    path,
+    advice: `Add ${object}, or correct the name`,
+    edits: [{ object, path: '', value }],
+    unverifiable,
+  };
 }

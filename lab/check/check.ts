@@ -2,14 +2,18 @@
 // suggested patch.
 import { TroupeError } from '../../schemas/errors.ts';
 import { locate } from '../../schemas/manifest.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
 import type { ReplayFile, Seed } from '../engine/result.ts';
 import { parseScenario } from '../scenarios/parse.ts';
 import { type Application, applicationOf, type Workload } from './application.ts';
 import type { CheckConfig } from './config.ts';
 import { autoscaling } from './experiments/autoscaling.ts';
+import { coldStart } from './experiments/cold-start.ts';
+import { hooks } from './experiments/hooks.ts';
 import { install } from './experiments/install.ts';
-import { hungJob } from './experiments/jobs.ts';
+import { hungJob, jobSidecar } from './experiments/jobs.ts';
 import { dependencyOutage, memoryUse, slowStart } from './experiments/margins.ts';
 import { nodeLoss, nodeUpgrade, zoneLoss } from './experiments/node-faults.ts';
 import { registryOutage, webhookOutage } from './experiments/restarts.ts';
@@ -19,13 +23,33 @@ import {
   slowStartRollout,
   smallClusterRollout,
 } from './experiments/rollouts.ts';
-import { type CheckReport, type Edit, type Finding, keyOf, type Observation } from './findings.ts';
-import type { CheckInput } from './input.ts';
+import { upgrade } from './experiments/upgrade.ts';
+import {
+  type CheckReport,
+  type Edit,
+  type Finding,
+  isAdvisory,
+  keyOf,
+  type Observation,
+  type Patch,
+} from './findings.ts';
+import { type CheckInput, withNamespaces } from './input.ts';
 import { withoutDevices } from './nodes.ts';
-import { withEdits } from './patch.ts';
+import { withEdits, withFieldEdits } from './patch.ts';
+import { sideOf, uniqueOf } from './release.ts';
+import { withoutUnusedSchemas } from './scope.ts';
 import { withSeverity } from './severity.ts';
-import { type Result, summarize } from './summary.ts';
-import { EXTERNAL_SERVICE, type Experiment, type RunSeed, SetupFailedError, Trials } from './trial.ts';
+import { stubsFor } from './stubs.ts';
+import { bySeverity, type Result, summarize } from './summary.ts';
+import {
+  EXTERNAL_SERVICE,
+  type Experiment,
+  type ReleaseExperiment,
+  type RunSeed,
+  SetupFailedError,
+  Trials,
+} from './trial.ts';
+import { type Attempt, unverified, verify } from './verification.ts';
 
 const INSTALL = 'install';
 /** Each round finds at most one reason for each workload that does not start. */
@@ -46,9 +70,14 @@ const EXPERIMENTS: readonly Experiment[] = [
   registryOutage,
   webhookOutage,
   hungJob,
+  jobSidecar,
 ];
+const RELEASE_EXPERIMENTS: readonly ReleaseExperiment[] = [hooks, upgrade, coldStart];
 
-export const EXPERIMENT_NAMES: readonly string[] = [INSTALL, ...EXPERIMENTS.map(({ name }) => name)];
+export const EXPERIMENT_NAMES: readonly string[] = [
+  INSTALL,
+  ...[...RELEASE_EXPERIMENTS, ...EXPERIMENTS].map(({ name }) => name),
+];
 
 export interface CheckOptions {
   readonly input: CheckInput;
@@ -56,6 +85,8 @@ export interface CheckOptions {
   readonly seed: Seed;
   /** The names of the experiments to run after the install. Default: all. */
   readonly only?: readonly string[];
+  /** False saves the reruns with the patches of advisory findings, for a report that does not show them. */
+  readonly verifiesAdvice?: boolean;
   /** Calls `work` for each item, in parallel or not. Resolves to the results in the order of the items. */
   readonly map: <Item, Out>(
     items: readonly Item[],
@@ -64,6 +95,14 @@ export interface CheckOptions {
   readonly onProgress?: (text: string) => void;
   /** Returns how to repeat the run of a finding, such as a command. */
   readonly replayOf: (finding: Omit<Finding, 'replay'>, file: ReplayFile) => string;
+}
+
+interface Task {
+  readonly name: string;
+  readonly isPlanned?: boolean;
+  /** Absent: all. */
+  readonly workload?: Workload;
+  perform(trials: Trials): Promise<Observation[]>;
 }
 
 /** Errors: those of the API for a manifest, with its file and line. */
@@ -81,23 +120,19 @@ class Check {
   }
 
   async run(): Promise<CheckReport> {
-    const { input, only, map, onProgress } = this.#options;
+    const { input, map, onProgress } = this.#options;
     onProgress?.('installing');
-    await map([input], (_, runSeed) => this.#validate(runSeed));
-    const given = applicationOf(input.objects);
-    const devices = given.workloads.flatMap(withoutDevices);
-    const [installed] = await map([edited(given, devices)], (app, runSeed) => this.#install(app, runSeed));
+    const [first] = await map([input], (_, runSeed) => this.#prepare(runSeed));
+    const { given, devices, upgrades } = first!;
+    const [installed] = await map([given], (app, runSeed) => this.#install(app, runSeed));
     const { app } = installed!;
-    const probe = this.#trials(app, INSTALL, () => Promise.reject(new Error('planning runs nothing')));
-    const tasks = app.workloads.flatMap((workload) =>
-      EXPERIMENTS.filter((one) => (only?.includes(one.name) ?? true) && one.appliesTo(workload, probe)).map(
-        (experiment) => ({ experiment, workload }),
-      ),
-    );
+    const tasks = this.#tasksFor(app).filter(({ name }) => upgrades || name !== upgrade.name);
     let done = 0;
-    const outcomes = await map(tasks, async ({ experiment, workload }, runSeed) => {
-      onProgress?.(`${done}/${tasks.length} experiments: ${experiment.name} of ${workload.label}`);
-      const outcome = await this.#perform(experiment, workload, app, runSeed);
+    const outcomes = await map(tasks, async (task, runSeed) => {
+      onProgress?.(
+        `${done}/${tasks.length} experiments: ${task.name} of ${task.workload?.label ?? 'all workloads'}`,
+      );
+      const outcome = await this.#perform(task, app, runSeed);
       done += 1;
       return outcome;
     });
@@ -106,7 +141,9 @@ class Check {
       results: [...installed!.results, ...outcomes.flatMap((one) => (typeof one === 'string' ? [] : one))],
       experiments: [
         ...given.workloads.map(({ label }) => ({ name: INSTALL, workload: label })),
-        ...ran.map(({ experiment, workload }) => ({ name: experiment.name, workload: workload.label })),
+        ...ran.flatMap(({ name, workload }) =>
+          (workload ? [workload] : app.workloads).map(({ label }) => ({ name, workload: label })),
+        ),
       ],
       assumptions: [
         ...new Set(devices.map(({ object }) => `The nodes have the devices that ${object} requests`)),
@@ -116,46 +153,106 @@ class Check {
     });
   }
 
+  #tasksFor(app: Application): Task[] {
+    const { only } = this.#options;
+    const probe = this.#trials(app, INSTALL, () => Promise.reject(new Error('planning runs nothing')));
+    const isSelected = ({ name }: { name: string }): boolean => only?.includes(name) ?? true;
+    const ofWorkloads = app.workloads.flatMap((workload) =>
+      EXPERIMENTS.filter((one) => isSelected(one) && one.appliesTo(workload, probe)).map((experiment) => ({
+        ...experiment,
+        workload,
+        perform: (trials: Trials) =>
+          experiment.perform(trials.app.workloads.find(({ label }) => label === workload.label)!, trials),
+      })),
+    );
+    return [...RELEASE_EXPERIMENTS.filter((one) => isSelected(one) && one.appliesTo(probe)), ...ofWorkloads];
+  }
+
+  /** A previous release that is invalid does not fail the check, since the new one may be its correction. */
+  async #prepare(runSeed: RunSeed) {
+    const { objects, sources, previousSources, release } = this.#options.input;
+    await this.#validate(objects, sources, runSeed);
+    let upgrades = true;
+    if (previousSources) {
+      const old = release.before.filter(isInstalled);
+      const all = withNamespaces(uniqueOf([...old, ...stubsFor(old).map(({ object }) => object)]));
+      await this.#validate(all, previousSources, runSeed).catch((error: unknown) => {
+        if (!(error instanceof TroupeError)) throw error;
+        this.#warnings.push(`upgrade did not run, because the previous release is invalid: ${error.message}`);
+        upgrades = false;
+      });
+    }
+    const plain = (side: readonly KubeObject[]): KubeObject[] =>
+      withFieldEdits(side, sideOf(side).workloads.flatMap(withoutDevices));
+    const devices = applicationOf(objects).workloads.flatMap(withoutDevices);
+    const sides = {
+      installed: plain(release.installed),
+      before: upgrades ? plain(release.before) : [],
+      after: plain(release.after),
+    };
+    const given = { ...applicationOf(withEdits(objects, devices)), release: { ...release, ...sides } };
+    return { given, devices, upgrades };
+  }
+
   /** Lets the API judge the manifests before anything reads their fields. */
-  async #validate(runSeed: RunSeed): Promise<void> {
-    const { input, config, seed } = this.#options;
+  async #validate(
+    objects: readonly KubeObject[],
+    sources: CheckInput['sources'],
+    runSeed: RunSeed,
+  ): Promise<void> {
+    const { config, seed } = this.#options;
     const spec = { cluster: { nodes: 1, hosts: 1, profile: config.cluster.profile }, setupTimeout: '1s' };
-    const scenario = { ...parseScenario({ ...spec, duration: '1s', invariants: [] }), images: config.images };
+    const scenario = {
+      ...parseScenario({ ...spec, duration: '1s', invariants: [] }),
+      images: sources === this.#options.input.sources ? config.images : [],
+    };
     try {
-      await runSeed({ objects: input.objects, scenario, seed, snapshot: true });
+      await runSeed({ objects: withoutUnusedSchemas(objects), scenario, seed, snapshot: true });
     } catch (error) {
       if (!(error instanceof TroupeError)) throw error;
-      const object = input.objects[error.details.objectIndex as number];
-      const source = object ? input.sources.get(labelOf(object)) : config.document;
+      const object = objects[error.details.objectIndex as number];
+      const source = object ? sources.get(labelOf(object)) : config.document;
       throw source ? locate(error, source) : error;
     }
   }
 
   /**
    * Installs until nothing new is found. Each round has the patches of the last, and lacks the objects that no patch
-   * repaired. The other experiments use the resulting application.
+   * repaired. The other experiments use the resulting application. A patch is verified if the last round finds nothing
+   * wrong with its object or workload.
    */
   async #install(given: Application, runSeed: RunSeed): Promise<{ app: Application; results: Result[] }> {
-    const results = new Map<string, Result>();
+    const found = new Map<string, Observation>();
+    const removed: Observation[] = [];
     let app = given;
     for (let round = 1; ; round += 1) {
-      const observations = await install(this.#trials(app, INSTALL, runSeed));
+      const observations = (await install(this.#trials(app, INSTALL, runSeed))).sort(bySeverity);
+      const known = new Set(found.keys());
       const edits = observations.flatMap((observation) => {
-        const isPatchable =
-          !!observation.edits && !results.has(keyOf(observation)) && round < MAX_INSTALL_ROUNDS;
-        const first = results.get(keyOf(observation))?.observation ?? observation;
-        results.set(keyOf(observation), { experiment: INSTALL, observation: first, fixed: isPatchable });
-        return isPatchable ? observation.edits! : this.#removal(app, observation);
+        const isNew = !known.has(keyOf(observation));
+        if (!found.has(keyOf(observation)))
+          found.set(keyOf(observation), { ...observation, run: slim(observation) });
+        if (observation.edits && isNew && round < MAX_INSTALL_ROUNDS) return observation.edits;
+        if (observation.isBlocking) removed.push(observation);
+        return observation.isBlocking ? this.#removal(app, observation) : [];
       });
-      if (edits.length === 0) return { app, results: [...results.values()] };
+      if (edits.length === 0) {
+        const left = [...removed, ...observations];
+        const results = [...found.values()].map((observation) => ({
+          experiment: INSTALL,
+          observation,
+          patch: observation.edits && installPatch(observation, left),
+        }));
+        return { app, results };
+      }
       app = edited(app, edits);
     }
   }
 
-  /** Removes a workload that does not start, with what refers to it. Other findings do not hinder the experiments. */
-  #removal({ workloads }: Application, { id, object, workload: label = object }: Observation): Edit[] {
+  /** Removes a workload that does not start, with what refers to it. */
+  #removal({ workloads }: Application, { object, workload: label = object }: Observation): Edit[] {
     const workload = workloads.find((one) => one.label === label);
-    if (!workload || id.startsWith('service-') || id === 'autoscaler-inactive') return [];
+    if (!workload) return [];
     this.#warnings.push(`${label} does not start, so no other experiment ran on it`);
     const others = workloads.filter((one) => one !== workload).flatMap(({ services }) => services);
     const services = workload.services.filter((service) => !others.includes(service));
@@ -169,33 +266,29 @@ class Check {
   }
 
   /** Resolves to a warning if the experiment could not start. */
-  async #perform(experiment: Experiment, workload: Workload, app: Application, runSeed: RunSeed) {
-    const { name } = experiment;
-    const attempt = (on: Application): Promise<Observation[]> =>
-      experiment.perform(
-        on.workloads.find(({ label }) => label === workload.label)!,
-        this.#trials(on, name, runSeed),
-      );
-    const observations = await attempt(app).catch((error: unknown) => {
-      if (error instanceof SetupFailedError)
-        return `${name} did not run on ${workload.label}: ${error.message}`;
-      throw error;
+  async #perform(task: Task, app: Application, runSeed: RunSeed): Promise<Result[] | string> {
+    const { name, workload, isPlanned } = task;
+    const attempt = async (edits: readonly Edit[]): Promise<Attempt> => {
+      const trials = this.#trials(edits.length > 0 ? edited(app, edits) : app, name, runSeed);
+      return { observations: await task.perform(trials), last: trials.last };
+    };
+    const first = await attempt([]).catch((error: unknown) => {
+      if (!(error instanceof SetupFailedError)) throw error;
+      return `${name} did not run${workload ? ` on ${workload.label}` : ''}: ${error.message}`;
     });
-    if (typeof observations === 'string') return observations;
+    if (typeof first === 'string') return first;
     const results: Result[] = [];
-    for (const observation of observations) {
-      const isSame = (other: Observation): boolean =>
-        keyOf(other) === keyOf(observation) ||
-        (other.severity === 'error' && !observations.some((one) => keyOf(one) === keyOf(other)));
-      const fixed =
-        !!observation.edits &&
-        (await attempt(edited(app, observation.edits)).then(
-          (left) => !left.some(isSame),
-          (error: unknown) =>
-            error instanceof SetupFailedError || error instanceof TroupeError ? false : Promise.reject(error),
-        ));
-      const reported = { ...withSeverity(observation, app, workload), run: slim(observation) };
-      results.push({ experiment: name, observation: reported, fixed });
+    for (const one of first.observations) {
+      const subject = workload ?? app.workloads.find(({ label }) => label === (one.workload ?? one.object));
+      const observation = { ...(subject ? withSeverity(one, app, subject) : one), run: slim(one) };
+      const isSkipped = this.#options.verifiesAdvice === false && isAdvisory(observation);
+      const reason = one.unverifiable ?? (isSkipped ? 'The patch was not tried' : undefined);
+      const patch =
+        one.edits &&
+        (reason
+          ? unverified(one.edits, reason)
+          : await verify(one, { known: first.observations, isPlanned }, attempt));
+      results.push({ experiment: name, observation, patch });
     }
     return results;
   }
@@ -210,8 +303,28 @@ class Check {
   }
 }
 
-const edited = ({ objects }: Application, edits: readonly Edit[]): Application =>
-  applicationOf(withEdits(objects, edits));
+/** A given previous release is history, so it gets only the edits that take a workload out of the check. */
+function edited({ objects, release }: Application, edits: readonly Edit[]): Application {
+  const { installed, before, after, origin } = release!;
+  const removals = edits.filter(({ path, value }) => value === EXTERNAL_SERVICE || (path === '' && !value));
+  const sides = {
+    installed: withFieldEdits(installed, edits),
+    before: withFieldEdits(before, origin === 'given' ? removals : edits),
+    after: withFieldEdits(after, edits),
+  };
+  return { ...applicationOf(withEdits(objects, edits)), release: { ...release!, ...sides } };
+}
+
+function installPatch(observation: Observation, left: readonly Observation[]): Patch {
+  const { edits = [], unverifiable, object, workload = object } = observation;
+  const isRelated = (one: Observation): boolean =>
+    keyOf(one) === keyOf(observation) ||
+    (!isAdvisory(one) &&
+      (one.object === object || (one.severity === 'error' && (one.workload ?? one.object) === workload)));
+  const remaining = left.find(isRelated);
+  const reason = remaining ? `The rerun with this patch has the finding ${remaining.id}` : unverifiable;
+  return reason ? unverified(edits, reason) : { edits, fixed: true };
+}
 
 /** Drops the snapshot and the timeline, which are large. */
 const slim = ({ run: { description, replay } }: Observation): Observation['run'] => ({ description, replay });

@@ -11,6 +11,25 @@ export const CAUSES = {
   'never-ready': 'The pods do not become ready',
   'service-selector': 'A Service selects no pod',
   'service-port': 'A Service targets a port that its pods do not have',
+  'service-overlap': 'A Service also selects pods that do not serve its port',
+  'local-traffic': 'A Service is reachable only on the nodes of its pods',
+  'missing-backend': 'An Ingress, a route or a webhook names a Service or port that does not exist',
+  'missing-certificate': 'An Ingress names a TLS Secret that does not exist',
+  'network-policy': 'A NetworkPolicy drops requests',
+  'wrong-address': 'A pod is given an address that no Service has',
+  'probe-port': 'A probe uses a port on which the container does not listen',
+  'hook-order': 'A hook needs an object that the release creates later',
+  'hook-exists': 'A hook is not deleted, so it cannot be created again',
+  'wait-deadlock': 'The release waits for something that comes after the wait',
+  'release-refused': 'An object of the release is refused',
+  'immutable-field': 'An upgrade changes a field that is immutable',
+  'upgrade-downtime': 'Requests fail during an upgrade',
+  'rollback-fails': 'The previous release cannot be restored',
+  'lost-claim': 'An upgrade deletes or abandons a PersistentVolumeClaim',
+  'deleted-definition': 'An upgrade deletes a CustomResourceDefinition, and with it all its objects',
+  'config-restarts-nothing': 'A changed ConfigMap or Secret restarts no pod',
+  'secret-regenerated': 'Every upgrade generates a new value for a Secret',
+  'start-deadlock': 'Pods wait for each other when all start at once',
   'autoscaler-inactive': 'An autoscaler cannot scale its target',
   'apply-resets-replicas': 'Applying the manifests overrides the autoscaler',
   'anti-affinity-blocks-rollout': 'A rollout has no node for its additional pod',
@@ -31,6 +50,7 @@ export const CAUSES = {
   'oom-killed': 'The memory limit is below what the container is configured to use',
   'restart-needs-registry': 'Containers cannot restart while the registry is down',
   'webhook-deadlock': 'An admission webhook blocks its own pods',
+  'job-sidecar': 'A sidecar keeps a Job from completing',
   'job-hangs': 'Nothing ends a Job that hangs',
 } as const;
 
@@ -61,22 +81,34 @@ export interface Observation {
   readonly cause: string;
   readonly advice: string;
   readonly edits?: readonly Edit[];
+  /** Why no rerun can show that the edits are right, as a sentence without its full stop. */
+  readonly unverifiable?: string;
+  /** It rests on a guess about an image or the cluster. Notes are always advisory, and errors never. */
+  readonly advisory?: boolean;
+  /** The workload does not start. */
+  readonly isBlocking?: boolean;
   readonly run: { readonly description: string; readonly replay: ReplayFile };
 }
 
 export interface Patch {
   readonly edits: readonly Edit[];
-  /** Whether the finding was gone when the experiment ran again with the edits. */
+  /** Whether the finding was gone and the requests succeeded when the experiment ran again with the edits. */
   readonly fixed: boolean;
+  /** Why `fixed` is false. */
+  readonly reason?: string;
 }
 
-export interface Finding extends Omit<Observation, 'edits' | 'run' | 'workload'> {
+export interface Finding
+  extends Omit<Observation, 'edits' | 'unverifiable' | 'isBlocking' | 'run' | 'workload'> {
+  readonly advisory: boolean;
   readonly workload: string;
   /** The experiment, the effect and the cause as one text. */
   readonly message: string;
   readonly file: string;
   /** The line of `path`, or of its nearest ancestor if the field is absent. */
   readonly line: number;
+  /** The key of a chart's values that the template uses for the field. */
+  readonly valuesKey?: string;
   readonly experiment: { readonly name: string; readonly description: string };
   readonly seed: Seed;
   /** How to repeat the run. */
@@ -100,6 +132,9 @@ export interface CheckReport {
   /** The number of simulated runs, with margin searches and reruns. */
   readonly runs: number;
 }
+
+export const isAdvisory = ({ severity, advisory }: Pick<Observation, 'severity' | 'advisory'>): boolean =>
+  severity === 'info' || (severity === 'warning' && advisory === true);
 
 /** Observations with the same key are the same finding. */
 export const keyOf = ({ id, object, path }: Pick<Observation, 'id' | 'object' | 'path'>): string =>

@@ -7,16 +7,35 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { hookEventsOf, isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
+import type { Release } from './application.ts';
+import { keysOf } from './created-stubs.ts';
 import { withField } from './patch.ts';
+import { changedKeys, counterpart, inNextVersion, uniqueOf } from './release.ts';
 import { stubsFor } from './stubs.ts';
 
 export const LAB_API_VERSION = 'lab.troupe.dev/v1';
 
+/** Marks what the check added. Its value is the label of what is assumed to create the object. */
+const STUB_ANNOTATION = 'lab.troupe.dev/stub';
+
+export const creatorLabelOf = ({ metadata }: KubeObject): string | undefined =>
+  metadata.annotations?.[STUB_ANNOTATION];
+export const isStub = (object: KubeObject): boolean => creatorLabelOf(object) !== undefined;
+
+export interface Located extends Manifest {
+  /** The key of the chart's values that the template uses for a field. */
+  valuesKeyOf?(path: string): string | undefined;
+  /** Whether the template may read the current object from the cluster. */
+  looksUp?(): boolean;
+}
+
 export interface Source {
   readonly name: string;
   readonly text: string;
+  /** For a chart: the text when it is rendered for an upgrade. */
+  readonly upgradeText?: string;
   /** For rendered text: points a manifest to the file that it came from. */
-  readonly locate?: (manifest: Manifest) => Manifest;
+  readonly locate?: (manifest: Manifest) => Located;
 }
 
 export interface InputOptions {
@@ -27,12 +46,18 @@ export interface InputOptions {
   readonly namespace?: string;
   /** Reads one of the paths. */
   readonly sources: (path: string, recursive: boolean) => Promise<Source[]>;
+  /** The release to upgrade from. */
+  readonly previous?: Pick<InputOptions, 'paths' | 'sources'>;
+  /** The release is installed with Helm's `--wait`. */
+  readonly waits?: boolean;
 }
 
 export interface CheckInput {
   readonly objects: readonly KubeObject[];
+  readonly release: Release;
   /** Where each object was written, by a label such as `Deployment default/web`. Added objects have no entry. */
-  readonly sources: ReadonlyMap<string, Manifest>;
+  readonly sources: ReadonlyMap<string, Located>;
+  readonly previousSources?: ReadonlyMap<string, Located>;
   /** The documents of the lab's own kinds, such as the configuration of the check. */
   readonly labDocuments: readonly Manifest[];
   /** What was added to the manifests or changed in them, as sentences. */
@@ -42,60 +67,112 @@ export interface CheckInput {
 
 /** Errors: a UsageError, and those of `parseManifests`. */
 export async function loadInput(options: InputOptions): Promise<CheckInput> {
-  const { manifests, labDocuments, warnings } = await readManifests(options);
-  const objects = new Map<string, KubeObject>();
-  const sources = new Map<string, Manifest>();
-  const installed = manifests.filter(({ value }) => isInstalled(value as KubeObject));
-  for (const manifest of installed) {
-    const object = withNamespace(manifest, options.namespace);
+  const { manifests, upgraded, labDocuments, warnings } = await readManifests(options);
+  const previous = options.previous && (await readManifests({ ...options, ...options.previous })).manifests;
+  const sources = sourcesOf(manifests, options, warnings);
+  const own = uniqueOf(manifests.map((one) => withNamespace(one, options.namespace)).filter(isInstalled));
+  if (own.length === 0) throw new UsageError(`no objects to check in ${options.paths.join(', ')}`);
+  const stubs = stubsFor(own);
+  const marked = stubs.map(({ object, creator }) =>
+    counterpart(own, object) ? object : asStub(object, creator),
+  );
+  const all = withNamespaces(uniqueOf([...own, ...marked]));
+  const objects = all.map((one) => (one.kind === 'Namespace' && !counterpart(own, one) ? asStub(one) : one));
+  const side = (list: readonly Manifest[]): KubeObject[] =>
+    list
+      .map((one) => withNamespace(one, options.namespace))
+      .filter((one) => isInstalled(one) || hookEventsOf(one).some((event) => event.endsWith('-rollback')))
+      .map((one) => withStubKeys(one, counterpart(marked, one)));
+  const installed = side(manifests);
+  const after = upgraded ? side(upgraded) : previous ? installed : inNextVersion(installed);
+  const release: Release = {
+    installed,
+    before: previous ? side(previous) : installed,
+    after,
+    origin: previous ? 'given' : upgraded ? 'chart' : 'manifests',
+    generated: changedKeys(installed, after),
+    reused: [...sources].flatMap(([label, source]) =>
+      label.startsWith('Secret ') && source.looksUp?.() ? label : [],
+    ),
+    waits: options.waits ?? false,
+  };
+  const assumptions = [
+    ...stubs.map(({ assumption }) => assumption),
+    ...(installed.length < manifests.length ? ['The hooks for tests and deletions do not run'] : []),
+    ...(previous && !upgraded
+      ? ['The upgrade deletes the objects that the new manifests no longer have']
+      : []),
+  ];
+  const previousSources = previous && sourcesOf(previous, options, []);
+  return { objects, release, sources, previousSources, labDocuments, assumptions, warnings };
+}
+
+function sourcesOf(
+  manifests: readonly Located[],
+  { namespace }: InputOptions,
+  warnings: string[],
+): Map<string, Located> {
+  const sources = new Map<string, Located>();
+  for (const manifest of manifests.filter(({ value }) => isInstalled(value as KubeObject))) {
+    const object = withNamespace(manifest, namespace);
     const label = labelOf(object);
     const earlier = sources.get(label);
     // A chart often has one copy of a hook for each event.
     if (earlier && hookEventsOf(object).length === 0)
       warnings.push(`${manifest.file}:${manifest.line}: ${label} replaces ${earlier.file}:${earlier.line}`);
-    objects.set(label, object);
     sources.set(label, manifest);
   }
-  if (objects.size === 0) throw new UsageError(`no objects to check in ${options.paths.join(', ')}`);
-  const stubs = stubsFor([...objects.values()]);
-  const assumptions = [
-    ...stubs.map(({ assumption }) => assumption),
-    ...(installed.length < manifests.length
-      ? ['The hooks for tests, rollbacks and deletions do not run']
-      : []),
-  ];
-  const all = withNamespaces([...objects.values(), ...stubs.map(({ object }) => object)]);
-  return { objects: all, sources, labDocuments, assumptions, warnings };
+  return sources;
 }
 
-/** Separates the lab's own documents, which may share a directory with the manifests. */
+const asStub = (object: KubeObject, creator?: KubeObject): KubeObject =>
+  withField(object, `metadata.annotations[${STUB_ANNOTATION}]`, creator ? labelOf(creator) : '');
+
+function withStubKeys(object: KubeObject, stub: KubeObject | undefined): KubeObject {
+  const field = object.kind === 'Secret' ? 'stringData' : 'data';
+  const added = stub ? keysOf(stub).filter((key) => !keysOf(object).includes(key)) : [];
+  return added.reduce((filled, key) => withField(filled, `${field}[${key}]`, 'stub'), object);
+}
+
+/**
+ * Separates the lab's own documents, which may share a directory with the manifests. `upgraded` is present if there
+ * is a chart that was also rendered for an upgrade.
+ */
 export async function readManifests({ paths, recursive = false, sources }: InputOptions) {
-  const manifests: Manifest[] = [];
-  const labDocuments: Manifest[] = [];
   const warnings: string[] = [];
-  const onWarning = (warning: string): void => void warnings.push(warning);
-  for (const path of paths) {
-    for (const { text, name, locate } of await sources(path, recursive)) {
-      for (const parsed of orThrow(parseManifests(text, name, { onWarning }))) {
-        const manifest = withName(locate?.(parsed) ?? parsed);
-        const { apiVersion, kind, metadata } = (manifest.value ?? {}) as Partial<KubeObject>;
-        if (apiVersion === LAB_API_VERSION) {
-          labDocuments.push(manifest);
-          continue;
-        }
-        for (const [field, value] of Object.entries({ apiVersion, kind, 'metadata.name': metadata?.name })) {
-          if (typeof value !== 'string')
-            throw new UsageError(`${manifest.file}:${manifest.lineOf(field)}: ${field}: must be a string`);
-        }
-        manifests.push(manifest);
-      }
+  const all: Source[] = [];
+  for (const path of paths) all.push(...(await sources(path, recursive)));
+  const isLab = ({ value }: Manifest): boolean => (value as KubeObject).apiVersion === LAB_API_VERSION;
+  const parsed = all.map((source) => parse(source, (warning) => warnings.push(warning)));
+  const upgraded = all.some(({ upgradeText }) => upgradeText !== undefined)
+    ? all.flatMap(({ name, upgradeText: text }, index) =>
+        text === undefined ? parsed[index]! : parse({ name, text }),
+      )
+    : undefined;
+  return {
+    manifests: parsed.flat().filter((one) => !isLab(one)),
+    upgraded: upgraded?.filter((one) => !isLab(one)),
+    labDocuments: parsed.flat().filter(isLab),
+    warnings,
+  };
+}
+
+function parse({ text, name, locate }: Source, onWarning?: (warning: string) => void): Located[] {
+  return orThrow(parseManifests(text, name, { onWarning })).map((parsed) => {
+    const manifest = withName(locate?.(parsed) ?? parsed);
+    const { apiVersion, kind, metadata } = (manifest.value ?? {}) as Partial<KubeObject>;
+    const required =
+      apiVersion === LAB_API_VERSION ? {} : { apiVersion, kind, 'metadata.name': metadata?.name };
+    for (const [field, value] of Object.entries(required)) {
+      if (typeof value !== 'string')
+        throw new UsageError(`${manifest.file}:${manifest.lineOf(field)}: ${field}: must be a string`);
     }
-  }
-  return { manifests, labDocuments, warnings };
+    return manifest;
+  });
 }
 
 /** Hooks often have only a `generateName`. */
-function withName(manifest: Manifest): Manifest {
+function withName(manifest: Located): Located {
   const { name, generateName } = (manifest.value as Partial<KubeObject>).metadata ?? {};
   if (name || typeof generateName !== 'string') return manifest;
   return {

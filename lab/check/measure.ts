@@ -18,9 +18,11 @@ export const durationText = (ms: number): string => formatMs(Math.max(1, Math.ro
 
 /** The first port that clients use. A port that only exposes metrics has none. */
 export function clientPortOf({ metadata, spec }: Service): number | undefined {
-  if (/-metrics$/.test(metadata.name)) return undefined;
-  return spec?.ports?.find(({ name = '' }) => !MONITORING.test(name))?.port;
+  if (/-(metrics|exporter)$/.test(metadata.name)) return undefined;
+  return spec?.ports?.find((port) => !isMonitoring(port))?.port;
 }
+
+export const isMonitoring = ({ name = '' }: { readonly name?: string }): boolean => MONITORING.test(name);
 
 export function servingServices({ services }: Workload): Service[] {
   return services.filter((service) => clientPortOf(service) !== undefined);

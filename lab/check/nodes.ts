@@ -4,10 +4,11 @@ import { ZONE_LABEL } from '../engine/zones.ts';
 import type { NodeLayout } from '../scenarios/scenario.ts';
 import { type Application, containerFields, objectsOf, selects, type Workload } from './application.ts';
 import type { Edit } from './findings.ts';
+import { listAt } from './patch.ts';
 
 export const HOSTNAME_LABEL = 'kubernetes.io/hostname';
-/** Two in each zone, so that a zonal disk can move. */
-const DEFAULT_NODES = 6;
+/** For pods that must stay in a zone, such as those with a zonal disk, so that they can move. */
+const NODES_PER_ZONE = 2;
 const MAX_NODES = 60;
 const ZONES = ['zone-a', 'zone-b', 'zone-c'];
 const CAPACITY = { cpu: '64', memory: '512Gi' };
@@ -23,8 +24,33 @@ export function nodeCountFor(
   { workloads }: Application,
   replicasOf = (one: Workload) => one.replicas,
 ): number {
+  if (workloads.length === 1 && replicasOf(workloads[0]!) === 1 && isPlain(workloads[0]!))
+    return NODES_PER_ZONE;
   const needed = workloads.filter(needsOwnNode).map((workload) => replicasOf(workload) + 1);
-  return Math.min(MAX_NODES, ZONES.length * Math.ceil(Math.max(DEFAULT_NODES, ...needed) / ZONES.length));
+  const least = workloads.some(isBoundToZone) ? NODES_PER_ZONE * ZONES.length : ZONES.length;
+  return Math.min(MAX_NODES, ZONES.length * Math.ceil(Math.max(least, ...needed) / ZONES.length));
+}
+
+export const hasClaims = ({ object, pod }: Workload): boolean =>
+  listAt(object, 'spec.volumeClaimTemplates').length > 0 ||
+  !!pod.volumes?.some((one) => one.persistentVolumeClaim ?? one.ephemeral);
+
+/** It runs on any node, so one pod needs only a second node in its zone. */
+const isPlain = ({ kind, autoscaler, pod }: Workload): boolean =>
+  kind !== 'DaemonSet' &&
+  !autoscaler &&
+  !/required|DoNotSchedule|kubernetes.io.(zone|hostname)":/.test(
+    JSON.stringify([pod.affinity, pod.topologySpreadConstraints, pod.nodeSelector]),
+  );
+
+function isBoundToZone(workload: Workload): boolean {
+  const { nodeSelector, affinity, topologySpreadConstraints: spread } = workload.pod;
+  const isRequired = /required|DoNotSchedule/.test(JSON.stringify([affinity, spread]));
+  return (
+    hasClaims(workload) ||
+    isRequired ||
+    JSON.stringify([nodeSelector, affinity?.nodeAffinity]).includes(ZONE_LABEL)
+  );
 }
 
 /** The field that keeps two pods of the workload off one node. */
@@ -61,7 +87,12 @@ export function nodesFor({ workloads, objects }: Application, count: number): No
     name: hostnames[index] ?? `n${index + 1}`,
     capacity: CAPACITY,
     labels: {
-      ...Object.fromEntries([ZONE_LABEL, ...topology].map((key) => [key, zones[index % zones.length]!])),
+      ...Object.fromEntries(
+        [ZONE_LABEL, ...topology].map((key) => [
+          key,
+          zones[count < ZONES.length ? 0 : index % zones.length]!,
+        ]),
+      ),
       ...labels,
     },
   }));

@@ -40,6 +40,16 @@ export function withEdits(objects: readonly KubeObject[], edits: readonly Edit[]
   return [...byLabel.values()].filter((object) => object !== undefined);
 }
 
+/** Like `withEdits`, for a list in which a hook can occur several times. It adds no object. */
+export function withFieldEdits(objects: readonly KubeObject[], edits: readonly Edit[]): KubeObject[] {
+  return objects.flatMap((object) =>
+    withEdits(
+      [object],
+      edits.filter((edit) => edit.object === labelOf(object)),
+    ),
+  );
+}
+
 export function editText({ object, path, value }: Edit): string {
   if (path === '') return value === undefined ? `remove ${object}` : `add ${JSON.stringify(value)}`;
   return value === undefined

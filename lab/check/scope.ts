@@ -3,7 +3,8 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import { pathOf } from '../engine/objects.ts';
 import { type Application, applicationOf, objectsOf, selects, type Workload } from './application.ts';
-import { withField } from './patch.ts';
+import { valueAt, withField } from './patch.ts';
+import { ANY_SCHEMA } from './stubs.ts';
 
 const SHARED_KINDS = [
   'Namespace',
@@ -42,6 +43,22 @@ export function scopeOf(app: Application, subjects: readonly Workload[], options
     autoscaler ? withField(object, 'spec.replicas', replicas) : object,
   );
   return applicationOf([...app.objects.filter(isNeeded), ...scaled]);
+}
+
+/** The schemas of a chart's definitions are often megabytes, and matter only if the manifests have such objects. */
+export function withoutUnusedSchemas(objects: readonly KubeObject[]): KubeObject[] {
+  const kinds = new Set<unknown>(objects.map(({ kind }) => kind));
+  return objects.map((object) => {
+    const versions = object.kind === 'CustomResourceDefinition' && object.spec?.versions;
+    if (!Array.isArray(versions) || kinds.has(valueAt(object, 'spec.names.kind'))) return object;
+    const plain = versions.map((one) => ({
+      name: one?.name,
+      served: one?.served,
+      storage: one?.storage,
+      schema: ANY_SCHEMA,
+    }));
+    return withField(object, 'spec.versions', plain);
+  });
 }
 
 function isTied(app: Application, workload: Workload, other: Workload, options: ScopeOptions): boolean {

@@ -1,18 +1,22 @@
-// Adds what a real cluster has and the manifests do not: StorageClasses, CustomResourceDefinitions and Secrets.
+// Adds what a real cluster has and the manifests do not: StorageClasses, CustomResourceDefinitions, and what their
+// own workloads create.
 import { groupOf } from '../../schemas/kind.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import { labelErrors, subdomainErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { FALLBACK_CLASS } from '../../schemas/volume/default-class.ts';
 import { networkDiskClass } from '../sim/network-disks.ts';
+import { createdStubs, isMisspelling, type Stub } from './created-stubs.ts';
 import { fieldsOf, valueAt } from './patch.ts';
-import { type Stub, secretStubs } from './secret-stubs.ts';
 
+export const ANY_SCHEMA = {
+  openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true },
+};
 const BUILT_IN_GROUPS = new Set(BUILT_IN.all.map(groupOf));
 
 /** The objects have not been validated yet, so any field may have any type. */
 export function stubsFor(objects: readonly KubeObject[]): Stub[] {
-  return [...classStubs(objects), ...definitionStubs(objects), ...secretStubs(objects)];
+  return [...classStubs(objects), ...definitionStubs(objects), ...createdStubs(objects)];
 }
 
 function classStubs(objects: readonly KubeObject[]): Stub[] {
@@ -33,15 +37,6 @@ function classStubs(objects: readonly KubeObject[]): Stub[] {
       object: networkDiskClass(name),
       assumption: `StorageClass ${name} exists and provisions zonal network disks`,
     }));
-}
-
-/** The names differ only in at most two adjacent characters. */
-function isMisspelling(name: string, other: string): boolean {
-  const shared = (left: string[], right: string[]): number =>
-    [...left, ''].findIndex((char, index) => char !== right[index]);
-  const [left, right] = [[...name], [...other]];
-  const same = shared(left, right) + shared(left.reverse(), right.reverse());
-  return Math.max(name.length, other.length) - same <= 2;
 }
 
 /** An unknown kind or version in a built-in group is a mistake, and so is a version that a given definition lacks. */
@@ -71,7 +66,6 @@ function definitionStubs(objects: readonly KubeObject[]): Stub[] {
 
 function definitionOf(group: string, kind: string, versions: readonly string[]): KubeObject {
   const plural = `${kind.toLowerCase()}s`;
-  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
   return {
     apiVersion: 'apiextensions.k8s.io/v1',
     kind: 'CustomResourceDefinition',
@@ -81,7 +75,12 @@ function definitionOf(group: string, kind: string, versions: readonly string[]):
       group,
       scope: 'Namespaced',
       names: { kind, plural },
-      versions: versions.map((name, index) => ({ name, served: true, storage: index === 0, schema })),
+      versions: versions.map((name, index) => ({
+        name,
+        served: true,
+        storage: index === 0,
+        schema: ANY_SCHEMA,
+      })),
     },
   };
 }

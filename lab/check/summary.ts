@@ -2,28 +2,36 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CheckOptions } from './check.ts';
 import { accepts } from './config.ts';
-import { type CheckReport, type Finding, keyOf, type Observation, SEVERITIES } from './findings.ts';
+import {
+  type CheckReport,
+  type Finding,
+  isAdvisory,
+  keyOf,
+  type Observation,
+  type Patch,
+  SEVERITIES,
+} from './findings.ts';
 
 export interface Result {
   readonly experiment: string;
   readonly observation: Observation;
-  /** Whether the observation's edits removed it. */
-  readonly fixed: boolean;
+  readonly patch?: Patch;
 }
 
 type Collected = Pick<CheckReport, 'experiments' | 'assumptions' | 'warnings' | 'runs'> & {
   readonly results: readonly Result[];
 };
 
-const rankOf = ({ severity }: Pick<Finding, 'severity'>): number => SEVERITIES.indexOf(severity);
+const rankOf = (one: Observation): number => 2 * SEVERITIES.indexOf(one.severity) + Number(isAdvisory(one));
+export const bySeverity = (left: Observation, right: Observation): number => rankOf(left) - rankOf(right);
 
 export function summarize(options: CheckOptions, collected: Collected): CheckReport {
   const { input, config, seed, only } = options;
   const { results, experiments, runs } = collected;
-  const bySeverity = [...results].sort((left, right) => rankOf(left.observation) - rankOf(right.observation));
-  const unique = bySeverity.filter(
+  const sorted = [...results].sort((left, right) => bySeverity(left.observation, right.observation));
+  const unique = sorted.filter(
     ({ observation }, index) =>
-      bySeverity.findIndex((one) => keyOf(one.observation) === keyOf(observation)) === index,
+      sorted.findIndex((one) => keyOf(one.observation) === keyOf(observation)) === index,
   );
   const all = unique.map((result) => findingOf(options, result));
   const findings = all.filter(({ acceptedBy }) => acceptedBy === undefined);
@@ -31,7 +39,7 @@ export function summarize(options: CheckOptions, collected: Collected): CheckRep
   const scenarios = input.labDocuments.filter(({ value }) => (value as KubeObject).kind === 'Scenario');
   const cluster = config.hasNodes
     ? []
-    : ['The cluster has six or more nodes in three zones, with the labels that the pods select'];
+    : ['The cluster has three zones of nodes, with the labels that the pods select'];
   return {
     passed: !findings.some(({ severity }) => severity === 'error'),
     findings: byWorkload(findings).flatMap(([, group]) => group),
@@ -57,19 +65,9 @@ export function byWorkload(findings: readonly Finding[]): [string, Finding[]][] 
 }
 
 function findingOf({ input, config, seed, replayOf }: CheckOptions, result: Result): Finding {
-  const {
-    id,
-    severity,
-    object,
-    path,
-    workload = object,
-    effect,
-    cause,
-    advice,
-    edits,
-    run,
-  } = result.observation;
-  const own = input.sources.get(object);
+  const { id, severity, object, path, workload = object, effect, cause, advice, run } = result.observation;
+  const own = input.sources.get(object) ?? input.previousSources?.get(object);
+  const valuesKey = own?.valuesKeyOf?.(path);
   const source = own ?? input.sources.get(workload);
   const found = {
     id,
@@ -80,11 +78,13 @@ function findingOf({ input, config, seed, replayOf }: CheckOptions, result: Resu
     workload,
     file: source?.file ?? '',
     line: own?.lineOf(path) ?? source?.line ?? 1,
+    ...(valuesKey && { valuesKey }),
     experiment: { name: result.experiment, description: run.description },
     effect,
     cause,
     advice,
-    ...(edits && { patch: { edits, fixed: result.fixed } }),
+    advisory: isAdvisory(result.observation),
+    ...(result.patch && { patch: result.patch }),
     seed,
   };
   const finding = { ...found, replay: replayOf(found, run.replay) };

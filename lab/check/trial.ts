@@ -3,19 +3,20 @@ import { imageReference } from '../../actors/node/drivers/simulated/runtime-imag
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import type { Service } from '../../schemas/service/kind.ts';
 import { pathOf } from '../engine/objects.ts';
 import type { ClusterSnapshot, ReplayFile, Seed, SimResult } from '../engine/result.ts';
 import { parseScenario } from '../scenarios/parse.ts';
 import type { ImageBehavior, Scenario } from '../scenarios/scenario.ts';
 import type { StepSpec } from '../scenarios/spec.ts';
 import { behaviorOf } from '../sim/images.ts';
-import { type Application, applicationOf, containerFields, type Workload } from './application.ts';
+import { type Application, applicationOf, containerFields, isBatch, type Workload } from './application.ts';
 import type { CheckConfig } from './config.ts';
 import type { Edit, Observation } from './findings.ts';
 import { clientPortOf } from './measure.ts';
 import { nodeCountFor, nodesFor } from './nodes.ts';
 import { withEdits } from './patch.ts';
-import { scopeOf } from './scope.ts';
+import { scopeOf, withoutUnusedSchemas } from './scope.ts';
 
 const REQUESTS_PER_SECOND = 100;
 /** The spec of a Service that is available without pods. */
@@ -44,6 +45,10 @@ export interface Plan {
   readonly pullTimeMs?: number;
   /** The assumed behaviour of a container of the first subject. The configuration takes precedence. */
   readonly assume?: (container: Container) => Partial<ImageBehavior> | undefined;
+  /** The behaviour of a container of any workload. The configuration takes precedence. */
+  readonly assumeAll?: (container: Container, workload: Workload) => Partial<ImageBehavior> | undefined;
+  /** For a release: the objects to start from, and the Services that have clients. Default: the application's. */
+  readonly initial?: { readonly objects: readonly KubeObject[]; readonly services: readonly Service[] };
   /** For a plan that examines a setup that can fail. Without it, such a failure rejects the trial. */
   readonly setupTimeout?: string;
 }
@@ -58,9 +63,19 @@ export interface Run extends SimResult {
 
 export interface Experiment {
   readonly name: string;
+  /** It does what users do on purpose, so a patch is verified only if the Services have no gap. */
+  readonly isPlanned?: boolean;
   /** Not consulted for the rerun with a patch. */
   appliesTo(workload: Workload, trials: Trials): boolean;
   perform(workload: Workload, trials: Trials): Promise<Observation[]>;
+}
+
+/** An experiment on all workloads at once. */
+export interface ReleaseExperiment {
+  readonly name: string;
+  readonly isPlanned?: boolean;
+  appliesTo(trials: Trials): boolean;
+  perform(trials: Trials): Promise<Observation[]>;
 }
 
 /** The objects of a trial did not settle before its first step. */
@@ -69,6 +84,8 @@ export class SetupFailedError extends Error {}
 export class Trials {
   readonly app: Application;
   readonly config: CheckConfig;
+  /** The latest run. */
+  last: Run | undefined;
   readonly #name: string;
   readonly #seed: Seed;
   readonly #runSeed: RunSeed;
@@ -100,15 +117,19 @@ export class Trials {
     const scope = subjects ? scopeOf(this.app, subjects, { withQuota, dependenciesOf }) : this.app;
     const app = applicationOf(withEdits(scope.objects, edits));
     const scenario = this.#scenarioFor(plan, app);
-    const result = await this.#runSeed({ objects: app.objects, scenario, seed: this.#seed, snapshot: true });
+    const objects = withoutUnusedSchemas(plan.initial?.objects ?? app.objects);
+    const result = await this.#runSeed({ objects, scenario, seed: this.#seed, snapshot: true });
     if (result.violation?.id === 'setup' && !plan.setupTimeout)
       throw new SetupFailedError(result.violation.message);
-    return { ...result, description, app } as Run;
+    this.last = { ...result, description, app } as Run;
+    return this.last;
   }
 
   #scenarioFor(plan: Plan, app: Application): Scenario {
-    const { steps, duration = '24h', setupTimeout = '1h', nodes = nodeCountFor(app), pullTimeMs } = plan;
-    const clients = [...new Set(app.workloads.flatMap((one) => (one.replicas > 0 ? one.services : [])))]
+    const all = plan.initial ? applicationOf([...app.objects, ...plan.initial.objects]) : app;
+    const { steps, duration = '24h', setupTimeout = '1h', nodes = nodeCountFor(all), pullTimeMs } = plan;
+    const served = app.workloads.flatMap((one) => (one.replicas > 0 && !isBatch(one) ? one.services : []));
+    const clients = [...new Set(plan.initial?.services ?? served)]
       .filter((service) => clientPortOf(service) !== undefined)
       .map((service) => ({
         service: pathOf(service),
@@ -122,20 +143,24 @@ export class Trials {
     const pulls = images.flatMap(({ image, pullTimeMs: ms }) => (ms ? [{ image, pullTimeMs: ms }] : []));
     return {
       ...parseScenario(spec, this.#name),
-      cluster: hasNodes ? cluster : { ...cluster, nodes: nodesFor(app, nodes) },
+      cluster: hasNodes ? cluster : { ...cluster, nodes: nodesFor(all, nodes) },
       images: [...this.#behaviors(plan, app), ...pulls, ...(pullTimeMs ? [{ image: '*', pullTimeMs }] : [])],
     };
   }
 
   /** One entry for each container with a behaviour. The first match applies, so longer selectors come first. */
-  #behaviors({ subjects, assume }: Plan, { workloads }: Application): ImageBehavior[] {
+  #behaviors({ subjects, assume, assumeAll }: Plan, { workloads }: Application): ImageBehavior[] {
     const labelCount = ({ podLabels }: Workload): number => Object.keys(podLabels).length;
     return [...workloads]
       .sort((left, right) => labelCount(right) - labelCount(left))
       .flatMap((workload) =>
         containerFields(workload).flatMap(({ container }) => {
           const assumed = workload.label === subjects?.[0]?.label ? assume?.(container) : undefined;
-          const { pullTimeMs: _, ...behavior } = { ...assumed, ...this.configured(workload, container) };
+          const { pullTimeMs: _, ...behavior } = {
+            ...assumeAll?.(container, workload),
+            ...assumed,
+            ...this.configured(workload, container),
+          };
           if (Object.keys(behavior).length === 0) return [];
           const selector = Object.entries(workload.podLabels).map(([key, value]) => `${key}=${value}`);
           const { namespace } = workload;

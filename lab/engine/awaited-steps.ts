@@ -1,4 +1,4 @@
-// Runs the steps that wait for the cluster, `settle`, `release` and `node-upgrade`. A timeout fails the run.
+// Runs the steps that wait for the cluster, `settle`, `deploy`, `release` and `node-upgrade`. A timeout fails the run.
 import { parseObjectId } from '../../client/target.ts';
 import type { AwaitedStep, ReleaseStep } from '../scenarios/scenario.ts';
 import type { ApiSteps } from './api-steps.ts';

@@ -5,7 +5,10 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { Step } from '../scenarios/scenario.ts';
 
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
-/** Annotations that Troupe needs, and those that order a release. Any other annotation may contain a copy of the Secret's values. */
+/**
+ * Annotations that Troupe needs, and those that order a release. Any other annotation may contain a copy of the
+ * Secret's values.
+ */
 const PRESERVED_ANNOTATIONS =
   /^(kubernetes\.io\/service-account\.(name|uid)|(helm\.sh|argocd\.argoproj\.io)\/(hook.*|resource-policy|sync-.*))$/;
 

@@ -77,6 +77,11 @@ function FindingView({ finding }: { finding: Finding }) {
         <dt>Field</dt>
         <dd>
           <code>{`${file}:${line}`}</code>, <code>{path}</code> of {object}
+          {finding.valuesKey && (
+            <>
+              , from the value <code>{finding.valuesKey}</code>
+            </>
+          )}
         </dd>
         <dt>Replay</dt>
         <dd>
@@ -91,9 +96,9 @@ function FindingView({ finding }: { finding: Finding }) {
         {patch && (
           <p>
             <span class="badge" data-tone={patch.fixed ? 'good' : 'warn'}>
-              {patch.fixed ? 'verified' : 'not enough'}
+              {patch.fixed ? 'verified' : 'not verified'}
             </span>{' '}
-            {rerunText(patch.fixed)}
+            {rerunText(patch)}
           </p>
         )}
       </div>

@@ -1,5 +1,5 @@
 // The wording that the reports of a check share.
-import { type CheckReport, type Finding, SEVERITIES } from '../check/findings.ts';
+import { type CheckReport, type Finding, type Patch, SEVERITIES } from '../check/findings.ts';
 import { editText } from '../check/patch.ts';
 import { pluralize } from './report.ts';
 
@@ -16,18 +16,21 @@ export function checkVerdict({ findings, accepted, experiments }: CheckReport): 
   return `${parts.join(', ')} in ${pluralize(experiments.length, 'experiment')} on ${pluralize(workloads, 'workload')}`;
 }
 
-export const rerunText = (fixed: boolean): string =>
-  fixed ? 'The rerun with this patch no longer has the finding' : 'The rerun with this patch still fails';
+export const rerunText = ({ fixed, reason }: Patch): string =>
+  fixed
+    ? 'Verified: with this patch the finding is gone and the requests succeed'
+    : `Not verified: ${reason}`;
 
 /** Each row is a heading and its text. A row without a heading continues the previous one. */
 export function findingRows(finding: Finding): [string, string][] {
-  const { experiment, effect, cause, advice, object, workload, path, patch, replay } = finding;
-  const patchLines = patch ? [...patch.edits.map(editText), rerunText(patch.fixed)] : [];
+  const { experiment, effect, cause, advice, object, workload, path, valuesKey, patch, replay } = finding;
+  const patchLines = patch ? [...patch.edits.map(editText), rerunText(patch)] : [];
   return [
     ['Experiment', experiment.description],
     ['Effect', effect],
     ['Cause', cause],
     ['Field', object === workload ? path : `${path} of ${object}`],
+    ...(valuesKey ? [['Values', valuesKey] as [string, string]] : []),
     ['Fix', advice],
     ...patchLines.map((line, index): [string, string] => [index === 0 ? 'Patch' : '', line]),
     ['Replay', replay],

@@ -173,6 +173,7 @@ export function stepReader(readFile: ReadFile | undefined): Read<Step> {
     apply: manifests,
     release: {
       ...manifests,
+      objects: optional(listOf(manifest)),
       action: optional(oneOf(...RELEASE_ACTIONS), 'upgrade'),
       previous: optional(listOf(manifest)),
       wait: optional(flag),

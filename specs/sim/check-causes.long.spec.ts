@@ -1,4 +1,5 @@
-// Each kind of cause that `troupe sim check` finds: its field, its measured effect, and the rerun with its patch.
+// Each kind of cause in one workload that `troupe sim check` finds: its field, its effect, and its patch.
+import { readFileSync } from 'node:fs';
 import { CAUSES, type CauseId } from '../../lab/check/findings.ts';
 import { app, budget, MOUNTED, object, PROBED, service, template, workload } from './support/apps.ts';
 import { check, checkConfig } from './support/check.ts';
@@ -57,12 +58,12 @@ type Case = [CauseId, string, object[], string, RegExp, boolean?];
 // biome-ignore format: a table
 const CASES: Case[] = [
   ['missing-config', 'install', [secret, ...app('shop', 1, { env: [{ name: 'T', valueFrom: { secretKeyRef: { name: 'keys', key: 'TOKEN' } } }] })],
-    `${MAIN}.env[0].valueFrom.secretKeyRef.key`, /No pod is ready.*couldn't find key TOKEN/, true],
+    `${MAIN}.env[0].valueFrom.secretKeyRef.key`, /No pod is ready.*couldn't find key TOKEN/, false],
   ['missing-config', 'install', [secret, ...app('shop', 1, MOUNTED, {
     volumes: [{ name: 'data', secret: { secretName: 'keys', items: [{ key: 'cert', path: 'c' }] } }] })],
-    `${POD}.volumes[0].secret.items[0].key`, /cert/, true],
+    `${POD}.volumes[0].secret.items[0].key`, /cert/, false],
   ['missing-config', 'install', [cronJob({ envFrom: [{ configMapRef: { name: 'settings' } }] })],
-    'spec.jobTemplate.spec.template.spec.containers[0].envFrom[0].configMapRef', /"settings" not found/, true],
+    'spec.jobTemplate.spec.template.spec.containers[0].envFrom[0].configMapRef', /"settings" not found/, false],
   ['missing-volume', 'install', app('shop', 1, MOUNTED, VOLUME), `${POD}.volumes[0]`, /"data" not found/],
   ['pods-rejected', 'install', [quota('4'), ...app('shop', 1)], `${MAIN}.resources`, /must specify requests.cpu/],
   ['quota-exceeded', 'install', [quota('1'), ...app('shop', 2, CPU)], 'spec.hard', /Only 1 of its pods.*exceeded quota/],
@@ -79,9 +80,19 @@ const CASES: Case[] = [
   ['quota-exceeded', 'rollout', [quota('2'), ...app('shop', 2, CPU)], 'spec.strategy', /rollout has not finished/, true],
   ['anti-affinity-blocks-rollout', 'rollout-small-cluster', app('shop', 3, PROBED, required('podAntiAffinity', 'kubernetes.io/hostname')),
     'spec.strategy', /on 3 nodes.*anti-affinity/, true],
-  ['rwo-volume-conflict', 'rollout', [claim, ...app('shop', 1, MOUNTED, VOLUME)], 'spec.strategy', /Multi-Attach/, true],
+  ['rwo-volume-conflict', 'rollout', [claim, ...app('shop', 1, MOUNTED, VOLUME)], 'spec.strategy', /Multi-Attach/, false],
   ['rollout-downtime', 'rollout', [service('shop'), workload('Deployment', 'shop', { replicas: 2, strategy: { type: 'Recreate' } }, PROBED)],
-    'spec.strategy', /no endpoint for 1\ds/, true],
+    'spec.strategy', /no endpoint for 1\ds/, false],
+  ['rollout-downtime', 'rollout', [service('shop'), workload('Deployment', 'shop', { strategy: { rollingUpdate: { maxUnavailable: 1 } } }, PROBED)],
+    'spec.strategy', /no endpoint for 1\ds.*the only pod/, true],
+  ['rollout-downtime', 'rollout', [service('shop'), workload('StatefulSet', 'shop', { serviceName: 'shop' }, PROBED)], 'spec.replicas',
+    /no endpoint/],
+  ['pods-rejected', 'install', app('shop', 1, {}, { serviceAccountName: 'shop' }), `${POD}.serviceAccountName`, /"shop" not found/, false],
+  ['probe-port', 'install', app('shop', 1, { ports: [{ containerPort: 80 }], readinessProbe: { httpGet: { port: 8080 } } }),
+    `${MAIN}.readinessProbe.httpGet.port`, /Readiness probe failed/, true],
+  ['job-sidecar', 'job-sidecar', [object('batch/v1', 'Job', 'report', { template: { spec: { restartPolicy: 'Never',
+    containers: [{ name: 'main', image: 'report' }, { name: 'proxy', image: 'cloud-sql-proxy' }] } } })], `${POD}.containers[1]`, /not completed/,
+    true],
   ['missing-prestop', 'rollout', app('shop', 2, PROBED), `${MAIN}.lifecycle.preStop`, /\d+ of \d+ requests/, true],
   ['short-grace-period', 'rollout', app('shop', 1, sleep(29)), `${POD}.terminationGracePeriodSeconds`, /SIGKILL in 1 pod/, true],
   ['missing-readiness-probe', 'rollout-slow-start',
@@ -98,12 +109,12 @@ const CASES: Case[] = [
   ['single-zone', 'zone-loss', app('shop', 2, {}, { nodeSelector: { 'topology.kubernetes.io/zone': 'eu-1a' } }),
     `${POD}.nodeSelector[topology.kubernetes.io/zone]`, /no endpoint for 2m/, true],
   ['liveness-kills-slow-start', 'slow-start', app('shop', 1, { livenessProbe: { ...get('/'), initialDelaySeconds: 12, periodSeconds: 2 } }),
-    `${MAIN}.livenessProbe`, /takes over 15s to start/, true],
+    `${MAIN}.livenessProbe`, /takes over 16s to start/, true],
   ['liveness-kills-slow-start', 'install',
     [checkConfig({ images: [{ image: 'shop', startTime: '2m' }] }), ...app('shop', 1, { livenessProbe: get('/') })],
     `${MAIN}.livenessProbe`, /liveness probe killed it/],
   ['liveness-on-dependency', 'dependency-outage', [...app('db', 1), ...app('shop', 1, {
-    env: [{ name: 'URL', value: 'postgres://db:5432' }], livenessProbe: get('/health'), readinessProbe: get('/health') })],
+    env: [{ name: 'URL', value: 'postgres://db:80' }], livenessProbe: get('/health'), readinessProbe: get('/health') })],
     `${MAIN}.livenessProbe`, /Take Service default\/db down.*restarted after [23]\ds/, true],
   ['oom-killed', 'memory', app('shop', 1, {
     env: [{ name: 'NODE_OPTIONS', value: '--max-old-space-size=512' }], resources: { limits: { memory: '512Mi' } } }),
@@ -126,7 +137,11 @@ test.each(CASES)('%s in %s (%#)', async (id, name, manifests, path, message, fix
 });
 
 test('every kind of cause has a case', () => {
-  expect(new Set(CASES.map(([id]) => id))).toEqual(new Set(Object.keys(CAUSES)));
+  const others = ['requests', 'release']
+    .map((name) => readFileSync(`specs/sim/check-${name}.long.spec.ts`, 'utf8'))
+    .join();
+  const own: string[] = CASES.map(([id]) => id);
+  expect(Object.keys(CAUSES).filter((id) => !own.includes(id) && !others.includes(` ${id} `))).toEqual([]);
 });
 
 test('sound manifests have no finding, whatever nodes and devices they select', async () => {

@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { terminalReport } from '../../cli/sim/check.ts';
+import { terminalReport } from '../../cli/sim/check-terminal.ts';
 import type { ChartFlags } from '../../cli/sim/flags.ts';
 import { renderingSources } from '../../cli/sim/render.ts';
 import { sources } from '../../cli/world.ts';
@@ -50,6 +50,12 @@ spec:
       - name: main
         image: {{ .Values.image }}
         {{- include "probes" . | nindent 8 }}
+        resources:
+          {{- toYaml .Values.web.resources | nindent 10 }}
+  {{- with .Values.strategy }}
+  strategy:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 {{- end }}
 `;
 
@@ -77,7 +83,7 @@ describe('a chart', () => {
       expect.arrayContaining(['--namespace=shop', '--api-versions=policy/v1/PodDisruptionBudget']),
     );
     expect([...input.sources.keys()]).toEqual(['Service shop/web', 'Deployment shop/web']);
-    expect(input.assumptions).toEqual(['The hooks for tests, rollbacks and deletions do not run']);
+    expect(input.assumptions).toEqual(['The hooks for tests and deletions do not run']);
   });
 
   test('has its fields at the lines of the template', async () => {
@@ -86,6 +92,25 @@ describe('a chart', () => {
     expect(file).toBe(join(root, 'chart/templates/web.yaml'));
     expect(['', 'spec.replicas', `${main}.image`, `${main}.livenessProbe`].map(lineOf)).toEqual([
       7, 12, 21, 20,
+    ]);
+  });
+
+  test('names the values that its fields come from', async () => {
+    const source = (await load('chart')).sources.get('Deployment default/web')!;
+    const main = 'spec.template.spec.containers[0]';
+    const paths = [
+      'spec.replicas',
+      `${main}.image`,
+      `${main}.resources.limits.memory`,
+      'spec.strategy',
+      'metadata.name',
+    ];
+    expect(paths.map((path) => source.valuesKeyOf!(path))).toEqual([
+      'replicas',
+      'image',
+      'web.resources.limits.memory',
+      'strategy',
+      undefined,
     ]);
   });
 
@@ -172,6 +197,23 @@ test('stubs let the application start, and every output lists them', async () =>
   }
 });
 
+test.each<[string, object, object]>([
+  ['secrets', needs('generated'), {}],
+  ['configmaps', { envFrom: [{ configMapRef: { name: 'generated' } }] }, {}],
+  ['serviceaccounts', {}, { serviceAccountName: 'generated' }],
+])(
+  'what a hook may create is no error, even if it is not given the name: %s',
+  async (resource, container, pod) => {
+    const role = rbac('Role', { rules: [{ apiGroups: [''], resources: [resource], verbs: ['create'] }] });
+    const { findings, assumptions } = await check(
+      [HOOK, role, PERMISSION[1]!, ...app('web', 1, container, pod)],
+      [],
+    );
+    expect(findings).toEqual([]);
+    expect(assumptions.join()).toMatch(/Job default\/certs creates \w+ default\/generated/);
+  },
+);
+
 test('a key that an ExternalSecret does not list is still a finding', async () => {
   const users = ['password', 'pasword'].map((key) => workload('Deployment', key, {}, needs('db', key)));
   const { findings } = await check([EXTERNAL, ...users], []);
@@ -181,7 +223,7 @@ test('a key that an ExternalSecret does not list is still a finding', async () =
 });
 
 test.each<[string, object[]]>([
-  ['a Secret that the hook does not name', [HOOK, ...PERMISSION, ...app('web', 1, needs('tsl'))]],
+  ['a misspelling of the Secret that the hook names', [HOOK, ...PERMISSION, ...app('web', 1, needs('tsl'))]],
   ['a Secret that the hook may not create', [HOOK, ...app('web', 1, needs('tls'))]],
   ['a Secret that its creator needs', [...PERMISSION, ...app('web', 1, { ...needs('tls'), args: ['tls'] })]],
   ['a misspelled class', [DISK, claim('dsik')]],
@@ -238,6 +280,7 @@ test.each([
 
 test.each([
   ['patch', 'info'],
+  ['create', 'info'],
   ['get', 'error'],
 ])(
   'a Service for a leader label, with pods that may %s pods, has the severity %s',

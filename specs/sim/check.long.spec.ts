@@ -1,11 +1,11 @@
 // `troupe sim check` as a whole: several findings at once, replays, acceptances and report formats.
 import { readFileSync } from 'node:fs';
-import { terminalReport } from '../../cli/sim/check.ts';
+import { terminalReport } from '../../cli/sim/check-terminal.ts';
 import { replay } from '../../lab/index.ts';
 import { checkHtml } from '../../lab/reports/check-html.tsx';
 import { checkJunit } from '../../lab/reports/check-junit.ts';
 import { checkSarif } from '../../lab/reports/check-sarif.ts';
-import { app, object, service } from './support/apps.ts';
+import { app, budget, object, PROBED, service } from './support/apps.ts';
 import { check, checkConfig } from './support/check.ts';
 
 const SHOP = readFileSync('examples/check/shop.yaml', 'utf8');
@@ -24,7 +24,7 @@ describe('the example', () => {
     ).toEqual([
       ['pdb-blocks-drain', 'Deployment default/storefront', lineOf('minAvailable'), true],
       ['liveness-kills-slow-start', 'Deployment default/storefront', lineOf('livenessProbe'), true],
-      ['single-replica', 'Deployment default/cart', lineOf('replicas: 1'), true],
+      ['single-replica', 'Deployment default/cart', lineOf('replicas: 1'), false],
     ]);
   });
 
@@ -39,6 +39,17 @@ describe('the example', () => {
   test('prints what the guide shows', () => {
     const shown = /```text\n([^`]*?) {4}Replay/.exec(readFileSync('docs/guides/sim-check.md', 'utf8'))![1]!;
     expect(terminalReport(report).replaceAll('app.yaml', 'shop.yaml')).toContain(shown);
+  });
+
+  test('folds advice into one line and groups repeats, unless all is asked for', () => {
+    const repeat = { ...report.findings[2]!, workload: 'Deployment default/search' };
+    const more = { ...report, findings: [...report.findings, repeat] };
+    const headings = (text: string) => text.match(/(ERROR|WARNING) [\w-]+/g);
+    expect(headings(terminalReport(more))).toEqual(['ERROR pdb-blocks-drain', 'ERROR single-replica']);
+    expect(terminalReport(more)).toMatch(
+      /Also in: +Deployment default\/search.*--all: liveness-kills-slow-start\n/s,
+    );
+    expect(headings(terminalReport(more, true))).toHaveLength(4);
   });
 
   test('fails one JUnit case for each error', () => {
@@ -83,10 +94,13 @@ test('a workload that does not start hides neither its next cause nor those of o
   expect(warnings).toEqual(['Deployment default/shop-api does not start, so no other experiment ran on it']);
 });
 
-test('a patch that does not help is reported as such', async () => {
-  const config = checkConfig({ cluster: { nodes: 1 } });
-  const { findings } = await check([config, ...app('shop', 1)], ['node-loss']);
-  expect(findings).toMatchObject([{ id: 'single-replica', patch: { fixed: false } }]);
+test('a patch after which requests still fail is not verified', async () => {
+  const { findings } = await check(
+    [budget('shop', { minAvailable: 1 }), ...app('shop', 1, PROBED)],
+    ['node-upgrade'],
+  );
+  const patch = { fixed: false, reason: expect.stringContaining('Service default/shop has no endpoint') };
+  expect(findings).toMatchObject([{ id: 'pdb-blocks-drain', patch }]);
 });
 
 test('an annotation or the configuration accepts a finding', async () => {

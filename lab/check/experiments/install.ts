@@ -1,33 +1,42 @@
-// Installs the whole application and applies it again. Finds pods that never run, and Services and autoscalers that
+// Installs the whole application. Finds pods that never run, requests that do not arrive, and autoscalers that
 // cannot work.
-import { BUILT_IN } from '../../../schemas/kinds.ts';
-import type { Service } from '../../../schemas/service/kind.ts';
 import { hasCondition, labelOf, pathOf } from '../../engine/objects.ts';
-import { knownPorts } from '../../engine/service-ports.ts';
-import { objectsOf, serverFields, type Workload } from '../application.ts';
+import { isMentioned } from '../addresses.ts';
+import { isBatch, objectsOf, serverFields, type Workload } from '../application.ts';
 import { attribute } from '../blocked-pods.ts';
-import { autoscalerProblem, causeOf, podsOf } from '../cause.ts';
+import { autoscalerProblem, causeOf, eventsOf, podsOf } from '../cause.ts';
 import type { Edit, Observation } from '../findings.ts';
 import { valueAt } from '../patch.ts';
-import { isAllowed } from '../permissions.ts';
+import { routeProblems } from '../requests/routes.ts';
+import { serviceProblems } from '../requests/services.ts';
 import { patienceFor, type Run, SetupFailedError, type Trials } from '../trial.ts';
 
+const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
+/** A server's main port is usually one of these. Ports that only answer probes have other numbers. */
+const USUAL_PORTS = [80, 443, 3000, 5000, 8000, 8080];
+const HANDLERS = ['httpGet', 'tcpSocket', 'grpc'] as const;
+
 export async function install(trials: Trials): Promise<Observation[]> {
-  const { objects, workloads } = trials.app;
+  const { workloads } = trials.app;
   const minutes = workloads.map((one) => Number.parseInt(patienceFor(one, trials), 10));
   const setupTimeout = `${Math.max(5, ...minutes)}m`;
-  const reapplied = objects.filter((object) => BUILT_IN.of(object)?.namespaced);
   const run = await trials.run({
-    description: 'Install the manifests and apply them again',
+    description: 'Install the manifests and send requests',
     edits: workloads.filter(({ kind }) => kind === 'CronJob').map(firstRun),
     setupTimeout,
     duration: '2m',
+    // An autoscaler needs a period of its own to report a problem.
     steps: [
-      ...(reapplied.length > 0 ? [{ type: 'apply', objects: reapplied } as const] : []),
-      { type: 'wait', duration: '30s' },
+      { type: 'wait', duration: objectsOf(trials.app.objects, 'horizontalpodautoscalers')[0] ? '30s' : '5s' },
     ],
   });
-  if (run.violation?.id !== 'setup') return [...deadServices(run), ...inactiveAutoscalers(run)];
+  if (run.violation?.id !== 'setup')
+    return [
+      ...serviceProblems(run, trials),
+      ...routeProblems(run, trials.app),
+      ...(await probePorts(trials)),
+      ...inactiveAutoscalers(run),
+    ];
   const blocked = workloads.flatMap((workload): Observation[] => {
     const subject = run.app.workloads.find(({ label }) => label === firstRun(workload).object) ?? workload;
     const { subject: unsettled, message } = run.violation!;
@@ -37,7 +46,7 @@ export async function install(trials: Trials): Promise<Observation[]> {
     if (!cause) return [];
     const ready = podsOf(run, subject).filter((pod) => hasCondition(pod, 'Ready')).length;
     const effect = `${ready > 0 ? `Only ${ready} of its pods are` : 'No pod is'} ready after ${setupTimeout}`;
-    return [{ ...attribute(trials.app, workload, cause), severity: 'error', effect, run }];
+    return [{ ...attribute(trials.app, workload, cause), severity: 'error', isBlocking: true, effect, run }];
   });
   if (blocked.length === 0) throw new SetupFailedError(run.violation.message);
   return blocked;
@@ -55,71 +64,58 @@ function firstRun({ object, kind, namespace, name }: Workload): Edit {
   return { object: kind === 'CronJob' ? labelOf(value) : labelOf(object), path: '', value };
 }
 
-function deadServices(run: Run): Observation[] {
-  return objectsOf(run.app.objects, 'services').flatMap((service): Observation[] => {
-    const measured = run.services.find((one) => one.service === pathOf(service));
-    if (!measured?.misconfiguration) return [];
-    const { failedRequests, requests, misconfiguration } = measured;
-    const object = labelOf(service);
-    const effect =
-      failedRequests > 0 ? `${failedRequests} of ${requests} requests fail` : 'A port has no endpoint';
-    const backend = run.app.workloads.find(({ services }) => services.includes(service));
-    const diagnosis = backend ? wrongPort(service, backend, misconfiguration) : wrongSelector(service, run);
-    return [{ object, effect, cause: `${object} ${misconfiguration}`, run, ...diagnosis }];
-  });
-}
-
-function wrongPort(service: Service, backend: Workload, misconfiguration: string) {
-  const ports = service.spec?.ports ?? [];
-  const index = ports.findIndex(({ port }) => misconfiguration.includes(`port ${port} `));
-  const path = `spec.ports[${Math.max(0, index)}].targetPort`;
-  const open = [...new Set(serverFields(backend).flatMap(({ container }) => knownPorts(container)))];
-  const unused = open.find((one) => !ports.some(({ port, targetPort = port }) => targetPort === one));
-  return {
-    id: 'service-port',
-    // Charts often list the port of a feature that is turned off.
-    severity: index <= 0 ? 'error' : 'warning',
-    path,
-    workload: backend.label,
-    advice: `Target a port of the pods (${open.join(', ') || 'they declare none'}), or declare this one`,
-    edits: index <= 0 && unused ? [{ object: labelOf(service), path, value: unused }] : undefined,
-  } as const;
-}
-
-function wrongSelector(service: Service, { app }: Run) {
-  const { namespace, name } = service.metadata;
-  const wanted = Object.entries(service.spec!.selector!);
-  const letters = (text = ''): string => [...text.toLowerCase()].sort().join('');
-  const likeness = (workload: Workload): number =>
-    (workload.name === name ? wanted.length : 0) +
-    wanted.filter(([key, value]) => letters(workload.podLabels[key]) === letters(value)).length +
-    (workload.services.length === 0 ? 0.5 : -0.5);
-  const neighbors = app.workloads.filter((workload) => workload.namespace === namespace);
-  const [best] = neighbors
-    .filter((workload) => likeness(workload) >= wanted.length)
-    .sort((left, right) => likeness(right) - likeness(left));
-  const base = { id: 'service-selector', path: 'spec.selector' } as const;
-  // Replicated databases often label their leader themselves.
-  const labeler = neighbors.find(
-    ({ object, podLabels }) =>
-      wanted.some(([key]) => key in podLabels) &&
-      wanted.every(([key, value]) => (podLabels[key] ?? value) === value) &&
-      ['patch', 'update'].some((verb) => isAllowed(object, verb, 'pods', app.objects)),
-  );
-  if (labeler) {
-    const advice = 'Check that the pods add the missing label themselves, as their role allows';
-    return { ...base, severity: 'info', workload: labeler.label, advice } as const;
+/** Probes of a port that the pod neither declares nor is told about. It is an error if that is the Service's port. */
+async function probePorts(trials: Trials): Promise<Observation[]> {
+  const observations: Observation[] = [];
+  for (const workload of trials.app.workloads.filter((one) => !isBatch(one) && one.replicas > 0)) {
+    const fields = serverFields(workload);
+    const declared = fields.flatMap(({ container }) => container.ports ?? []).map((one) => one.containerPort);
+    const servicePorts = workload.services.flatMap(({ spec }) => spec?.ports ?? []);
+    const isOpen = (port: number): boolean =>
+      declared.includes(port) ||
+      servicePorts.some((one) => (one.targetPort ?? one.port) === port) ||
+      isMentioned(trials.app, workload, port);
+    const [wrong] = fields.flatMap(({ container, path }) =>
+      PROBES.flatMap((probe) => {
+        const handler = HANDLERS.find((one) => container[probe]?.[one]);
+        const port = handler && container[probe]![handler]!.port;
+        const isKnown = container.ports?.[0] && !trials.configured(workload, container).ports;
+        const isWrong = isKnown && typeof port === 'number' && !isOpen(port);
+        return isWrong ? [{ container, port, path: `${path}.${probe}.${handler}.port` }] : [];
+      }),
+    );
+    if (!wrong) continue;
+    const { container, port, path } = wrong;
+    const ports = container.ports!.map(({ containerPort }) => containerPort);
+    const run = await trials.run({
+      description: `Let container ${container.name} listen only on the ports that it declares`,
+      subjects: [workload],
+      assume: ({ name }) => (name === container.name ? { ports } : undefined),
+      setupTimeout: '1m',
+      steps: [{ type: 'wait', duration: '1m' }],
+    });
+    const failed = eventsOf(run, workload).findLast(({ reason }) => reason === 'Unhealthy');
+    if (!failed) continue;
+    const isServicePort = servicePorts.some((one) => one.port === port);
+    observations.push({
+      id: 'probe-port',
+      severity: isServicePort ? 'error' : 'warning',
+      advisory: ports.length > 1 || !USUAL_PORTS.includes(port),
+      object: workload.label,
+      path,
+      effect: failed.message ?? 'The probe fails',
+      cause:
+        `The probe uses port ${port}${isServicePort ? ' of the Service' : ''}, ` +
+        `but the container declares ${ports.join(', ')}`,
+      advice: 'Probe a port of the container, or declare this one',
+      edits:
+        ports.length === 1 && (isServicePort || USUAL_PORTS.includes(port))
+          ? [{ object: workload.label, path, value: ports[0] }]
+          : undefined,
+      run,
+    });
   }
-  if (best) {
-    const value = valueAt(best.object, 'spec.selector.matchLabels') ?? best.podLabels;
-    const edits = [{ object: labelOf(service), path: base.path, value }];
-    const advice = `Select the pods of ${best.label}`;
-    return { ...base, severity: 'error', workload: best.label, advice, edits } as const;
-  }
-  // An operator, or another set of manifests, may create the pods.
-  const isComplete = neighbors.length > 0 && app.objects.every((object) => BUILT_IN.of(object));
-  const advice = 'Correct the selector, or accept the finding if something else creates the pods';
-  return { ...base, severity: isComplete ? 'error' : 'warning', advice } as const;
+  return observations;
 }
 
 function inactiveAutoscalers(run: Run): Observation[] {

@@ -1,4 +1,4 @@
-// Lets the pods of a Job or CronJob hang.
+// Lets the pods of a Job or CronJob hang, or only their sidecars.
 
 import { hookEventsOf } from '../../engine/hooks.ts';
 import { pathOf } from '../../engine/objects.ts';
@@ -51,12 +51,69 @@ export const hungJob: Experiment = {
       {
         id: 'job-hangs',
         severity: isScheduled ? 'warning' : 'info',
+        advisory: true,
         object,
         path,
         effect: `The Job is still active after ${durationText(longestMs)}${isScheduled ? consequence : ''}`,
         cause: 'The Job has no deadline',
         advice: 'Set a deadline above the longest normal run',
         edits: [{ object, path, value: DEADLINE_SECONDS }],
+        run,
+      },
+    ];
+  },
+};
+
+const SIDECAR_IMAGE =
+  /cloud-?sql-?proxy|gce-proxy|alloydb-auth-proxy|proxyv2|envoy|linkerd|pgbouncer|fluent|filebeat|promtail/;
+/** The ways in which a Job's container tells a sidecar to exit. */
+const ENDS_SIDECAR = /quitquitquit|\/shutdown|\b(p?kill|killall|trap)\b|linkerd-await|scuttle|kubexit/i;
+
+function sidecarsOf({ pod: { containers } }: Workload) {
+  const sidecars = containers.filter(({ image = '' }) => SIDECAR_IMAGE.test(image));
+  return sidecars.length === containers.length || ENDS_SIDECAR.test(JSON.stringify(containers))
+    ? []
+    : sidecars;
+}
+
+export const jobSidecar: Experiment = {
+  name: 'job-sidecar',
+  appliesTo: (workload) =>
+    /Job$/.test(workload.kind) && !workload.object.spec?.suspend && sidecarsOf(workload).length > 0,
+  async perform(workload, trials) {
+    const { label: object, kind, pod, podPath } = workload;
+    const sidecars = sidecarsOf(workload);
+    const run = await trials.run({
+      description: 'Let the Job finish its work while its proxy or log shipper keeps running',
+      subjects: [workload],
+      edits: kind === 'CronJob' ? [{ object, path: 'spec.schedule', value: '* * * * *' }] : [],
+      assume: ({ name }) =>
+        sidecars.some((one) => one.name === name) ? { completeAfterMs: WEEK_MS } : undefined,
+      setupTimeout: '2m',
+      steps: [{ type: 'wait', duration: '2m' }],
+    });
+    const jobs = objectsOf(run.snapshot.objects, 'jobs').filter((job) =>
+      belongsTo(run, pathOf(job), workload),
+    );
+    if (!sidecars[0] || jobs.length === 0 || jobs.some((job) => job.status?.succeeded)) return [];
+    const native = sidecars.map((one) => ({ ...one, restartPolicy: 'Always' }));
+    return [
+      {
+        id: 'job-sidecar',
+        severity: 'warning',
+        object,
+        path: `${podPath}.containers[${pod.containers.indexOf(sidecars[0])}]`,
+        effect: 'The Job has not completed after 2m',
+        cause: `A pod ends when all its containers have, and nothing stops ${sidecars[0].name}`,
+        advice: 'Make it an init container with restartPolicy Always',
+        edits: [
+          {
+            object,
+            path: `${podPath}.containers`,
+            value: pod.containers.filter((one) => !sidecars.includes(one)),
+          },
+          { object, path: `${podPath}.initContainers`, value: [...native, ...(pod.initContainers ?? [])] },
+        ],
         run,
       },
     ];

@@ -14,6 +14,7 @@ import {
 } from '../application.ts';
 import type { Edit, Observation } from '../findings.ts';
 import { durationText, exitsOf } from '../measure.ts';
+import { hasClaims } from '../nodes.ts';
 import { EXTERNAL_SERVICE, type Experiment, type Plan, type Trials } from '../trial.ts';
 
 /** A container should survive a start of this length. */
@@ -36,8 +37,8 @@ function onePod(workload: Workload): Pick<Plan, 'subjects' | 'edits' | 'nodes'> 
     ...(object.spec?.replicas || autoscaler ? [{ object: label, path: 'spec.replicas', value: 1 }] : []),
     ...(autoscaler ? [{ object: labelOf(autoscaler), path: '' }] : []),
   ];
-  const needsOthers = pod.affinity?.podAffinity ?? pod.affinity?.podAntiAffinity ?? pod.volumes;
-  return { subjects: [workload], edits, nodes: needsOthers ? undefined : 3 };
+  const needsOthers = pod.affinity ?? pod.nodeSelector ?? pod.topologySpreadConstraints;
+  return { subjects: [workload], edits, nodes: needsOthers || hasClaims(workload) ? undefined : 1 };
 }
 
 async function forEachContainer(
@@ -69,38 +70,41 @@ export const slowStart: Experiment = {
     forEachContainer(killable(workload), (field) => startMargin(workload, field, trials)),
 };
 
-/** Searches for the longest start that the probes allow. A configured start time was already tested by the install. */
+/** The time of the failure at which the probe gives up. */
+export const allowedSeconds = ({
+  initialDelaySeconds = 0,
+  periodSeconds = 10,
+  failureThreshold = 3,
+}: Probe): number => initialDelaySeconds + periodSeconds * (failureThreshold - 1);
+
+/** A configured start time was already tested by the install. */
 async function startMargin(workload: Workload, { container, path }: ContainerField, trials: Trials) {
   if (trials.configured(workload, container).startTimeMs !== undefined) return undefined;
   const attempt = async (seconds: number) => {
     const run = await trials.run({
       ...onePod(workload),
-      description: `Let container ${container.name} take up to ${START_SECONDS}s to start`,
+      description: `Let container ${container.name} take ${START_SECONDS}s to start`,
       assume: ({ name }) => (name === container.name ? { startTimeMs: seconds * 1_000 } : undefined),
-      setupTimeout: `${seconds + 30}s`,
+      setupTimeout: `${seconds + 10}s`,
       steps: [{ type: 'wait', duration: `${seconds}s` }],
     });
     return exitsOf(run, workload, container.name).length > 0 ? run : undefined;
   };
-  const run = await attempt(START_SECONDS);
-  if (!run) return undefined;
-  let [survived, killed] = [0, START_SECONDS / 5];
-  while (killed - survived > 1) {
-    const middle = Math.floor((survived + killed) / 2);
-    if (await attempt(5 * middle)) killed = middle;
-    else survived = middle;
-  }
   const type = container.startupProbe ? 'startup' : 'liveness';
   const probe = container[`${type}Probe`]!;
   const { initialDelaySeconds = 0, periodSeconds = 10, failureThreshold = 3 } = probe;
+  const allowed = allowedSeconds(probe);
+  const run = allowed < START_SECONDS && (await attempt(START_SECONDS));
+  if (!run) return undefined;
   const failures = `${pluralize(failureThreshold, 'failure')} ${periodSeconds}s apart`;
   const value = { ...handlerOf(probe), periodSeconds: 10, failureThreshold: 30 };
   return {
     id: 'liveness-kills-slow-start',
-    severity: 5 * survived > USUAL_START_SECONDS ? 'info' : 'warning',
+    severity: allowed > USUAL_START_SECONDS ? 'info' : 'warning',
+    advisory: true,
     object: workload.label,
     path: `${path}.${type}Probe`,
-    effect: `The container is killed by its ${type} probe if it takes over ${5 * survived}s to start`,
+    effect: `The container is killed by its ${type} probe if it takes over ${allowed}s to start`,
     cause: `The probe begins after ${initialDelaySeconds}s and gives up after ${failures}, at every restart`,
     advice: 'Allow for the slowest start with a startup probe',
     edits: [{ object: workload.label, path: `${path}.startupProbe`, value }],
@@ -198,6 +202,7 @@ async function restartsInOutage(workload: Workload, { container, path }: Contain
   return {
     id: 'liveness-on-dependency',
     severity: isLikely ? 'warning' : 'info',
+    advisory: !known,
     object,
     path: `${path}.livenessProbe`,
     effect: `If ${what} checks the dependency, container ${name} is restarted after ${durationText(first.atMs)}`,

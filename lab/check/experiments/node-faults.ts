@@ -15,11 +15,17 @@ const START_MS = 60_000;
 /** Longer than Kubernetes needs to notice a dead node and route around it. */
 const TOLERATED_GAP_MS = 60_000;
 
+const MAY_HOLD_STATE = 'The program may hold state that two replicas do not share';
+
 const isRunning = (workload: Workload): boolean => isReplicated(workload) && workload.replicas > 0;
 
 export const nodeUpgrade: Experiment = {
   name: 'node-upgrade',
-  appliesTo: (workload) => isRunning(workload) || (workload.kind === 'Pod' && !isBatch(workload)),
+  isPlanned: true,
+  // Without a budget, the only pod is always evicted, and `node-loss` measures that outage.
+  appliesTo: (workload) =>
+    (isRunning(workload) && (workload.replicas > 1 || workload.budgets.length > 0)) ||
+    (workload.kind === 'Pod' && !isBatch(workload)),
   async perform(workload, trials) {
     const run = await trials.run({
       description: 'Drain every node in turn without a pause, with pods that take a minute to start',
@@ -88,7 +94,14 @@ function blockedDrain(run: Run, workload: Workload): Observation[] {
 
 function unprotected(run: Run, workload: Workload, effect: string): Observation {
   const { label, name, namespace, budgets } = workload;
-  const base = { id: 'missing-pdb', severity: 'warning', workload: label, effect, run } as const;
+  const base = {
+    id: 'missing-pdb',
+    severity: 'warning',
+    advisory: true,
+    workload: label,
+    effect,
+    run,
+  } as const;
   const advice = 'Let drains evict one pod at a time';
   if (budgets[0]) {
     const object = labelOf(budgets[0]);
@@ -135,6 +148,8 @@ export const nodeLoss: Experiment = {
         cause: `There is a single replica, and no other pod takes over ${wait}`,
         advice: `Run two replicas${hasState ? ' if they can replicate the data' : ''}, or accept the finding`,
         edits: hasState ? undefined : [{ ...where, value: 2 }],
+        // Only an autoscaler shows that the program is meant to run several times.
+        unverifiable: (autoscaler?.spec?.maxReplicas ?? 1) > 1 ? undefined : MAY_HOLD_STATE,
         run,
       },
     ];
@@ -152,6 +167,9 @@ export const zoneLoss: Experiment = {
     const { snapshot, timeline } = await trials.run({ ...plan, steps: [] });
     const nodes = snapshot.objects.filter(({ kind }) => kind === 'Node').map(({ metadata }) => metadata);
     const busy = nodes.filter(({ name }) => timeline.pods.some(({ node }) => node === name));
+    const isAlone = timeline.pods.length === workload.replicas && trials.config.images.length === 0;
+    // Pods that depend on nothing and run in several zones keep serving, as after the loss of a node.
+    if (isAlone && zonesOf(busy).length > 1) return [];
     const observations: Observation[] = [];
     // Companions can keep the workload's Service up from another zone, so each zone in use is tried.
     for (const zone of zonesOf(busy).slice(0, timeline.pods.length > workload.replicas ? undefined : 1)) {

@@ -1,5 +1,6 @@
 // Restarts pods while the registry or an admission webhook is down.
 import type { Webhook, WebhookConfiguration } from '../../../schemas/extension/webhook-configuration.ts';
+import type { Container } from '../../../schemas/pod/container.ts';
 import { labelOf, pathOf } from '../../engine/objects.ts';
 import { type Application, isBatch, objectsOf, serverFields, type Workload } from '../application.ts';
 import { causeOf, eventsOf } from '../cause.ts';
@@ -10,9 +11,13 @@ import { type Experiment, objectName, patienceFor, targetOf } from '../trial.ts'
 
 const isServer = (workload: Workload): boolean => !isBatch(workload) && workload.replicas > 0;
 
+const pullsAlways = ({ image = '', imagePullPolicy }: Container): boolean =>
+  imagePullPolicy ? imagePullPolicy === 'Always' : !/(:(?!latest$)[^:/]+|@.+)$/.test(image);
+
 export const registryOutage: Experiment = {
   name: 'registry-outage',
-  appliesTo: isServer,
+  appliesTo: (workload) =>
+    isServer(workload) && serverFields(workload).some(({ container }) => pullsAlways(container)),
   async perform(workload, trials) {
     const target = targetOf(workload);
     const kills = serverFields(workload).map(

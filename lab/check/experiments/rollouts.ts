@@ -8,7 +8,7 @@ import { attribute } from '../blocked-pods.ts';
 import { causeOf } from '../cause.ts';
 import type { Edit, Observation } from '../findings.ts';
 import { exitsOf, measurementsOf, outageOf, servingServices, timedOut, waitedText } from '../measure.ts';
-import { needsOwnNode, nodeCountFor } from '../nodes.ts';
+import { hasClaims, needsOwnNode, nodeCountFor } from '../nodes.ts';
 import { valueAt } from '../patch.ts';
 import { type Experiment, objectName, patienceFor, type Run, type Trials } from '../trial.ts';
 
@@ -45,6 +45,7 @@ const strategyEdit = ({ label }: Workload, value: object): Edit[] => [
 
 export const rollout: Experiment = {
   name: 'rollout',
+  isPlanned: true,
   appliesTo: canRollOut,
   async perform(workload, trials) {
     const run = await trials.run({
@@ -64,7 +65,7 @@ export const rollout: Experiment = {
   },
 };
 
-function stalled(run: Run, workload: Workload): Observation {
+export function stalled(run: Run, workload: Workload): Observation {
   const cause = causeOf(run, workload) ?? { type: 'other', message: run.violation!.message };
   const diagnosis = attribute(run.app, workload, cause);
   const effect = `The rollout has not finished after ${waitedText(run)}`;
@@ -75,7 +76,8 @@ function stalled(run: Run, workload: Workload): Observation {
   if (diagnosis.id === 'rwo-volume-conflict') {
     const reason = `${waits}, and the new one waits for its ReadWriteOnce volume: ${cause.message}`;
     const edits = strategyEdit(workload, { type: 'Recreate' });
-    return { ...atStrategy, cause: reason, advice: 'Stop the old pod first', edits };
+    const unverifiable = 'The rollout then finishes, but no pod serves between the old and the new one';
+    return { ...atStrategy, cause: reason, advice: 'Stop the old pod first', edits, unverifiable };
   }
   const edits = strategyEdit(workload, REPLACE_FIRST);
   const advice = 'Let an old pod leave before its replacement starts';
@@ -86,23 +88,37 @@ function stalled(run: Run, workload: Workload): Observation {
   return { ...atStrategy, id: 'anti-affinity-blocks-rollout', cause: reason, advice, edits };
 }
 
-/** With one pod that cannot surge, downtime is the chosen behaviour. */
-function downtime(run: Run, workload: Workload): Observation[] {
+/** It is a warning if the strategy or the kind chooses it, or if the only pod cannot run beside its successor. */
+export function downtime(run: Run, workload: Workload): Observation[] {
   const { kind, label, replicas } = workload;
-  if (kind !== 'Deployment' || replicas < 2 || servingServices(workload).length === 0) return [];
-  const isChosen = !surges(workload);
-  const oneByOne = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 1 } };
+  if (servingServices(workload).length === 0) return [];
+  const base = { id: 'rollout-downtime', object: label, effect: outageOf(run, workload).text, run } as const;
+  if (kind !== 'Deployment') {
+    const isSingle = kind === 'StatefulSet' && replicas === 1;
+    const cause = isSingle
+      ? 'A StatefulSet stops its only pod before it starts the new one'
+      : 'The update strategy lets all pods stop at once';
+    const advice = isSingle
+      ? 'Plan for the downtime, or run more replicas if they can replicate the data'
+      : 'Replace the pods one at a time';
+    const path = isSingle ? 'spec.replicas' : 'spec.updateStrategy';
+    return [{ ...base, severity: isSingle ? 'warning' : 'error', path, cause, advice }];
+  }
+  const isExclusive = replicas === 1 && (hasClaims(workload) || !!needsOwnNode(workload));
+  const pods =
+    replicas === 1 ? 'the only pod stop before the new one is ready' : `all ${replicas} pods stop at once`;
+  const rollingUpdate = replicas === 1 ? { maxSurge: 1, maxUnavailable: 0 } : { maxUnavailable: 1 };
   return [
     {
-      id: 'rollout-downtime',
-      severity: isChosen ? 'warning' : 'error',
-      object: label,
+      ...base,
+      severity: surges(workload) && !isExclusive ? 'error' : 'warning',
       path: 'spec.strategy',
-      effect: outageOf(run, workload).text,
-      cause: `${isChosen ? 'The Recreate strategy' : 'maxUnavailable'} lets all ${replicas} pods stop at once`,
-      advice: 'Replace the pods one at a time',
-      edits: strategyEdit(workload, oneByOne),
-      run,
+      cause: `${surges(workload) ? 'maxUnavailable' : 'The Recreate strategy'} lets ${pods}`,
+      advice: isExclusive ? 'Plan for the downtime' : 'Keep a pod until its replacement is ready',
+      edits: isExclusive ? undefined : strategyEdit(workload, { type: 'RollingUpdate', rollingUpdate }),
+      unverifiable: surges(workload)
+        ? undefined
+        : 'The old and the new version may not be able to run together',
     },
   ];
 }
@@ -135,6 +151,7 @@ function droppedRequests(run: Run, workload: Workload): Observation[] {
     {
       id: 'missing-prestop',
       severity: 'warning',
+      advisory: true,
       object,
       path: `${path}.lifecycle.preStop`,
       effect: `${failed.failures.refused} of ${failed.requests} requests to Service ${failed.service} are refused`,
@@ -196,18 +213,18 @@ export const fullClusterRollout: Experiment = {
       ({ container }) => container.resources?.requests ?? container.resources?.limits,
     ),
   async perform(workload, trials) {
-    const [start, settle] = rolloutSteps(workload, trials) as [StepSpec, StepSpec];
-    const fill = { type: 'cluster-full', priority: 0, duration: '90s' } as const;
+    const [start] = rolloutSteps(workload, trials) as [StepSpec];
+    const fill = { type: 'cluster-full', priority: 0, duration: '30s' } as const;
     const run = await trials.run({
-      description: 'Fill the cluster with other work for 90s, and roll out a new image',
+      description: 'Fill the cluster with other work for 30s, and roll out a new image',
       subjects: [workload],
-      steps: [{ type: 'parallel', steps: [fill, { ...start, at: '5s' }] }, settle],
+      steps: [{ type: 'parallel', steps: [fill, { ...start, at: '5s' }] }],
     });
     const waits = run.timeline.pods.filter(({ pod }) =>
       pod.startsWith(`${workload.namespace}/${workload.name}-`),
     );
     const hasProgressed = waits.some(({ spans }) =>
-      spans.some(({ state, startMs }) => state === 'Terminating' && startMs < 90_000),
+      spans.some(({ state, startMs }) => state === 'Terminating' && startMs < 30_000),
     );
     const wasShort = run.snapshot.events.some(({ message }) => String(message).includes('Insufficient'));
     if (hasProgressed || !wasShort) return [];
@@ -230,6 +247,7 @@ export const fullClusterRollout: Experiment = {
 
 export const slowStartRollout: Experiment = {
   name: 'rollout-slow-start',
+  isPlanned: true,
   appliesTo: (workload) =>
     canRollOut(workload) &&
     (surges(workload) || (workload.kind === 'StatefulSet' && workload.replicas > 1)) &&
@@ -261,6 +279,7 @@ export const slowStartRollout: Experiment = {
       {
         id: 'missing-readiness-probe',
         severity: 'warning',
+        advisory: true,
         object,
         path: `${path}.readinessProbe`,
         effect: text,

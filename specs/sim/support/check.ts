@@ -2,17 +2,46 @@
 import { checkApplication } from '../../../lab/check/check.ts';
 import { readConfig } from '../../../lab/check/config.ts';
 import type { CheckReport } from '../../../lab/check/findings.ts';
-import { loadInput } from '../../../lab/check/input.ts';
+import { type InputOptions, loadInput } from '../../../lab/check/input.ts';
 import { type ReplayFile, runSeed } from '../../../lab/index.ts';
 import { toYaml } from '../../../schemas/manifest.ts';
 
-/** The manifests are the file `app.yaml`. A finding's `replay` is its index in `replays`. */
+type Manifests = string | readonly object[];
+
+interface Options {
+  readonly from?: Manifests;
+  readonly waits?: boolean;
+  /** Treats the manifests as a rendered chart. */
+  readonly chart?: { readonly upgraded: Manifests; readonly looksUp: boolean };
+}
+
+const textOf = (manifests: Manifests): string =>
+  typeof manifests === 'string' ? manifests : manifests.map(toYaml).join('---\n');
+
+const sourcesOf =
+  (manifests: Manifests, chart?: Options['chart']): InputOptions['sources'] =>
+  async (name) => [
+    {
+      name,
+      text: textOf(manifests),
+      upgradeText: chart && textOf(chart.upgraded),
+      locate: (one) => ({ ...one, looksUp: () => !!chart?.looksUp }),
+    },
+  ];
+
+/** The manifests are the file `app.yaml`, and those of `from` are `old.yaml`. A finding's `replay` is its index in `replays`. */
 export async function check(
-  manifests: string | readonly object[],
+  manifests: Manifests,
   only?: readonly string[],
+  { from, waits, chart }: Options = {},
 ): Promise<CheckReport & { replays: ReplayFile[] }> {
-  const text = typeof manifests === 'string' ? manifests : manifests.map(toYaml).join('---\n');
-  const input = await loadInput({ paths: ['app.yaml'], sources: async (name) => [{ name, text }] });
+  const previous = from ? { paths: ['old.yaml'], sources: sourcesOf(from) } : undefined;
+  const input = await loadInput({
+    paths: ['app.yaml'],
+    sources: sourcesOf(manifests, chart),
+    previous,
+    waits,
+  });
   const replays: ReplayFile[] = [];
   const report = await checkApplication({
     input,

@@ -1,0 +1,201 @@
+// Finds the Services whose requests do not reach a pod that serves them.
+import { declaredPorts, otherProtocol, strayPods } from '../../../schemas/diagnosis/requests.ts';
+import { BUILT_IN } from '../../../schemas/kinds.ts';
+import type { Service } from '../../../schemas/service/kind.ts';
+import { labelOf, pathOf } from '../../engine/objects.ts';
+import { knownPorts } from '../../engine/service-ports.ts';
+import { isMentioned } from '../addresses.ts';
+import { type Application, isBatch, objectsOf, podOf, serverFields, type Workload } from '../application.ts';
+import type { Observation } from '../findings.ts';
+import { clientPortOf, isMonitoring } from '../measure.ts';
+import { valueAt } from '../patch.ts';
+import { isAllowed } from '../permissions.ts';
+import type { Run, Trials } from '../trial.ts';
+
+const POD_OWNERS = ['pods', 'deployments', 'statefulsets', 'daemonsets', 'replicasets', 'jobs'];
+
+type Diagnosis = Omit<Observation, 'object' | 'effect' | 'cause' | 'run'> & Partial<Observation>;
+
+export function serviceProblems(run: Run, { app }: Trials): Observation[] {
+  return objectsOf(app.objects, 'services').flatMap((service): Observation[] => {
+    const measured = run.services.find((one) => one.service === pathOf(service));
+    const { failedRequests = 0, requests, misconfiguration } = measured ?? {};
+    const object = labelOf(service);
+    const backends = app.workloads.filter(({ services }) => services.includes(service));
+    const dead = (): Diagnosis =>
+      backends[0] ? wrongPort(app, service, backends[0], misconfiguration!) : wrongSelector(app, service);
+    const diagnosis =
+      wrongProtocol(service, backends) ??
+      (misconfiguration ? dead() : (overlap(app, service, backends) ?? localOnly(run, service, backends)));
+    const effect =
+      failedRequests > 0 ? `${failedRequests} of ${requests} requests fail` : 'Requests to the port fail';
+    return diagnosis ? [{ object, effect, cause: `${object} ${misconfiguration}`, run, ...diagnosis }] : [];
+  });
+}
+
+function wrongProtocol(service: Service, backends: readonly Workload[]): Diagnosis | undefined {
+  for (const [index, servicePort] of (service.spec?.ports ?? []).entries()) {
+    const value = otherProtocol(service, servicePort, backends.map(podOf));
+    if (!value) continue;
+    const { port, targetPort = port, protocol = 'TCP' } = servicePort;
+    const probed = backends
+      .flatMap(serverFields)
+      .flatMap(({ container }) => knownPorts({ ...container, ports: [] }));
+    // A container port without a protocol is TCP, even if the server listens on UDP.
+    const isCertain = value !== 'TCP' || typeof targetPort === 'string' || probed.includes(targetPort);
+    const path = `spec.ports[${index}].protocol`;
+    return {
+      id: 'service-port',
+      severity: isCertain && (index === 0 || value !== 'TCP') ? 'error' : 'warning',
+      path,
+      workload: backends[0]!.label,
+      cause:
+        `Port ${port} of the Service is ${protocol}, ` +
+        `but the pods declare ${JSON.stringify(targetPort)} as ${value}`,
+      advice: 'Use the same protocol in the Service and in the container',
+      edits: [{ object: labelOf(service), path, value }],
+      unverifiable: isCertain ? undefined : `The server may listen on ${protocol} without declaring it`,
+    };
+  }
+  return undefined;
+}
+
+function wrongPort(
+  app: Application,
+  service: Service,
+  backend: Workload,
+  misconfiguration: string,
+): Diagnosis {
+  const ports = service.spec?.ports ?? [];
+  const index = Math.max(
+    0,
+    ports.findIndex(({ port }) => misconfiguration.includes(`port ${port} `)),
+  );
+  const { port, targetPort = port } = ports[index]!;
+  const path = `spec.ports[${index}].targetPort`;
+  const open = [...new Set(serverFields(backend).flatMap(({ container }) => knownPorts(container)))];
+  const unused = open.filter((one) => !ports.some((other) => (other.targetPort ?? other.port) === one));
+  const mayListen = typeof targetPort === 'number' && isMentioned(app, backend, targetPort);
+  // Charts often list the port of a feature that is turned off, and a headless Service forwards no port.
+  const isUsed = port === clientPortOf(service) && service.spec?.clusterIP !== 'None' && !mayListen;
+  return {
+    id: 'service-port',
+    severity: isUsed ? 'error' : 'warning',
+    advisory: true,
+    path,
+    workload: backend.label,
+    advice: `Target a port of the pods (${open.join(', ') || 'they declare none'}), or declare this one`,
+    edits: isUsed && unused[0] ? [{ object: labelOf(service), path, value: unused[0] }] : undefined,
+    unverifiable: unused.length > 1 ? 'The pods have several ports, and any of them would answer' : undefined,
+  };
+}
+
+function wrongSelector({ objects, workloads }: Application, service: Service): Diagnosis {
+  const { namespace, name } = service.metadata;
+  const wanted = Object.entries(service.spec!.selector!);
+  const letters = (text = ''): string => [...text.toLowerCase()].sort().join('');
+  const likeness = (workload: Workload): number =>
+    (workload.name === name ? wanted.length : 0) +
+    wanted.filter(([key, value]) => letters(workload.podLabels[key]) === letters(value)).length +
+    (workload.services.length === 0 ? 0.5 : -0.5);
+  const neighbors = workloads.filter((workload) => workload.namespace === namespace && !isBatch(workload));
+  const [best] = neighbors
+    .filter((workload) => likeness(workload) >= wanted.length)
+    .sort((left, right) => likeness(right) - likeness(left));
+  const base = { id: 'service-selector', path: 'spec.selector' } as const;
+  const may = ({ object }: Workload, verbs: string[], resources: string[]): boolean =>
+    verbs.some((verb) =>
+      resources.some((resource) => isAllowed(object, verb, { resource, namespace }, objects)),
+    );
+  // Replicated databases often label their leader themselves.
+  const labeler = neighbors.find(
+    (workload) =>
+      wanted.every(([key, value]) => (workload.podLabels[key] ?? value) === value) &&
+      may(workload, ['patch', 'update'], ['pods']),
+  );
+  const creator = labeler ?? workloads.find((workload) => may(workload, ['create'], POD_OWNERS));
+  if (labeler || (creator && !best)) {
+    const advice =
+      `Check that ${creator!.label} ` +
+      `${labeler ? 'adds the missing label' : 'creates the pods'}, as its role allows`;
+    return { ...base, severity: 'info', workload: creator!.label, advice };
+  }
+  // An operator, or another set of manifests, may create the pods.
+  const isComplete = !creator && neighbors.length > 0 && objects.every((object) => BUILT_IN.of(object));
+  if (!best) {
+    const advice = 'Correct the selector, or accept the finding if something else creates the pods';
+    const hasClients = clientPortOf(service) !== undefined;
+    return {
+      ...base,
+      severity: isComplete && hasClients ? 'error' : 'warning',
+      advisory: !hasClients,
+      advice,
+    };
+  }
+  const value = valueAt(best.object, 'spec.selector.matchLabels') ?? best.podLabels;
+  const edits = [{ object: labelOf(service), path: base.path, value }];
+  const advice = `Select the pods of ${best.label}`;
+  return { ...base, severity: creator ? 'warning' : 'error', workload: best.label, advice, edits };
+}
+
+/** A pod that declares no port may still listen, so it is an error only for a Job or if it declares others. */
+function overlap(app: Application, service: Service, backends: readonly Workload[]): Diagnosis | undefined {
+  const running = backends.filter(({ replicas }) => replicas > 0);
+  const pods = running.map(podOf);
+  const ports = service.spec?.clusterIP === 'None' || !clientPortOf(service) ? [] : service.spec!.ports!;
+  for (const servicePort of ports.filter((one) => !isMonitoring(one))) {
+    const target = servicePort.targetPort ?? servicePort.port;
+    const found = strayPods(servicePort, pods);
+    const strays = running.filter(
+      (one, index) => found.includes(pods[index]!) && !isMentioned(app, one, target),
+    );
+    const [stray] = strays;
+    const server = running.find(
+      (_, index) => declaredPorts(pods[index]!)[0] && !found.includes(pods[index]!),
+    );
+    if (!stray || !server) continue;
+    const own = Object.entries(server.podLabels).find(([key, value]) =>
+      strays.every(({ podLabels }) => podLabels[key] !== value),
+    );
+    const runsOnce = isBatch(stray) && stray.kind !== 'CronJob';
+    const isCertain = !runsOnce && (isBatch(stray) || declaredPorts(podOf(stray)).length > 0);
+    return {
+      id: 'service-overlap',
+      severity: isCertain ? 'error' : 'warning',
+      path: 'spec.selector',
+      workload: server.label,
+      effect:
+        `${stray.replicas} of ${stray.replicas + server.replicas} endpoints refuse requests` +
+        `${isBatch(stray) ? ' while the Job runs' : ''}`,
+      cause: `The Service also selects the pods of ${stray.label}, which do not declare port ${target}`,
+      advice: `Select a label that only the pods of ${server.label} have`,
+      edits: own && [{ object: labelOf(service), path: `spec.selector[${own[0]}]`, value: own[1] }],
+    };
+  }
+  return undefined;
+}
+
+function localOnly(
+  { snapshot, timeline }: Run,
+  service: Service,
+  backends: readonly Workload[],
+): Diagnosis | undefined {
+  const [backend] = backends;
+  if (service.spec?.internalTrafficPolicy !== 'Local' || !backend) return undefined;
+  if (backends.some(({ kind }) => kind === 'DaemonSet')) return undefined;
+  const nodes = objectsOf(snapshot.objects, 'nodes').length;
+  const own = timeline.pods.filter(({ pod }) => pod.startsWith(`${pathOf(backend.object)}-`));
+  const empty = nodes - new Set(own.map(({ node }) => node)).size;
+  const path = 'spec.internalTrafficPolicy';
+  if (empty === 0) return undefined;
+  return {
+    id: 'local-traffic',
+    severity: 'warning',
+    path,
+    workload: backend.label,
+    effect: `Requests from ${empty} of ${nodes} nodes are dropped`,
+    cause: 'internalTrafficPolicy Local sends only to pods on the node of the client',
+    advice: 'Use the policy Cluster, or run the pods in a DaemonSet',
+    edits: [{ object: labelOf(service), path }],
+  };
+}
