@@ -1,6 +1,5 @@
 // Streams the snapshots of one actor as server-sent events, whose IDs are revisions of the store. Any replica can
 // therefore resume a stream. A stream that might miss a change ends instead, and its client resumes it.
-import { backgroundOf } from '../../messaging/background-clock.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import { KEEP_ALIVE_MS } from '../../schemas/custom/public-snapshot.ts';
@@ -140,7 +139,7 @@ export class SnapshotStream implements Follower {
       return;
     }
     if (this.#queue.length === 0) this.#enqueue(KEEP_ALIVE);
-    this.#timer = backgroundOf(clock).after(Math.min(KEEP_ALIVE_MS, leftMs), () => {
+    this.#timer = clock.after(Math.min(KEEP_ALIVE_MS, leftMs), () => {
       records.confirm().then(
         () => this.#keepAlive(endsAt),
         () => this.end(),
