@@ -6,7 +6,6 @@
 // never runs inside the call that caused it.
 
 import { OWN_MAX_PAYLOAD_BYTES, safeReplySubject } from '../checks.ts';
-import { inMicrotask } from '../microtask.ts';
 import type { Bus, Clock, Headers, Message, Random, Store, Trace } from '../ports.ts';
 import { type BucketState, dropVolatile } from './bucket-state.ts';
 import { MemoryBus } from './bus.ts';
@@ -232,7 +231,7 @@ export class MemoryNetwork {
   #schedule(): void {
     this.#scheduled = true;
     if (this.#deliveriesThisTurn < this.#deliveriesPerTurn) {
-      inMicrotask(() => this.#deliver());
+      void Promise.resolve().then(() => this.#deliver());
       return;
     }
     this.#deliveriesThisTurn = 0;
@@ -264,7 +263,7 @@ export class MemoryNetwork {
 
   #reportHandlerError(to: Interest, message: MemoryMessage, error: unknown): void {
     if (!this.#trace) {
-      inMicrotask(() => {
+      void Promise.resolve().then(() => {
         throw error;
       });
       return;

@@ -201,7 +201,7 @@ const RESTRICTED_REFERENCES: readonly checks.Restriction[] = [
     allowed: ADAPTERS,
     why: 'use the Clock port',
   },
-  { pattern: /^queueMicrotask\b/, allowed: ADAPTERS, why: 'fake timers replace it, so use inMicrotask' },
+  { pattern: /^queueMicrotask\b/, allowed: ADAPTERS, why: 'fake timers replace it, so use a promise' },
   { pattern: /^Math\.random$|\brandom(UUID|Bytes)\b/, allowed: ADAPTERS, why: 'use the Random port' },
   { pattern: /^console\.|^process\.std(out|err)$/, allowed: PRINTERS, why: 'only the command line prints' },
 ];

@@ -1,7 +1,6 @@
 // Keeps the `ask`s whose event is deferred, until their turn. They need no storing, since their callers still wait, and
 // repeat them after a crash. Those of one type are offered to the machine one at a time, in order of arrival.
 
-import { inMicrotask } from '../../../messaging/microtask.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, ActorMessage } from '../../runtime/index.ts';
@@ -88,7 +87,7 @@ export class HeldAsks {
         held.answer(reply);
         this.offered.delete(place.type);
         if (reply.ok || reply.error.code !== 'TOO_MANY_REQUESTS') this.finish(id, place);
-        inMicrotask(() => this.offer());
+        void Promise.resolve().then(() => this.offer());
       };
       const offer = { ...held, options: { ...held.options, [IS_OLDEST]: isOldest }, answer };
       this.offered.set(place.type, [offer, held]);

@@ -1,6 +1,5 @@
 // Limits the number of a kind's invocations that run in this process. The others wait, in order of arrival.
 
-import { inMicrotask } from '../../../messaging/microtask.ts';
 import type { InvocationLimits } from '../definition/invocation-limits.ts';
 
 class Semaphore {
@@ -21,7 +20,7 @@ class Semaphore {
       else {
         this.waiting.delete(next);
         // A chain of invocations that end at once must not deepen the stack.
-        inMicrotask(next);
+        void Promise.resolve().then(next);
       }
     };
     if (signal.aborted) return;

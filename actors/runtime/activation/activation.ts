@@ -28,7 +28,6 @@
 
 import { asTroupeError, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import { inMicrotask } from '../../../messaging/microtask.ts';
 import { asFinal, isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -511,8 +510,8 @@ export class Activation implements ActiveActor {
     if (!record) return;
     const effects = fact ? [{ type: ANNOUNCE, params: { fact } }, ...decision.effects] : decision.effects;
     const perform = () => this.perform(effects, { record, revision }, true);
-    if (work) inMicrotask(() => work.committed({ record, revision }, remove, perform));
-    else if (effects.length > 0) inMicrotask(perform);
+    if (work) void Promise.resolve().then(() => work.committed({ record, revision }, remove, perform));
+    else if (effects.length > 0) void Promise.resolve().then(perform);
   }
 
   private answerUnchanged(message: ActorMessage, decision: Decision): void {
