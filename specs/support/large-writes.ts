@@ -13,6 +13,12 @@ import { strategicPatch } from '../../schemas/patch/strategic.ts';
 import { checkDecoded, decodeObject } from '../../schemas/validate.ts';
 import { WIDGET_DEFINITION } from './differential/manifests.ts';
 import { everyField } from './every-field.ts';
+import {
+  type ExtensionServer,
+  rulesFor,
+  startExtensionServer,
+  webhookConfiguration,
+} from './extension-server.ts';
 
 export interface Write {
   readonly name: string;
@@ -124,13 +130,56 @@ function admittedWrite(client: Client, plural: string): Write {
   return { name: `admission of ${plural}`, prepare };
 }
 
+/** Each has something to say about every container of a Deployment. */
+function webhooksAndPolicy(server: ExtensionServer) {
+  const rules = rulesFor('deployments');
+  const containersOf = ({ object }: any): { name: string }[] => object.spec.template.spec.containers;
+  const patchOf = (request: object) =>
+    containersOf(request).map((_, at) => ({
+      op: 'add',
+      path: `/spec/template/spec/containers/${at}/workingDir`,
+      value: '/w',
+    }));
+  const mutate = server.review((request) => ({
+    allowed: true,
+    patchType: 'JSONPatch',
+    patch: btoa(JSON.stringify(patchOf(request))),
+  }));
+  const warn = server.review((request) => ({
+    allowed: true,
+    warnings: containersOf(request).map(({ name }) => name),
+  }));
+  const containers = 'object.spec.template.spec.containers';
+  const matchConditions = [{ name: 'named', expression: `${containers}.all(c, c.name != '')` }];
+  const group = 'admissionregistration.k8s.io/v1';
+  return [
+    webhookConfiguration('Mutating', { rules, clientConfig: mutate, reinvocationPolicy: 'IfNeeded' }),
+    webhookConfiguration('Validating', { rules, clientConfig: warn, matchConditions }),
+    manifest(group, 'ValidatingAdmissionPolicy', 'policy', {
+      spec: {
+        matchConstraints: { resourceRules: rules },
+        variables: [{ name: 'all', expression: containers }],
+        validations: [
+          { expression: "variables.all.all(c, c.workingDir == '/w' && c.env.all(e, e.name.matches('^E')))" },
+          { expression: 'oldObject == null || object.spec == oldObject.spec' },
+        ],
+      },
+    }),
+    manifest(group, 'ValidatingAdmissionPolicyBinding', 'policy', {
+      spec: { policyName: 'policy', validationActions: ['Deny'] },
+    }),
+  ];
+}
+
 export async function writesOf(): Promise<{ writes: Write[] } & AsyncDisposable> {
+  const server = await startExtensionServer();
   const cluster = await startCluster({ nodes: 0, api: true });
   const labels = { 'pod-security.kubernetes.io/warn': 'restricted' };
   const tolerations = [{ key: 'class', operator: 'Exists' }];
   await cluster.patch('namespaces', 'default', { metadata: { labels } });
   await cluster.apply([
     WIDGET_DEFINITION,
+    ...webhooksAndPolicy(server),
     manifest('v1', 'LimitRange', 'range', {
       spec: {
         limits: [
@@ -171,5 +220,5 @@ export async function writesOf(): Promise<{ writes: Write[] } & AsyncDisposable>
     { name: 'admission of an invalid pod', prepare: invalidPod },
     { name: 'a planted nested loop', prepare: nestedLoop },
   ];
-  return { writes, [Symbol.asyncDispose]: () => cluster.close() };
+  return { writes, [Symbol.asyncDispose]: () => cluster.close().finally(server.close) };
 }
