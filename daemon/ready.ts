@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { type Client, clientOf } from '../client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
+import { exponential } from '../messaging/retry.ts';
 import { silentTrace } from '../messaging/system/index.ts';
 import { findCondition, isConditionTrue } from '../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -18,7 +19,8 @@ import type { ClusterPlan, StateDirectory } from './state-directory.ts';
 /** Startup builds and pulls no images, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;
 const POLL_MS = 50;
-const REQUEST_TIMEOUT_MS = 2_000;
+/** Short at first, so that an exit is noticed soon, and then long enough for a slow host. */
+const requestTimeoutMs = exponential(2_000, 16_000);
 /** This many unexpected exits during startup count as a crash loop. */
 const MAX_CRASHES = 5;
 const LOG_TAIL_LINES = 4;
@@ -42,6 +44,7 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
   // Earlier exits, such as the restarts of a key rotation, say nothing about this start.
   const tooManyCrashes = countCrashes(paths) + MAX_CRASHES;
   let waiting = 'nats-server';
+  let unanswered = 0;
   let connected: ConnectedWorld | undefined;
   try {
     while (clock.monotonic() < until && !signal.aborted) {
@@ -50,7 +53,9 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
       if (countCrashes(paths) >= tooManyCrashes && !isReplicated(paths.nats)) throw crashLoopError(paths);
       connected ??= await tryConnect(paths, clock, signal);
       if (connected) {
-        const node = await fetchNode(connected, plan);
+        const leftMs = Math.max(1, until - clock.monotonic());
+        const node = await fetchNode(connected, plan, Math.min(requestTimeoutMs(unanswered), leftMs));
+        if (node === undefined) unanswered += 1;
         if (node && isReady(node) && isLocalAgentReady(paths)) return node;
         waiting = node === undefined ? 'the API' : node === null ? `node ${plan.node}` : readiness(node);
         if (plan.apiOnly && node !== undefined) return undefined;
@@ -87,11 +92,12 @@ async function tryConnect(
 async function fetchNode(
   { world, context }: ConnectedWorld,
   { node }: ClusterPlan,
+  timeoutMs: number,
 ): Promise<Node | null | undefined> {
   await using client: Client = clientOf({
     ...world,
     cluster: context.cluster,
-    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    requestTimeoutMs: timeoutMs,
   });
   try {
     return await client.get('nodes', node);

@@ -8,8 +8,8 @@ import { silentTrace, systemRandom } from '../messaging/system/index.ts';
 import type { NatsServer } from './nats-server/index.ts';
 
 const PROBE_INTERVAL_MS = 5_000;
-const PROBE_TIMEOUT_MS = 3_000;
-/** With the probe interval, this amounts to about 30 s, which is longer than a busy computer stalls. */
+/** It doubles with each failed probe, so a server that answers within 24 s is slow and is not restarted. */
+const FIRST_TIMEOUT_MS = 3_000;
 const MAX_FAILED_PROBES = 4;
 const INFO = '$JS.API.INFO';
 const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';
@@ -66,17 +66,18 @@ export class StoreProbe {
     body?: object,
   ): Promise<Reply | undefined> {
     const options = { servers: url, name: 'supervisor', random: systemRandom(), trace: silentTrace };
+    const timeoutMs = FIRST_TIMEOUT_MS * 2 ** this.#failures;
     try {
       const nats = await connectNats({
         ...options,
         ...credentials,
         ...login,
         clock: this.#clock,
-        connectTimeoutMs: PROBE_TIMEOUT_MS,
+        connectTimeoutMs: timeoutMs,
       });
       try {
         const { data } = await nats.bus.request(subject, body ? encode(body) : new Uint8Array(0), {
-          timeoutMs: PROBE_TIMEOUT_MS,
+          timeoutMs,
         });
         return JSON.parse(new TextDecoder().decode(data)) as Reply;
       } finally {

@@ -15,7 +15,7 @@ import {
   userKeysFromSeed,
 } from '../../messaging/nats/trust.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { linear, onCodes, retry } from '../../messaging/retry.ts';
+import { exponential, linear, onCodes, retry } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -26,8 +26,10 @@ import type { StateDirectory } from '../state-directory.ts';
 import { saveIssuedCredentials, saveNodeCa } from './credential-files.ts';
 import type { JoinToken } from './token-text.ts';
 
-const CONNECT_MS = 5_000;
-const REQUEST_TIMEOUT_MS = 4_000;
+/** A login over TLS takes four round trips. */
+const CONNECT_MS = 15_000;
+/** Short at first, because a host may have just crashed, and then long enough for a slow one. */
+const requestTimeoutMs = exponential(4_000, 16_000);
 const ATTEMPTS = 6;
 const RETRY_DELAY_MS = 500;
 
@@ -110,8 +112,8 @@ async function sendJoinRequest(options: JoinOptions, body: object): Promise<unkn
     const { bus } = nats;
     const retryIf = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'CONFLICT');
     const policy = { clock, delayMs: linear(RETRY_DELAY_MS), maxAttempts: ATTEMPTS, retryIf };
-    return await retry(policy, signal, () =>
-      requestFirstResponder(bus, subject, request, REQUEST_TIMEOUT_MS),
+    return await retry(policy, signal, (attempt) =>
+      requestFirstResponder(bus, subject, request, requestTimeoutMs(attempt)),
     );
   } finally {
     rmSync(tokenCreds, { force: true });

@@ -7,13 +7,15 @@ import { asTroupeError, decodeReply, encode, respondError } from '../../messagin
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
+import { exponential } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
 import { AdvertisedServers } from './advertised-servers.ts';
 import { saveIssuedCredentials, saveNodeCa, systemCredsBeside } from './credential-files.ts';
 
-const REQUEST_TIMEOUT_MS = 5_000;
+/** Grows with each failure, so that a slow host can answer. */
+const requestTimeoutMs = exponential(5_000, 40_000);
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 60_000;
 /** The longest single sleep, so that a computer that was suspended notices a due renewal. */
@@ -42,8 +44,9 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
   const maxSleepMs = options.advertised ? SERVER_CHECK_MS : MAX_SLEEP_MS;
   let renewing = Promise.resolve();
   // Renewals write the same files, so they run one at a time.
-  const renewNext = () => {
-    renewing = renewing.catch(() => {}).then(async () => servers.setSaved(await renew(creds, options)));
+  const renewNext = (failures = 0) => {
+    const next = async () => servers.setSaved(await renew(creds, options, requestTimeoutMs(failures)));
+    renewing = renewing.catch(() => {}).then(next);
     return renewing;
   };
   renewOnRequest(options, renewNext);
@@ -56,7 +59,7 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
       // Such a host renews immediately to obtain one.
       const lacksSystemCreds = member.role === 'host' && !existsSync(systemCredsBeside(creds));
       if (dueMs <= 0 || lacksSystemCreds || servers.needsRenewal(options.advertised?.() ?? [])) {
-        await renewNext();
+        await renewNext(failures);
         trace.log('info', 'the credential was renewed', { member: `${member.role}/${member.name}` });
       }
       failures = 0;
@@ -88,9 +91,10 @@ function msUntilRenewal(creds: string, now: number): number | undefined {
 }
 
 /** Returns the server URLs that the context file has afterwards. */
-async function renew(creds: string, { context, contextFile, member, bus }: RenewalOptions): Promise<string> {
+async function renew(creds: string, options: RenewalOptions, timeoutMs: number): Promise<string> {
+  const { context, contextFile, member, bus } = options;
   const subject = subjectsOf(context.cluster).renewal(member.role, member.name);
-  const message = await bus.request(subject, new Uint8Array(0), { timeoutMs: REQUEST_TIMEOUT_MS });
+  const message = await bus.request(subject, new Uint8Array(0), { timeoutMs });
   const joined = decodeReply(message) as JoinReply;
   const { servers = [] } = joined;
   saveIssuedCredentials(creds, joined, readCreds(readFileSync(creds, 'utf8'), creds).seed);

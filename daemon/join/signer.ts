@@ -3,12 +3,13 @@
 
 import { requestFirstResponder } from '../../actors/cluster/joining/first-responder.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
-import { linear, onCodes, retry } from '../../messaging/retry.ts';
+import { exponential, linear, onCodes, retry } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Context } from '../context.ts';
 
-const REQUEST_TIMEOUT_MS = 4_000;
+/** Short at first, because a host may have just crashed, and then long enough for a slow one. */
+const requestTimeoutMs = exponential(4_000, 16_000);
 const ATTEMPTS = 5;
 const RETRY_DELAY_MS = 200;
 
@@ -33,8 +34,8 @@ export async function requestSigner(
   const retryIf = onCodes('UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
   const policy = { clock, delayMs: linear(RETRY_DELAY_MS), maxAttempts: attempts, retryIf };
   try {
-    return await retry(policy, undefined, () =>
-      requestFirstResponder(bus, subject, body, REQUEST_TIMEOUT_MS),
+    return await retry(policy, undefined, (attempt) =>
+      requestFirstResponder(bus, subject, body, requestTimeoutMs(attempt)),
     );
   } catch (error) {
     throw retryIf(error) ? noSignerError(error as TroupeError) : error;

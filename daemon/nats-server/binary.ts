@@ -6,7 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 
 /** Standard install locations that a user's PATH often omits. */
 const STANDARD_DIRECTORIES = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin'];
-const VERSION_TIMEOUT_MS = 5_000;
+const VERSION_TIMEOUT_MS = 60_000;
 
 /**
  * Returns `NATS_SERVER` or the first `nats-server` on PATH. Errors: `SETUP`, with install instructions, if there is

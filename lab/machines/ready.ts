@@ -29,7 +29,7 @@ import { StageProgress } from './progress.ts';
 const STALL_MS = 60_000;
 const RECENT_LINES = 20;
 const POLL_MS = 50;
-const ATTEMPT_TIMEOUT_MS = 2_000;
+const ATTEMPT_TIMEOUT_MS = 8_000;
 const CHECK_PROCESSES_MS = 1_000;
 /** With the init's back-off, the fifth exit is at least 15 s after the first. */
 const MAX_EXITS_IN_A_ROW = 5;

@@ -66,6 +66,13 @@ test('keeps waiting while the host answers 429', async () => {
   expect(result).toEqual({ steps: ['waiting for the API', WAITING_FOR_NODE], message: 'interrupted' });
 });
 
+test('reads the node from a host that answers after 3 s', async () => {
+  const { message } = await waitWith(
+    (request) => void clock.after(3_000, () => request.respond(encode(NOT_READY))),
+  );
+  expect(message).toBe('interrupted');
+}, 120_000);
+
 test('does not count exits from before this start as a crash loop', async () => {
   appendFileSync(paths.log('up'), `supervising cluster\n${CRASH_LOOP}`);
   const { steps, message } = await waitWith((request) => request.respond(encode(NOT_READY)));

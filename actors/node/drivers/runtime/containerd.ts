@@ -36,8 +36,10 @@ import { runProgram } from './programs.ts';
 import { NO_REGISTRIES } from './registries-file.ts';
 import { hostsFiles, writeHostsFiles } from './registry-hosts.ts';
 
-/** Startup timeout. containerd needs about 0.3 s, or several seconds on a loaded computer. */
-const READY_TIMEOUT_MS = 10_000;
+/** A starting containerd logs each step and each recovered container. It is stopped after this long a silence. */
+const STALL_MS = 60_000;
+/** One that only repeats an error is stopped too. */
+const MAX_START_MS = 600_000;
 /** Grace period between SIGTERM and SIGKILL. */
 const STOP_TIMEOUT_MS = 5_000;
 /** Polling interval for an adopted containerd, which is not a child of this process. */
@@ -170,7 +172,7 @@ export async function launchContainerd(
     const text = await lastLines(paths.log);
     if (isAlive) await terminateContainerd(paths, pid, clock);
     throw setupError(
-      `containerd ${isAlive ? `did not respond within ${READY_TIMEOUT_MS / 1_000} s` : 'exited immediately'}`,
+      `containerd ${isAlive ? 'did not become ready' : 'exited immediately'}`,
       `Last lines of ${paths.log}:\n${text}`,
     );
   }
@@ -281,13 +283,16 @@ async function waitUntilReady(
 ): Promise<boolean> {
   const runtime = connectCri({ socket: paths.socket, clock });
   let isReady = false;
+  let last = { size: 0, atMs: clock.monotonic() };
   try {
-    await poll(processPolling(clock, READY_TIMEOUT_MS), undefined, async () => {
+    await poll(processPolling(clock, MAX_START_MS), undefined, async () => {
       isReady = await runtime.status().then(
         (status) => status.ready,
         () => false,
       );
-      return isReady || !isAlive();
+      const { size = 0 } = await stat(paths.log).catch(() => ({ size: undefined }));
+      if (size !== last.size) last = { size, atMs: clock.monotonic() };
+      return isReady || !isAlive() || clock.monotonic() - last.atMs >= STALL_MS;
     });
   } finally {
     runtime.close();

@@ -36,6 +36,16 @@ test('a request to the signer is sent again after a 429', async () => {
   expect(await clock.until(requestSigner({ bus, clock, context }, 'revoke', {}))).toEqual({ requests: 3 });
 });
 
+test('a signer that needs 12 s for each request is waited for', async () => {
+  const { clock, bus, host } = start();
+  serveAddressedRequests(host, subjects.trust('revoke'), 'h1', async (message) => {
+    clock.after(12_000, () => message.respond(encode({ done: true })));
+  });
+  await clock.until(host.flush());
+  const context = { cluster: 'dev', server: '', creds: 'admin.creds' };
+  expect(await clock.until(requestSigner({ bus, clock, context }, 'revoke', {}))).toEqual({ done: true });
+});
+
 test('a step of a rotation is repeated after a 429, until its deadline', async () => {
   const { clock } = start();
   const connection = { world: { clock }, signal: new AbortController().signal } as unknown as KeysConnection;

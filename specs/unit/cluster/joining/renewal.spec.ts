@@ -22,7 +22,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true }));
 
-async function setup(file: string, member: Member = { role: 'node', name: 'n1' }) {
+async function setup(file: string, member: Member = { role: 'node', name: 'n1' }, delayMs = 0) {
   // JWTs carry an issue time from the system clock, so the manual clock starts at the same time.
   const clock = new ManualClock(Math.ceil(Date.now() / 1_000) * 1_000);
   const network = memoryNetwork({ clock, random: seededRandom('renewal') });
@@ -42,7 +42,9 @@ async function setup(file: string, member: Member = { role: 'node', name: 'n1' }
     if (answer instanceof TroupeError) respondError(message, answer);
     else {
       const joined = typeof answer === 'string' ? { jwt: answer } : answer;
-      message.respond(encode({ ...joined, servers: ['tls://a:1', 'tls://b:1'] }));
+      const respond = () => message.respond(encode({ ...joined, servers: ['tls://a:1', 'tls://b:1'] }));
+      if (delayMs === 0) respond();
+      else clock.after(delayMs, respond);
     }
   });
   const renewing = keepCredentialRenewed({
@@ -75,6 +77,18 @@ async function setup(file: string, member: Member = { role: 'node', name: 'n1' }
     requestCount: () => requestCount,
   };
 }
+
+test('a host that needs 15 s for each renewal is waited for', async () => {
+  const { replies, clock, controller, first, jwtFor, renewing, now, publicKey, settle, requestCount } =
+    await setup('slow.creds', undefined, 15_000);
+  const jwt = await jwtFor(publicKey, first + LIFE_MS);
+  replies.push(jwt, jwt, jwt);
+  await clock.advance(LIFE_MS / 2 + 60_000);
+  await settle(() => now().expiresAt! > first);
+  expect([now().expiresAt! > first, requestCount()]).toEqual([true, 3]);
+  controller.abort();
+  await renewing;
+});
 
 test('renews at half of the lifetime with the same key, into a private file', async () => {
   const { replies, requestCount, clock, creds, controller, first, jwtFor, renewing, now, publicKey, settle } =
