@@ -8,7 +8,7 @@ import { booleanParam } from './read.ts';
 import type { Target } from './target.ts';
 import { writeOptions, writeResultResponse } from './write.ts';
 
-const APPLY = 'application/apply-patch+yaml';
+export const APPLY = 'application/apply-patch+yaml';
 
 /** Errors: `CONFLICT` if the patch specifies another revision or UID; `UNSUPPORTED_MEDIA`. */
 export async function patchObject(

@@ -10,9 +10,9 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { applyPatch, PATCH_MEDIA_TYPES } from '../../schemas/patch/apply-patch.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
-import { patchObject } from './patch.ts';
+import { APPLY, patchObject } from './patch.ts';
 import { handlePodSubresource, POD_SPEC_SUBRESOURCES } from './pod-subresources.ts';
-import { getObject } from './read.ts';
+import { booleanParam, getObject } from './read.ts';
 import { resourceNotFound, type Target } from './target.ts';
 import { parseDryRunValues, writeOptions, writeResultResponse } from './write.ts';
 
@@ -86,7 +86,14 @@ async function scale({ raw }: Client, request: GatewayRequest, { id }: Target): 
     return { value: (await raw.ask('scale', id, { body, options: writeOptions(request) })).value };
   };
   if (request.method === 'PUT') return write(given);
-  const type = mediaTypeOf(request);
+  const isApply = mediaTypeOf(request) === APPLY;
+  // A write to the scale is an ordinary update, so it cannot report the conflicts of an apply.
+  if (isApply && !booleanParam(request.query, 'force'))
+    throw new TroupeError(
+      'UNSUPPORTED_MEDIA',
+      'a server-side apply of the scale subresource needs force=true',
+    );
+  const type = isApply ? PATCH_MEDIA_TYPES.merge : mediaTypeOf(request);
   const patch = async () => {
     const current = await read();
     const { metadata, ...rest } = applyPatch(current, given, type);

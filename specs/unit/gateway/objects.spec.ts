@@ -152,6 +152,9 @@ test('reads, patches and replaces the scale subresource', async () => {
   );
   expect((await send('PUT', scale, { body: { ...read, spec: { replicas: 2 } } })).status).toBe(409);
   expect((await send('GET', `${deployments}/a`)).value.spec.replicas).toBe(0);
+  const apply = { type: 'application/apply-patch+yaml', body: { kind: 'Scale', spec: { replicas: 1 } } };
+  expect((await send('PATCH', `${scale}?fieldManager=a`, apply)).value.message).toContain('needs force=true');
+  expect((await send('PATCH', `${scale}?fieldManager=a&force=true`, apply)).value.spec.replicas).toBe(1);
 });
 
 test('returns PartialObjectMetadataList on request', async () => {
