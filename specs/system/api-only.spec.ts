@@ -12,6 +12,7 @@ import { statePaths } from '../../daemon/state-directory.ts';
 import { startCluster } from '../../library/cluster.ts';
 import { object, service, template, workload } from '../sim/support/apps.ts';
 import { condaProgram } from '../support/conda-programs.ts';
+import { suiteTranscript } from '../support/differential/envtest.ts';
 
 const PROGRAMS = new Map(['etcd', 'kube-apiserver'].map((name) => [name, condaProgram(name)]));
 const [CORE, APPS, BATCH, POLICY] = ['api/v1', 'apis/apps/v1', 'apis/batch/v1', 'apis/policy/v1'].map(
@@ -131,18 +132,20 @@ async function transcript(api: Api): Promise<string[]> {
   return lines;
 }
 
-async function transcriptOf(kubeconfig: string): Promise<string[]> {
+const transcripts = async (api: Api) => ({ lines: await transcript(api), suite: await suiteTranscript(api) });
+
+async function transcriptOf(kubeconfig: string) {
   const api = new Api(endpointIn(kubeconfig));
-  return transcript(api).finally(() => api.close());
+  return transcripts(api).finally(() => api.close());
 }
 
-let expected: string[];
+let expected: Awaited<ReturnType<typeof transcripts>>;
 beforeAll(async () => {
   const flags = { 'disable-admission-plugins': 'ServiceAccount' };
   const server = await startApiServer((program) => PROGRAMS.get(program)!, flags);
-  expected = await transcript(server.api).finally(server.stop);
+  expected = await transcripts(server.api).finally(server.stop);
   const job = '{"finalizers":["foregroundDeletion"],"isTerminating":true,"failed":1}';
-  expect(expected).toContain(`GET ${BATCH}/jobs/work 200 ${job}`);
+  expect(expected.lines).toContain(`GET ${BATCH}/jobs/work 200 ${job}`);
 }, 360_000);
 
 test('apiOnly answers as kube-apiserver does without controllers', async () => {

@@ -129,6 +129,9 @@ function* create(
   context: VerbContext,
 ): AdmissionSteps<VerbOutcome> {
   if (context.current) {
+    // Kubernetes validates first. Only a dry run does so here, because controllers repeat their creates.
+    if (isDryRun(request.options))
+      yield* checkAndTrack(stripServerMetadata(document), request, { ...context, current: undefined });
     const details = detailsOf(context.id);
     throw new TroupeError('ALREADY_EXISTS', `${qualifiedName(context.id)} already exists`, { details });
   }
