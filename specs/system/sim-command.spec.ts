@@ -229,3 +229,29 @@ test('check reports findings in every format, and their runs replay', async () =
   write('check.yaml', 'apiVersion: lab.troupe.dev/v1\nkind: Check\nspec: {accept: [{id: single-replica}]}');
   await expectExit(0, 'sim check single.yaml --only node-loss --config check.yaml');
 });
+
+test('check writes a verified patch with --fix, and upgrades from a previous release with --from', async () => {
+  const release = (app: string, protocol: string): string => `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: ${app}}}
+  template:
+    metadata: {labels: {app: ${app}}}
+    spec: {containers: [{name: main, image: web, ports: [{name: http, containerPort: 8080}]}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec:
+  selector: {app: ${app}}
+  ports: [{port: 80, protocol: ${protocol}, targetPort: http}] # public
+`;
+  write('old.yaml', release('web', 'UDP'));
+  chownSync(at('old.yaml'), NOBODY_UID, NOBODY_UID);
+  await expectExit(1, 'sim check old.yaml --only install --fix');
+  expect(read('old.yaml')).toBe(release('web', 'TCP'));
+  write('new.yaml', release('shop', 'TCP'));
+  const { stdout } = await expectExit(1, 'sim check --from old.yaml new.yaml --only upgrade');
+  expect(stdout).toContain('ERROR immutable-field  new.yaml:5');
+});

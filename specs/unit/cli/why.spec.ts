@@ -1,5 +1,6 @@
 // The output of `troupe why`: text for a pending and a running pod, JSON and YAML, and errors.
 import { formatPlacementReport } from '../../../cli/commands/why.ts';
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { PlacementReport } from '../../../schemas/placement-report.ts';
 import { Rig } from './rig.ts';
 
@@ -107,4 +108,32 @@ describe('the command', () => {
     expect(code).toBe(1);
     expect(err).toContain(message);
   });
+});
+
+test('follows the requests of an Ingress to the NetworkPolicy that drops them [long]', async () => {
+  const rig = await Rig.start({ autoReportsRunning: true });
+  try {
+    const networking = { apiVersion: 'networking.k8s.io/v1', metadata: { name: 'web' } };
+    const metadata = { name: 'web', labels: { app: 'web' } };
+    await rig.client.create({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata,
+      spec: { containers: [{ name: 'main', image: 'nginx' }] },
+    });
+    await rig.client
+      .pod('web')
+      .until((pod) => isConditionTrue(pod.status?.conditions, 'Ready'), { withinMs: 45_000 });
+    await rig.run('expose pod web --port 80');
+    const defaultBackend = { service: { name: 'web', port: { number: 80 } } };
+    await rig.client.create({ ...networking, kind: 'Ingress', spec: { defaultBackend } });
+    expect((await rig.run('why ingress/web')).out).toBe('Ingress default/web has no problem.\n');
+    const spec = { podSelector: {}, ingress: [{ from: [{ podSelector: {} }] }] };
+    await rig.client.create({ ...networking, kind: 'NetworkPolicy', spec });
+    expect((await rig.run('why ingress/web')).out).toContain(
+      'BlockedByNetworkPolicy: its controller cannot reach Service "web": NetworkPolicy "web" isolates the pods',
+    );
+  } finally {
+    await rig.stop();
+  }
 });
