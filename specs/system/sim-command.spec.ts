@@ -13,7 +13,9 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { silentTrace, startCluster, startNatsServer, systemClock, systemRandom } from 'troupe';
+import { parse } from 'yaml';
 import type { Report } from '../../lab/reports/report.ts';
+import { parseScenario } from '../../lab/scenarios/parse.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
 
@@ -59,7 +61,10 @@ test('the guide finds, shrinks and fixes three mistakes', async () => {
   const verdicts: string[] = [];
   let printed = '';
   for (const [, language, block = ''] of guide.matchAll(/```(\w+)\n(.*?)```/gs)) {
-    if (language === 'yaml') expect(read(`${/name: ([\w-]+)/.exec(block)![1]}.yaml`)).toBe(block);
+    // A block with only a spec is an excerpt, which has no file.
+    if (language === 'yaml' && block.startsWith('spec:'))
+      expect(() => parseScenario(parse(block).spec)).not.toThrow();
+    else if (language === 'yaml') expect(read(`${/name: ([\w-]+)/.exec(block)![1]}.yaml`)).toBe(block);
     // Seeds and times change with Troupe's own messages.
     if (language === 'text')
       for (const phrase of block.match(/VIOLATED.*|shrunk to \d+/g)!) expect(printed).toContain(phrase);
