@@ -15,6 +15,7 @@ import { apiServiceKind } from './extension/api-service.ts';
 import { mutatingWebhookKind, validatingWebhookKind } from './extension/webhook-configuration.ts';
 import { flowSchemaKind } from './flow-control/flow-schema.ts';
 import { priorityLevelKind } from './flow-control/priority-level.ts';
+import { natsBucketKind, natsConsumerKind, natsStreamKind } from './jetstream/kinds.ts';
 import type { Kind } from './kind.ts';
 import { leaseKind } from './lease.ts';
 import { limitRangeKind } from './limit-range.ts';
@@ -107,6 +108,9 @@ export const KINDS: readonly Kind[] = [
   ...RBAC_KINDS,
   definitionKind,
   deadLetterKind,
+  natsStreamKind,
+  natsConsumerKind,
+  natsBucketKind,
 ];
 
 /** The built-in kinds as clients address them: `KINDS`, and their other versions under versioned plurals. */

@@ -12,6 +12,7 @@ import type { AdmissionPolicy, AdmissionPolicyBinding } from './extension/admiss
 import type { APIService } from './extension/api-service.ts';
 import type { WebhookConfiguration } from './extension/webhook-configuration.ts';
 import type { FlowSchema, PriorityLevel } from './flow-control/spec.ts';
+import type { NatsBucket, NatsConsumer, NatsStream } from './jetstream/kinds.ts';
 import type { Lease } from './lease.ts';
 import type { LimitRange } from './limit-range.ts';
 import type { Namespace } from './namespace.ts';
@@ -74,6 +75,9 @@ export interface Kinds {
   mutatingwebhookconfigurations: WebhookConfiguration;
   limitranges: LimitRange;
   namespaces: Namespace;
+  natsbuckets: NatsBucket;
+  natsconsumers: NatsConsumer;
+  natsstreams: NatsStream;
   networkpolicies: NetworkPolicy;
   nodes: Node;
   persistentvolumeclaims: VolumeClaim;

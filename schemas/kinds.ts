@@ -4,6 +4,7 @@ import { SERVED_KINDS } from './built-in-kinds.ts';
 import { definitionKind } from './custom/definition.ts';
 import { deadLetterKind } from './dead-letter.ts';
 import { eventKind } from './event.ts';
+import { JETSTREAM_GROUP } from './jetstream/group.ts';
 import { groupOf, type Kind, resourceOf } from './kind.ts';
 import type { KubeObject } from './object.ts';
 
@@ -57,8 +58,8 @@ const ESSENTIAL: readonly Kind[] = [eventKind, definitionKind, deadLetterKind];
 const ESSENTIAL_TABLE = new KindTable(ESSENTIAL);
 
 /** Every built-in kind that is not essential has such a group. */
-export function isKubernetesGroup(group: string): boolean {
-  return !group.includes('.') || group.endsWith('.k8s.io');
+export function isBuiltInGroup(group: string): boolean {
+  return !group.includes('.') || group.endsWith('.k8s.io') || group === JETSTREAM_GROUP;
 }
 
 /** The group in a name such as `orders.example.dev` or `orders.v1.example.dev`. */
@@ -87,13 +88,13 @@ export class ServedKinds extends KindTable {
   }
 
   override find(kindName: string): Kind | undefined {
-    if (!isKubernetesGroup(groupIn(kindName))) return super.find(kindName);
+    if (!isBuiltInGroup(groupIn(kindName))) return super.find(kindName);
     return ESSENTIAL_TABLE.find(kindName) ?? this.#whole.find(kindName);
   }
 
   override of(object: Pick<KubeObject, 'apiVersion' | 'kind'>): Kind | undefined {
     if (this.#table) return this.#table.of(object);
-    const isOwn = !isKubernetesGroup(String(object.apiVersion).split('/')[0]!);
+    const isOwn = !isBuiltInGroup(String(object.apiVersion).split('/')[0]!);
     return isOwn ? super.of(object) : (ESSENTIAL_TABLE.of(object) ?? this.#whole.of(object));
   }
 
@@ -110,7 +111,7 @@ export const SECRET_PLURAL = 'secrets';
 /** The built-in kind with this plural of keys and subjects. */
 export function kindOfPlural(plural: string): Kind | undefined {
   const hasPlural = (kind: Kind) => kind.plural === plural;
-  const isOwn = !isKubernetesGroup(groupIn(plural.replaceAll('_', '.')));
+  const isOwn = !isBuiltInGroup(groupIn(plural.replaceAll('_', '.')));
   return ESSENTIAL.find(hasPlural) ?? (isOwn ? undefined : SERVED_KINDS.find(hasPlural));
 }
 

@@ -1,5 +1,4 @@
-// The kinds NatsStream, NatsConsumer and NatsBucket. They are not in the table of kinds.ts, so a process that is no
-// host does not load them; clients and gateways discover them.
+// The kinds NatsStream, NatsConsumer and NatsBucket.
 import type * as t from 'io-ts';
 import { conditionList } from '../condition-list.ts';
 import type { Findings } from '../findings.ts';
@@ -9,9 +8,9 @@ import { type KubeObject, objectOf } from '../object.ts';
 import { choice, flag, int64, text } from '../scalars.ts';
 import { type Fields, type Shape, struct } from '../shape.ts';
 import { BUCKET_FIELDS, CONSUMER_FIELDS, STREAM_FIELDS } from './config.ts';
+import { JETSTREAM_GROUP } from './group.ts';
 import { checkName, checkReach } from './reach.ts';
 
-export const JETSTREAM_GROUP = 'jetstream.troupe.dev';
 /** JetStream allows 4,096 bytes, and the name of the owner is appended. */
 const MAX_DESCRIPTION_BYTES = 3_000;
 const MAX_SOURCES = 64;

@@ -6,7 +6,6 @@ import { HEADER } from '../../messaging/envelope.ts';
 import { SUBJECTS } from '../../messaging/subjects.ts';
 import { markdownOf } from '../../schemas/docs.ts';
 import { ERRORS } from '../../schemas/errors.ts';
-import { natsBucketKind, natsConsumerKind, natsStreamKind } from '../../schemas/jetstream/kinds.ts';
 import { KINDS } from '../../schemas/kinds.ts';
 import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 
@@ -110,13 +109,11 @@ class TypeIndex {
 
 function objectPages(types: TypeIndex): Pages {
   const pages: Pages = {};
-  const rows = [...KINDS, natsStreamKind, natsConsumerKind, natsBucketKind].map(
-    ({ kind, apiVersion, codec }) => {
-      const path = `objects/${kind.toLowerCase()}.md`;
-      pages[path] = types.render(path, `# ${kind} (${apiVersion})\n`, [codec]);
-      return [`[${kind}](${path})`, `\`${apiVersion}\``];
-    },
-  );
+  const rows = KINDS.map(({ kind, apiVersion, codec }) => {
+    const path = `objects/${kind.toLowerCase()}.md`;
+    pages[path] = types.render(path, `# ${kind} (${apiVersion})\n`, [codec]);
+    return [`[${kind}](${path})`, `\`${apiVersion}\``];
+  });
   const intro =
     'Troupe serves these kinds. Some [fields of pods](../guides/pods.md#limits) are not supported.\n';
   return { ...pages, 'objects.md': `# Objects\n\n${intro}\n${table(['Kind', 'API version'], rows)}` };

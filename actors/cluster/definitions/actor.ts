@@ -11,7 +11,7 @@ import {
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { isKubernetesGroup, KINDS } from '../../../schemas/kinds.ts';
+import { isBuiltInGroup, KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';
@@ -71,7 +71,7 @@ export const CustomResourceDefinition = defineKind({
 
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
-    ...(isKubernetesGroup(spec!.group) ? KINDS : [deadLetterKind]).map((kind) => ({
+    ...(isBuiltInGroup(spec!.group) ? KINDS : [deadLetterKind]).map((kind) => ({
       ...kind,
       group: groupOf(kind),
     })),

@@ -2,7 +2,8 @@
 // server stores and republishes messages without checking permissions, so these objects would otherwise bypass them.
 import { type GrantPart, grantFrom } from '../../../schemas/access/nats-grant.ts';
 import { isAdministrator } from '../../../schemas/access/user.ts';
-import { JETSTREAM_GROUP, type JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
+import { JETSTREAM_GROUP } from '../../../schemas/jetstream/group.ts';
+import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
 import { type Reach, sourcesOf } from '../../../schemas/jetstream/reach.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { grantFor, waitForCurrentView } from '../../access/authorizer.ts';

@@ -57,6 +57,9 @@ describe('protobuf field tables', () => {
       'VolumeSnapshotContent',
       'VolumeSnapshotClass',
       'DeadLetter',
+      'NatsStream',
+      'NatsConsumer',
+      'NatsBucket',
     ]);
   });
 

@@ -16,6 +16,8 @@ const READERS = [
   'daemon/gateway/signer.ts',
   'schemas/custom/custom-kind.ts',
   'schemas/flow-control/classifier.ts',
+  // `configOf` passes each field that this file lists to JetStream.
+  'schemas/jetstream/config.ts',
   'schemas/pod/resize.ts',
   'schemas/workload/schedule.ts',
   'schemas/service/defaults.ts',
