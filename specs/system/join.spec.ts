@@ -1,6 +1,8 @@
 // Machines that join with a token, using the compiled CLI, a real nats-server and TLS. Containers are simulated.
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
 import path from 'node:path';
+import { connect, credsAuthenticator } from '@nats-io/transport-node';
 import type { TokenSpec } from '../../actors/cluster/joining/token.ts';
 import { readComputerInfo } from '../../actors/node/agent/real/real-computer.ts';
 import { errorText } from '../../cli/errors.ts';
@@ -92,6 +94,32 @@ async function joinError(role: 'node' | 'host', name: string, token: string): Pr
     await rm(paths.directory, { recursive: true });
   }
 }
+
+test("plain nats.js connects over TLS to the server's IP address with the values of a credential", async () => {
+  const out = path.join(cluster.directory, 'program');
+  const made = await cluster.troupe(
+    'credential',
+    'create',
+    'program',
+    '--publish',
+    'orders.>',
+    '--nats',
+    out,
+  );
+  expect(made.stderr).toMatch(/issued to "service\/program"/);
+  const { url, creds, ca } = JSON.parse(await readFile(made.stdout.trim(), 'utf8'));
+  const authenticator = credsAuthenticator(await readFile(creds));
+  try {
+    expect(isIP(new URL(url).hostname)).toBe(4);
+    const connection = await connect({ servers: url, tls: { caFile: ca }, authenticator });
+    const isEncrypted = connection.info?.tls_required;
+    await connection.close();
+    expect(isEncrypted).toBe(true);
+    await expect(connect({ servers: url, authenticator })).rejects.toThrow(/certificate/);
+  } finally {
+    await rm(out, { recursive: true });
+  }
+});
 
 test('a node joins with a single-use token, runs pods, and keeps its files private', async () => {
   const created = await cluster.troupe('token', 'create', '--directory', cluster.directory, '-o', 'json');
