@@ -1,20 +1,24 @@
 // Describes the differences between two values of the same shape, for the errors of update validation.
 import { quote } from './findings.ts';
-import { isPlainObject } from './json.ts';
+import { isPlainObject, sameJson } from './json.ts';
 
 const MAX_SHOWN = 10;
 
 /** `path: old -> new` for every value that differs. Absent, null and empty values are equal. */
 export function describeChanges(before: unknown, after: unknown, path: string): string[] {
+  return sameJson(before, after) ? [] : differences(before, after, path);
+}
+
+function differences(before: unknown, after: unknown, path: string): string[] {
   if (before === after || (isEmpty(before) && isEmpty(after))) return [];
   if (Array.isArray(before) && Array.isArray(after)) {
     return Array.from({ length: Math.max(before.length, after.length) }, (_, i) =>
-      describeChanges(before[i], after[i], `${path}[${i}]`),
+      differences(before[i], after[i], `${path}[${i}]`),
     ).flat();
   }
   if (isPlainObject(before) && isPlainObject(after)) {
     const keys = new Set([...Object.keys(before), ...Object.keys(after)]);
-    return [...keys].flatMap((key) => describeChanges(before[key], after[key], `${path}.${key}`));
+    return [...keys].flatMap((key) => differences(before[key], after[key], `${path}.${key}`));
   }
   return [`${path}: ${quote(before)} -> ${quote(after)}`];
 }

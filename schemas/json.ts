@@ -3,13 +3,20 @@
 /** Deep equality of JSON values, ignoring the order of keys. */
 export function sameJson(left: unknown, right: unknown): boolean {
   if (left === right) return true;
-  if (Array.isArray(left) && Array.isArray(right)) {
+  if (typeof left !== 'object' || typeof right !== 'object' || !left || !right) return false;
+  if (Array.isArray(left) !== Array.isArray(right)) return false;
+  if (Array.isArray(left) && Array.isArray(right))
     return left.length === right.length && left.every((item, index) => sameJson(item, right[index]));
+  let fields = 0;
+  for (const key of Object.keys(left)) {
+    const value = (left as Record<string, unknown>)[key];
+    if (value === undefined) continue;
+    const other = (right as Record<string, unknown>)[key];
+    if (value !== other && !sameJson(value, other)) return false;
+    fields += 1;
   }
-  if (!isPlainObject(left) || !isPlainObject(right)) return false;
-  const keys = Object.keys(left).filter((key) => left[key] !== undefined);
-  const others = Object.keys(right).filter((key) => right[key] !== undefined);
-  return keys.length === others.length && keys.every((key) => sameJson(left[key], right[key]));
+  for (const other of Object.values(right)) if (other !== undefined) fields -= 1;
+  return fields === 0;
 }
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {

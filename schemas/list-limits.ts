@@ -33,6 +33,6 @@ export function longLists(object: unknown, stored: unknown): Findings {
 function countItems(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 0;
   let count = Array.isArray(value) ? value.length : 0;
-  for (const inner of Object.values(value)) count += countItems(inner);
+  for (const inner of Object.values(value)) if (typeof inner === 'object') count += countItems(inner);
   return count;
 }

@@ -1,4 +1,6 @@
 // Merge patches and the three-way merge of apply.
+import { isDeepStrictEqual } from 'node:util';
+import fc from 'fast-check';
 import { applyDocument } from '../../../actors/resources/index.ts';
 import { LAST_APPLIED, withLastApplied } from '../../../actors/resources/verbs/merge.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -65,4 +67,23 @@ test('apply distinguishes ports by protocol, and keeps duplicate environment var
     live = applyDocument(live, manifest);
     expect(live.spec).toEqual(manifest.spec);
   }
+});
+
+test("sameJson agrees with Node's deep equality of the serialized values", () => {
+  const { value } = fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.constantFrom(null, 0, ''),
+      fc.array(tie('value'), { maxLength: 2 }),
+      fc.dictionary(fc.constantFrom('a', '0', 'length'), fc.option(tie('value'), { nil: undefined }), {
+        maxKeys: 2,
+      }),
+    ),
+  }));
+  const copy = (given: unknown) => JSON.parse(JSON.stringify(given));
+  const agrees = fc.property(value, value, (left, right) => {
+    expect(sameJson(left, copy(left))).toBe(true);
+    expect(sameJson(left, right)).toBe(isDeepStrictEqual(copy(left), copy(right)));
+  });
+  fc.assert(agrees, { seed: 1, numRuns: 1_000 });
 });

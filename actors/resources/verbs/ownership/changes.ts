@@ -45,7 +45,14 @@ export function ownableFields(object: KubeObject, scope: FieldScope): FieldMap {
 }
 
 export function diffFields(before: KubeObject, after: KubeObject, scope: FieldScope): FieldChanges {
-  const [old, fresh] = [ownableFields(before, scope), ownableFields(after, scope)];
+  const [oldPart, freshPart] = [ownablePart(before, scope), ownablePart(after, scope)];
+  // Equal top-level fields have equal paths and values, so a patch of the metadata need not flatten the spec.
+  const equal = new Set(Object.keys(oldPart).filter((name) => sameJson(oldPart[name], freshPart[name])));
+  const changedFields = (part: object) => {
+    const changed = Object.entries(part).filter(([name]) => !equal.has(name));
+    return flattenFields(Object.fromEntries(changed), descriptionOf(scope.kind), true);
+  };
+  const [old, fresh] = [changedFields(oldPart), changedFields(freshPart)];
   const set = new Map([...fresh].filter(([path, value]) => !sameJson(old.get(path), value)));
   const removed = new Set([...old.keys()].filter((path) => !fresh.has(path)));
   return { set, removed, isEmpty: set.size + removed.size === 0 };
