@@ -261,7 +261,7 @@ function parseReply(requester: Requester, message: Message, repeated: boolean): 
 
 /** Adds the client's timeout, so that a host that cannot complete the request replies with an error in time. */
 function withTimeoutHeader(headers: Headers, timeoutMs: number): Headers {
-  return { ...headers, [HEADER.timeout]: String(Math.ceil(timeoutMs)) };
+  return Object.assign({}, headers, { [HEADER.timeout]: String(Math.ceil(timeoutMs)) });
 }
 
 /** The final error. After a timeout it includes the last explicit error, which is more informative. */

@@ -66,10 +66,9 @@ export const DURABLE_RULES: StepRules = {
   /** A user's actor answers each event with its object. */
   onEvent(step, _event, before, message, context) {
     if (step.changed)
-      return {
-        ...decisionFromStep(before, step, message, context),
+      return Object.assign({}, decisionFromStep(before, step, message, context), {
         headers: { [HEADER.result]: 'configured' },
-      };
+      });
     if (message.options?.mustHandle) {
       const { kind, metadata } = before.object;
       throw new TroupeError(
@@ -172,7 +171,7 @@ function decideWithLifecycle(
     : undefined;
   const event =
     write || (origin.type === 'timer' && !recalled) ? undefined : { id: message.id, type: recalled ?? type };
-  const record = { object, actor: { ...actor, deadlines, storedAt, event, release } };
+  const record = { object, actor: Object.assign({}, actor, { deadlines, storedAt, event, release }) };
   if (!before || sameJson(before.actor.value, actor.value)) return { ...decision, record };
   const cause =
     recalled ?? (origin.type === 'timer' ? timerEventType(before.actor.machine, origin.deadline) : type);

@@ -127,13 +127,17 @@ export function messageOf(error: unknown): string {
   return String((error as { message?: unknown } | null | undefined)?.message ?? error);
 }
 
+const TABLES = new Set(['history', 'children', 'actors', 'stopped', 'restarts', 'timers']);
+
 /** Omits the fields that are undefined or empty collections, except those that hold a user's value. */
 export function compact<T extends object>(fields: T): T {
-  const isEmpty = (name: string, value: unknown) =>
-    value === undefined ||
-    (['history', 'children', 'actors', 'stopped', 'restarts', 'timers'].includes(name) &&
-      Object.keys(value as object).length === 0);
-  return Object.fromEntries(Object.entries(fields).filter(([name, value]) => !isEmpty(name, value))) as T;
+  const kept: Partial<T> = {};
+  for (const name in fields) {
+    const value = fields[name];
+    if (value !== undefined && !(TABLES.has(name) && Object.keys(value as object).length === 0))
+      kept[name] = value;
+  }
+  return kept as T;
 }
 
 /** The stored state of a machine between steps. */

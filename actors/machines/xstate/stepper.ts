@@ -147,17 +147,18 @@ export class MachineStepper implements MachineSteps {
           object: copyJson(object, 'context.object'),
         }
       : writer.encode(context, 'context');
-    const fields = compact<StoredMachine>({
-      ...writer.snapshot(root),
-      status: status === 'error' || status === 'stopped' ? status : undefined,
-      output: writer.encode(output, 'output'),
-      sequence: system.sequence || undefined,
-      lastReport: before?.lastReport,
-      timers: scheduler.store((event, path) => writer.encode(event, path)),
-      restarts: before?.restarts && ofActive(before.restarts, members),
-      stopped: system.hasMoved ? undefined : before?.stopped,
-      actors: writer.descendants(),
-    });
+    const fields = compact<StoredMachine>(
+      Object.assign(writer.snapshot(root), {
+        status: status === 'error' || status === 'stopped' ? status : undefined,
+        output: writer.encode(output, 'output'),
+        sequence: system.sequence || undefined,
+        lastReport: before?.lastReport,
+        timers: scheduler.store((event, path) => writer.encode(event, path)),
+        restarts: before?.restarts && ofActive(before.restarts, members),
+        stopped: system.hasMoved ? undefined : before?.stopped,
+        actors: writer.descendants(),
+      }),
+    );
     const machine = Object.keys(fields).length > 0 ? fields : undefined;
     const { arm, disarm } = scheduler;
     const progress = progressOf(system, machine);
