@@ -2,6 +2,7 @@
 import { startHost } from '../../actors/host.ts';
 import { clientOf } from '../../client/index.ts';
 import { startSimulatedNode } from '../../library/simulated-node.ts';
+import { withLocalCalls } from '../../messaging/local-bus.ts';
 import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
@@ -42,7 +43,8 @@ export async function countedCluster(
     bus: network.bus(name),
     store: network.store(name),
   });
-  const host = await startHost({ world: world('h1'), cluster: 'dev', name: 'h1' });
+  const { world: hostWorld, gatewayWorld } = withLocalCalls(world('h1'));
+  const host = await startHost({ world: hostWorld, cluster: 'dev', name: 'h1' });
   host.kernel.view.onChange(({ now }) => {
     counts.writtenBytes += now?.sizeBytes ?? 0;
   });
@@ -57,5 +59,5 @@ export async function countedCluster(
     counts = zero();
     return taken;
   };
-  return { host, world, take, client: clientOf({ ...world('client'), cluster: 'dev' }) };
+  return { host, world, gatewayWorld, take, client: clientOf({ ...world('client'), cluster: 'dev' }) };
 }

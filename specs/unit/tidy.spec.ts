@@ -165,6 +165,7 @@ const SPEC_PROGRAMS = [
   'specs/sim/support/self-test-main.ts',
   'specs/support/agent-process.ts',
   'specs/support/ask-files.ts',
+  'specs/support/operation-costs.ts',
   'specs/support/write-work.ts',
   'specs/support/members/lab-main.ts',
   'specs/support/outcomes/counter-main.ts',

@@ -1,0 +1,43 @@
+// Guards speed with counts, which a busy computer does not change. Raise a budget only with a benchmark run.
+import { execFile } from 'node:child_process';
+import { resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+
+const ROOT = resolve(import.meta.dirname, '../../..');
+const BUDGETS = {
+  event: { calls: 910, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
+  configMap: { calls: 1_050, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
+  pod: { calls: 6_250, writes: 3, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
+  patch: { calls: 2_630, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
+  watchedPatch: { calls: 9_400, writes: 1, writtenBytes: 5_100, reads: 0.1, messages: 1 },
+};
+
+let costs: Record<string, Record<string, number>>;
+
+beforeAll(async () => {
+  const outfile = resolve(ROOT, 'node_modules/.cache/operation-costs.mjs');
+  await build({
+    absWorkingDir: ROOT,
+    entryPoints: ['specs/support/operation-costs.ts'],
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+    packages: 'external',
+    outfile,
+  });
+  costs = JSON.parse((await promisify(execFile)(process.execPath, [outfile], { timeout: 280_000 })).stdout);
+});
+
+test('the measured operations did their work', () => {
+  expect(costs.done).toEqual({ count: 201, running: 200, delivered: 20_000 });
+});
+
+test.each(Object.entries(BUDGETS))('the operation %s stays within its budget', (operation, budget) => {
+  const counts = costs[operation]!;
+  const exceeded = Object.entries(budget).filter(([name, most]) => !(counts[name]! <= most));
+  expect(exceeded.map(([name, most]) => `${name}: ${counts[name]} > ${most}`)).toEqual([]);
+  // A count far below its budget is either wrong, or a gain that the budget should keep.
+  expect(counts.calls).toBeGreaterThan(0.8 * budget.calls);
+});
