@@ -28,8 +28,8 @@ export interface HostReport {
 }
 
 /**
- * `fairness`: the latency of one team's reads under each load of another team; baseline: the same reads just before the
- * load. `BENCH_LOADS=lists,watches` selects loads.
+ * `fairness`: the latency of one team's reads under each load of another team; baseline: the same reads before the
+ * loads. `BENCH_LOADS=lists,watches` selects loads.
  */
 export async function fairness(): Promise<Figure[]> {
   await using testbed = await openTestbed();
@@ -48,9 +48,12 @@ export async function fairness(): Promise<Figure[]> {
   };
   for (let warm = 0; warm < 250; warm += 1) await Promise.all(Array.from({ length: CONNECTIONS }, read));
   const access = { server, authority, token: noisy.secret, credentialWithoutRole: nobody.credential.id };
+  // The first round is disturbed by the collection of the set-up's garbage. A high baseline would flatter the ratios.
+  await latencies(read);
+  const baseline = await latencies(read);
   const figures: Figure[] = [];
   for (const load of process.env.BENCH_LOADS?.split(',') ?? Object.keys(LOADS))
-    figures.push(...(await measureLoad(testbed, load, access, read)));
+    figures.push(...(await measureLoad(testbed, load, access, read, baseline)));
   const { pauses, disconnects } = await reportOf(host);
   return [
     ...figures,
@@ -64,8 +67,8 @@ async function measureLoad(
   load: string,
   access: Access,
   read: () => Promise<void>,
+  baseline: number[],
 ): Promise<Figure[]> {
-  const baseline = await latencies(read);
   const noise = await testbed.spawn('noise', JSON.stringify({ load, access }));
   setPriority(noise.pid!, Math.min(getPriority() + LOAD_NICE_INCREMENT, 19));
   const loaded = await latencies(read);

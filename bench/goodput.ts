@@ -16,7 +16,8 @@ const SATURATING_CALLERS = 64;
 const FACTORS = [1, 10, 50];
 const PERCENTS = [100, 10];
 const OBJECTS = 128;
-const WARM_UP_SECONDS = 10;
+/** Until the host's code is optimized, the first load would pay for compiling it. */
+const WARM_UP_SECONDS = 30;
 /** The connections that are opened at once. */
 const CONNECT_STEP = 400;
 const MAPS = '/api/v1/namespaces/default/configmaps';
@@ -80,9 +81,11 @@ async function measureLoad(
   // All callers start at once, and the first half is left for the queue to settle.
   await clock.sleep(seconds * 1_000);
   const before = totals();
+  const earlyRefusals = times.get(429)?.length ?? 0;
   await clock.sleep(seconds * 1_000);
   const after = totals();
   await load;
+  const settled = times.get(429)?.slice(earlyRefusals) ?? [];
   const name = `goodput-${percent}%-${factor}x`;
   return [
     { name, value: (after.served - before.served) / (after.cpu - before.cpu), unit: 'writes/CPU s' },
@@ -90,6 +93,9 @@ async function measureLoad(
       { name: `${name}-${code}`, value: all.length, unit: 'responses' },
       { name: `${name}-${code}-p50`, value: quantile(all, 0.5), unit: 'ms' },
     ]),
+    ...(settled.length > 0
+      ? [{ name: `${name}-429-settled-p50`, value: quantile(settled, 0.5), unit: 'ms' }]
+      : []),
   ];
 }
 
