@@ -80,6 +80,11 @@ export class Host extends Runtime implements MachineHost {
     return this.shardGroup;
   }
 
+  /** True if another host would take over this one's shards. */
+  get hasPeers(): boolean {
+    return this.hosts.servingPeers().length > 0;
+  }
+
   private registerKind(plural: string): void {
     const definition = this.registry.get(plural);
     const machine = definition?.stepper ? durableMachine : controller;

@@ -5,6 +5,7 @@ import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { standardErrorTrace } from '../../messaging/system/standard-error.ts';
 import { onTermination } from '../../messaging/system/termination.ts';
@@ -72,12 +73,17 @@ export async function serve(options: ServeOptions): Promise<App> {
       );
       return closed;
     };
-    const terminate = (isExiting: boolean) =>
-      (isExiting ? close() : replica.stop()).catch((error) =>
+    const terminating = sharedAbortController();
+    const terminate = async (isExiting: boolean) => {
+      terminating.abort();
+      // The program finishes its requests before it closes the app, and only this replica can answer them.
+      if (!isExiting && !replica.hosts.every((host) => host.hasPeers)) return;
+      await (isExiting ? close() : replica.stop()).catch((error) =>
         trace.log('error', 'the handover failed', { error }),
       );
+    };
     const ignoreSignals = isStoreExternal ? onTermination(terminate) : undefined;
-    const http = { clock, trace, inTime, source: () => replica.hosts[0]! };
+    const http = { clock, trace, inTime, terminating: terminating.signal, source: () => replica.hosts[0]! };
     return new App({ client, kinds, streams, time, http, close });
   } catch (error) {
     await inTime(connection.close());

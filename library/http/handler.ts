@@ -26,6 +26,8 @@ export interface HandlerParts {
   readonly kinds: readonly ActorDefinition[];
   readonly clock: Clock;
   readonly trace: Trace;
+  /** Aborted when the process is told to terminate. An open stream would keep its HTTP server from closing. */
+  readonly terminating: AbortSignal;
   /** The store and the view that the replica uses now. */
   readonly source: () => RecordSource;
   /** Resolves with `work`. In virtual time, it moves the clock meanwhile. */
@@ -58,9 +60,10 @@ class Routes {
     this.#parts = parts;
     this.#settings = settings;
     this.#closed = parts.client.raw.requester.signal;
-    this.#closed.addEventListener('abort', () => {
-      for (const stream of [...this.#streams]) stream.end();
-    });
+    for (const signal of [this.#closed, parts.terminating])
+      signal.addEventListener('abort', () => {
+        for (const stream of [...this.#streams]) stream.end();
+      });
   }
 
   async serve(request: Request): Promise<Response> {
@@ -147,6 +150,11 @@ class Routes {
   async #watch(request: Request, target: Target): Promise<Response> {
     const { streams, streamMs } = this.#settings.limits;
     const after = lastEventIdIn(request);
+    // On the same connection, the client's next attempt would reach this replica again.
+    if (this.#parts.terminating.aborted)
+      return errorResponse(new TroupeError('UNAVAILABLE', 'the replica is stopping'), {
+        connection: 'close',
+      });
     if (this.#streams.size >= streams)
       throw new TroupeError('TOO_MANY_REQUESTS', `${streams} streams are open`);
     const end = () => stream.end();

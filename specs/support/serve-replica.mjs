@@ -1,5 +1,6 @@
 // A replica of a counter service, on the built package. Arguments: the NATS options as JSON, and `listens` for a program
 // with its own SIGTERM listener. It prints the count of one actor at its start.
+import assert from 'node:assert/strict';
 import { defineKind, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
 
@@ -13,5 +14,16 @@ const Counter = defineKind({
 const [nats, mode] = process.argv.slice(2);
 const app = await serve({ nats: JSON.parse(nats), kinds: [Counter] });
 const count = async () => console.log(await app.actor(Counter, 'starts').ask({ type: 'add' }));
-if (mode === 'listens') process.once('SIGTERM', () => count().then(() => app.close()));
+if (mode === 'listens') {
+  const handler = app.handler({ authorize: () => true });
+  const watch = () => handler(new Request('http://localhost/actors/counters/starts/watch'));
+  const stream = await watch();
+  process.once('SIGTERM', async () => {
+    await stream.text();
+    const { status, headers } = await watch();
+    assert.deepEqual([status, headers.get('connection')], [503, 'close']);
+    await count();
+    await app.close();
+  });
+}
 await count();

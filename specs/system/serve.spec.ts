@@ -85,6 +85,14 @@ test('SIGTERM hands the actors over, and ends a program that has no listener of 
   expect(new Set(entries.map((entry) => entry!.json<{ host: string }>().host))).toEqual(new Set(['']));
 });
 
+test("after SIGTERM, the last replica ends its streams and answers its program's requests", async () => {
+  await using server = await userNats(JETSTREAM);
+  const { child, closed, output } = await replica(server.url, 'listens');
+  child.kill('SIGTERM');
+  expect(await closed).toEqual([0, null]);
+  expect(output.stdout).toBe('1\n2\n');
+});
+
 test('a replica without a logger writes warnings to standard error', async () => {
   const server = await userNats(JETSTREAM);
   const { output } = await replica(server.url).finally(() => server[Symbol.asyncDispose]());
