@@ -15,14 +15,18 @@ export interface JsonTraceOptions {
   readonly fields?: Record<string, unknown>;
 }
 
-/** Writes one line per entry: `{"time":"2026-01-01T00:00:00.000Z","level":"info","message":"…", …fields}`. */
+/**
+ * Writes one line per entry: `{"time":"2026-01-01T00:00:00.000Z","level":"info","message":"…", …fields}`. A field
+ * named `message` is written as `detail`.
+ */
 export function jsonTrace(options: JsonTraceOptions): Trace {
   const { sink, clock, level = 'info', fields = {} } = options;
   return {
     log(given, message, more) {
       if (ORDER[given] < ORDER[level]) return;
       const time = new Date(clock.now()).toISOString();
-      sink.write(`${lineOf({ time, level: given, message, ...fields, ...more })}\n`);
+      const { message: detail, ...others } = { ...fields, ...more };
+      sink.write(`${lineOf({ time, level: given, message, detail, ...others })}\n`);
     },
     with: (more) => jsonTrace({ ...options, fields: { ...fields, ...more } }),
   };

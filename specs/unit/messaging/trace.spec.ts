@@ -17,3 +17,9 @@ test('writes one JSON line with its fields for each entry at or above the level'
       '{"time":"1970-01-01T00:00:00.000Z","level":"error","message":"still written"}\n',
   );
 });
+
+test("a field named message does not replace the entry's message", () => {
+  const write = jest.fn();
+  jsonTrace({ sink: { write }, clock: new ManualClock(0) }).log('warn', 'it failed', { message: 'no space' });
+  expect(JSON.parse(write.mock.calls[0]![0])).toMatchObject({ message: 'it failed', detail: 'no space' });
+});
