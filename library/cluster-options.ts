@@ -22,6 +22,7 @@ import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import { CLUSTER_NAME_RULE, isClusterName } from '../messaging/subjects.ts';
 import { Findings } from '../schemas/findings.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import {
@@ -136,7 +137,7 @@ function checkNodeGroups(groups: unknown, path: string): void {
 }
 
 const RULES: Record<keyof ClusterOptions, Rule> = {
-  cluster: text,
+  cluster: must(CLUSTER_NAME_RULE, isClusterName),
   nodes: (value, path, findings) =>
     Array.isArray(value) ? checkNodeGroups(value, path) : integer(0)(value, path, findings),
   hosts: integer(1),

@@ -284,3 +284,10 @@ export function parseHosting(subject: string): { credential: string | undefined;
   const [, , , credential, operation = ''] = subject.split('.');
   return { credential: credential === '_' ? undefined : credential, operation };
 }
+
+export const CLUSTER_NAME_RULE = 'a name of letters, digits, "-" and "."';
+
+/** Any other character is escaped in a way that the name of a bucket does not allow. */
+export function isClusterName(name: unknown): boolean {
+  return typeof name === 'string' && /^[A-Za-z0-9.-]+$/.test(name);
+}

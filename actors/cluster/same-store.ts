@@ -59,7 +59,10 @@ export async function findObjects(store: World['store'], cluster: string): Promi
     return await store.bucket(bucketsOf(cluster).objects, { create: false });
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return undefined;
-    throw error;
+    if (!hasCode(error, 'UNAVAILABLE') || !error.message.endsWith('no responders')) throw error;
+    // The code stays, because nothing responds while JetStream starts either.
+    const text = `${error.message}: check that JetStream is enabled, as by "nats-server --jetstream"`;
+    throw new TroupeError('UNAVAILABLE', text, { cause: error, details: error.details });
   }
 }
 

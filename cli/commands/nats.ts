@@ -15,6 +15,7 @@ import {
   renewServers,
 } from '../../daemon/nats-server/index.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
+import { parseClusterName } from '../cluster-name.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -84,7 +85,7 @@ const context: Action = async ({ io, globals }, [given, ...extra], { directory }
 };
 
 const create: Action = async ({ io, clock, globals }, hosts, flags) => {
-  const cluster = parseClusterName(globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER);
+  const cluster = parseClusterName(globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER, 'nats');
   checkHosts(hosts);
   const port = parsePort('port', flags.port);
   const routePort = parsePort('route-port', flags.routePort);
@@ -188,11 +189,6 @@ function checkHosts(hosts: readonly string[]): void {
   if (duplicate) throw usageError(`${duplicate} is given twice: each server needs a machine of its own`);
   if (hosts.length !== SERVERS)
     throw usageError(`the addresses of three machines are needed, not ${hosts.length}`);
-}
-
-function parseClusterName(name: string): string {
-  if (/^[\w.-]+$/.test(name)) return name;
-  throw new UsageError(`invalid --cluster "${name}": use letters, digits, - and .`, 'nats');
 }
 
 function parsePort(flag: string, text: string): number {

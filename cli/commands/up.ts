@@ -24,6 +24,7 @@ import { runSupervisor } from '../../daemon/supervisor.ts';
 import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/systemd-unit.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import { tracingSettings } from '../../daemon/tracing/settings.ts';
+import { parseClusterName } from '../cluster-name.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
@@ -146,7 +147,7 @@ export const command: CommandDefinition<UpFlags> = {
     if (flags.systemd) checkCanInstallUnit(directory);
     const progress = new Progress(session.io.stderr, session.clock);
     const previous = readPlan(statePaths(directory));
-    const cluster = chosen ?? previous?.cluster ?? DEFAULT_CLUSTER;
+    const cluster = parseClusterName(chosen ?? previous?.cluster ?? DEFAULT_CLUSTER, 'up');
     const merged = mergeFlags(flags, previous);
     if (merged.inherited.length > 0) progress.log(inheritedLine(merged.inherited));
     const wasRunning = roleProcesses(directory).length > 0;

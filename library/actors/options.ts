@@ -1,5 +1,8 @@
 // The options of `serve` and their validation, which runs before anything is started.
+
 import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { SETTING_NAMES } from '../../messaging/nats/settings.ts';
+import { CLUSTER_NAME_RULE, isClusterName } from '../../messaging/subjects.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import {
   checkArgument,
@@ -40,6 +43,16 @@ export interface ServeOptions {
 
 const isUrl = (url: unknown) => typeof url === 'string' && url !== '';
 
+/** The values are checked when the connection is opened. */
+const NATS_OPTIONS = fields(
+  Object.fromEntries(
+    ['servers', 'context', 'connection', 'caFile', ...SETTING_NAMES].map((name) => [
+      name,
+      (value: unknown) => value,
+    ]),
+  ),
+);
+
 const OPTIONS = fields<ServeOptions>({
   kinds: must(
     'an array of one or more results of defineKind',
@@ -48,7 +61,7 @@ const OPTIONS = fields<ServeOptions>({
   nats: must('a URL, an array of URLs, options such as { servers }, or a NATS connection', (nats) =>
     Array.isArray(nats) ? nats.length > 0 && nats.every(isUrl) : isUrl(nats) || isPlainObject(nats),
   ),
-  cluster: text,
+  cluster: must(CLUSTER_NAME_RULE, isClusterName),
   name: text,
   streams: mapOf(must('an array of subjects', Array.isArray)),
   logger: withMethods('debug', 'info', 'warn', 'error'),
@@ -61,6 +74,7 @@ export function checkServeOptions(options: ServeOptions): void {
   checkArgument(OPTIONS, options, 'options');
   if (!options.kinds) refuse('options.kinds', 'is required');
   if (options.nats === undefined) return;
+  checkArgument(NATS_OPTIONS, natsTargetOf(options.nats), 'options.nats');
   if (options.time === 'virtual') refuse('options.nats', 'cannot be used in virtual time');
   if (options.seed !== undefined)
     refuse('options.seed', 'cannot be used with nats, because a restart would repeat stored UIDs');

@@ -67,6 +67,11 @@ test('replicas start together from a URL, options and a connection, and their ac
   expect(await addToEach(later)).toEqual(each(4));
 });
 
+test('the error for a server without JetStream names its flag', async () => {
+  await using server = await userNats('');
+  await expect(start(server.url)).rejects.toThrow('nats-server --jetstream');
+});
+
 test('SIGTERM hands the actors over, and ends a program that has no listener of its own', async () => {
   await using server = await userNats(JETSTREAM);
   const [plain, listening] = [await replica(server.url), await replica(server.url, 'listens')];

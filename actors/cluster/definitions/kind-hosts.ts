@@ -42,6 +42,7 @@ export interface KindHosts {
 /** With `view`, the kinds run in the process of one of the cluster's hosts. Otherwise this process is a service. */
 export async function startKindHosts(options: KindHostOptions): Promise<KindHosts> {
   const { definitions, cluster, name, limits, freeDiskBytes } = options;
+  checkDistinct(definitions);
   const service = options.view ? undefined : await connectService(options);
   const { world, view: given } = service ?? options;
   // COMPAT(0.2.0): hosts of that release do not admit a service's writes.
@@ -94,6 +95,14 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     throw error;
   }
   return { hosts: [...hosts], stop, crash };
+}
+
+function checkDistinct(definitions: readonly ActorDefinition[]): void {
+  const plurals = definitions.map(({ kind }) => kind.plural);
+  const repeated = definitions.find(({ kind }, at) => plurals.indexOf(kind.plural) < at);
+  if (!repeated) return;
+  const text = `kind ${repeated.kind.kind} is listed twice, or has the group and plural of another kind`;
+  throw new TroupeError('BAD_REQUEST', text);
 }
 
 // COMPAT(0.2.0): hosts of that release do not feed a service's view.

@@ -39,6 +39,11 @@ test("up's help has its options in small groups, the general ones first", async 
   expect(groups.filter((group) => group.match(/^ {2}-/gm)!.length > 15)).toEqual([]);
 });
 
+test('up refuses a cluster name that no bucket can have, before it starts anything', async () => {
+  const { code, err } = await rig.run('up --runtime simulated --cluster my_app');
+  expect([code, err]).toEqual([1, expect.stringContaining('invalid --cluster "my_app": must be a name of')]);
+});
+
 test.each([
   ['aply -f x', ['apply']],
   ['-n shop gte pods', ['get']],

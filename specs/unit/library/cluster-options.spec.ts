@@ -21,7 +21,7 @@ test.each<[unknown, string]>([
   [{ hosts: 0 }, 'options.hosts: must be an integer of at least 1'],
   [{ nodes: Number.POSITIVE_INFINITY }, 'options.nodes: must be an integer of at least 0'],
   [{ nodes: '3' }, 'options.nodes: must be an integer'],
-  [{ cluster: '' }, 'options.cluster: must be a non-empty string'],
+  [{ cluster: '' }, 'options.cluster: must be a name of letters, digits, "-" and "."'],
   [{ runtime: 'docker' }, 'options.runtime: must be "simulated" or "containerd"'],
   [{ api: 'yes' }, 'options.api: must be a boolean'],
   [{ nats: 'memroy' }, 'options.nats: must be "memory", "embedded" or'],
