@@ -63,13 +63,13 @@ export const command: CommandDefinition<WhyOptions> = {
   },
 };
 
-/** Secrets are never read, and a kind that the user may not list counts as unknown. */
+/** Secrets are never read, and a kind that is not served or that the user may not list counts as unknown. */
 function diagnoseObject(client: Client, object: KubeObject): Promise<Cause[]> {
   return diagnoseLive(object, async (kind, namespace) => {
     if (kind === 'Secret') return undefined;
     return client.list(kind, { namespace }).then(
       ({ items }) => items,
-      (error) => (hasCode(error, 'FORBIDDEN') ? undefined : Promise.reject(error)),
+      (error) => (hasCode(error, 'FORBIDDEN', 'UNSUPPORTED') ? undefined : Promise.reject(error)),
     );
   });
 }

@@ -126,6 +126,7 @@ test('replicas and commands work with only the documented permissions', async ()
   expect(await command('actor send counter/c0 add')).toContain('c0 handled add');
   expect(await command('get counters')).toMatch(/^c19 /m);
   expect(await command('describe counter c0')).toMatch(/N: +3\n/);
+  expect(await command('why counter/c0')).toBe('Counter default/c0 has no problem.\n');
   expect((await command('history counter/c0')).match(/ADDED|MODIFIED/g)).toHaveLength(3);
   expect(await command(`backup ${server.directory}/backup`, 'cluster')).toMatch(/^saved \d+ records/);
   const { output } = await run(MAIN, ...as('client'), 'dashboard');
