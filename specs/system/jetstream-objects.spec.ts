@@ -99,6 +99,14 @@ describe.each([
     expect(await configOf('ORDERS')).toBeUndefined();
   });
 
+  test("a zero asks for the server's default, as in JetStream", async () => {
+    const stream = { subjects: [], num_replicas: 0, duplicate_window: 0, max_msgs: 0 };
+    expect(await apply('Stream', 'zeros', stream)).toMatch(/^Ready/);
+    const consumer = { stream_name: 'zeros', ack_wait: '0s', max_ack_pending: 0, max_waiting: 0 };
+    expect(await apply('Consumer', 'zeros', consumer)).toMatch(/^Ready/);
+    expect((await api('CONSUMER.INFO.zeros.zeros')).config).toMatchObject({ ack_wait: 30e9 });
+  });
+
   test('adopts a stream only on request, keeps its other settings, and deletes only its own', async () => {
     await api('STREAM.CREATE.OLD', { name: 'OLD', subjects: ['old'], max_msgs: 7, description: 'Ours' });
     const old = { name: 'OLD', max_bytes: 4_096, deletionPolicy: 'Delete' };

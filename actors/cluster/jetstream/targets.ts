@@ -105,7 +105,20 @@ export function differences(wanted: Config, live: Config): string[] {
 /** JetStream omits a field that is not in effect, or reports it as one of these. */
 const UNSET: readonly unknown[] = [undefined, null, false, 0, -1, '', 'none', 'default'];
 
+/** In these fields 0 asks for the default of the server, the account or the stream, which JetStream then reports. */
+const DEFAULTED = new Set([
+  'num_replicas',
+  'duplicate_window',
+  'ack_wait',
+  'max_ack_pending',
+  'max_waiting',
+  'max_batch',
+  'inactive_threshold',
+  'priority_timeout',
+]);
+
 function agrees(field: string, wanted: unknown, live: unknown): boolean {
+  if (wanted === 0 && DEFAULTED.has(field)) return true;
   if (Array.isArray(wanted)) {
     const items = Array.isArray(live) ? live : [];
     return items.length === wanted.length && wanted.every((item, i) => agrees(field, item, items[i]));
