@@ -8,6 +8,7 @@ import type { AskOptions } from '../../../client/types.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { systemRandom } from '../../../messaging/system/index.ts';
+import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
@@ -37,7 +38,7 @@ type KindOptions = Pick<
   (typeof KIND_OPTIONS)[number]
 >;
 
-export interface HandlersOptions<State, Handlers> extends KindOptions {
+export interface HandlersOptions<State, Handlers, Public = object> extends KindOptions {
   /** The state of a new actor. A field that a later release adds is also given to the actors that exist. */
   readonly state: State;
   /** Each takes at most one input. An actor runs one at a time. */
@@ -45,7 +46,7 @@ export interface HandlersOptions<State, Handlers> extends KindOptions {
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
   /** What callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
-  readonly publicState?: (state: NoInfer<State>) => object;
+  readonly publicState?: (state: NoInfer<State>) => Public;
 }
 
 type InputOf<Handler> = Handler extends (context: never, ...input: infer Input) => unknown ? Input : never;
@@ -72,8 +73,10 @@ type EventOf<Handlers> = {
 type RepliesOf<Handlers> = { [Name in keyof Handlers]: () => Partial<CallResult<OutputOf<Handlers[Name]>>> };
 type ObjectOf<State> = KubeObject<unknown, unknown> & { status: { phase: Phase; state: Plain<State> } };
 
-export type HandlersKind<State, Handlers> = ActorDefinition &
+export type HandlersKind<State, Handlers, Public = object> = ActorDefinition &
   TypedKind<ObjectOf<State>, EventOf<Handlers>, RepliesOf<Handlers>, Phase | typeof RETURNED> & {
+    /** For the types of `remoteActor` only. It has no value. */
+    readonly '~public'?: PublicTypes<Phase, Plain<Public>, never>;
     /**
      * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
      * `details.name`; and those of `ask` with `until`.
@@ -93,9 +96,11 @@ export type HandlersKind<State, Handlers> = ActorDefinition &
  * });
  * await Counter.of(app, 'visits').add(1);
  */
-export function defineHandlers<State extends object, Handlers extends Record<string, HandlerFunction<State>>>(
-  options: HandlersOptions<State, Handlers>,
-): HandlersKind<State, Handlers> {
+export function defineHandlers<
+  State extends object,
+  Handlers extends Record<string, HandlerFunction<State>>,
+  Public extends object = object,
+>(options: HandlersOptions<State, Handlers, Public>): HandlersKind<State, Handlers, Public> {
   checkOptions(options);
   const { state, handlers, retry = {}, publicState, ...kindOptions } = options;
   const byName = <Value>(make: (name: string) => Value) =>

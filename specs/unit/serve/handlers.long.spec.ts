@@ -1,5 +1,6 @@
 // `defineHandlers`: state and async functions as a kind.
 import { defineHandlers, serve } from 'troupe/actors';
+import { remoteActor } from 'troupe/browser';
 import { startKinds } from '../../support/user-kinds.ts';
 
 const Cart = defineHandlers({
@@ -101,6 +102,23 @@ test('over HTTP a call has its result, and the snapshot has only the public stat
   const answer = await handler(new Request(`${url}/ask?until=returned`, { method: 'POST', body, headers }));
   expect(await answer.json()).toEqual({ reply: { call: 'c1', output: 3 } });
   expect((await (await handler(new Request(url))).json()).context).toEqual({ cents: 3 });
+});
+
+test('remoteActor is typed from the handlers and the public state', async () => {
+  await using it = await started();
+  const handler = it.app.handler({ authorize: () => true });
+  const cart = remoteActor<typeof Cart>('http://localhost/actors/carts/Ada', {
+    fetch: (url, init) => handler(new Request(url, init)),
+  });
+  const { output } = await cart.ask({ type: 'add', input: 3, call: 'c1' }, { until: 'returned' });
+  const cents = await new Promise<number>((resolve) => {
+    const subscription = cart.subscribe((snapshot) => {
+      if (snapshot.status !== 'active') return;
+      resolve(snapshot.context.cents);
+      subscription.unsubscribe();
+    });
+  });
+  expect([output satisfies number | undefined, cents]).toEqual([3, 3]);
 });
 
 test('200 callers each get their own result through a crash, one at a time and with one key', async () => {
