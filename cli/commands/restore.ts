@@ -21,7 +21,7 @@ import { readBackup } from '../../daemon/store/backup-file.ts';
 import { type BackupKeys, restoreKeys } from '../../daemon/store/backup-keys.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
-import { loadSnapshot } from '../../daemon/store/snapshot.ts';
+import { isStandalone, loadSnapshot } from '../../daemon/store/snapshot.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { confirm, isInteractive } from '../confirm.ts';
@@ -88,7 +88,10 @@ export const command: CommandDefinition<RestoreFlags> = {
       if (keys) await applyKeys(session, paths, keys);
       await restoreStore(store, snapshot);
     }
-    session.print(`restored ${contents}; start the cluster with "troupe up"`);
+    // "troupe up" would adopt the store of an application, which cannot be undone.
+    const next =
+      external && isStandalone(snapshot) ? "your application's replicas" : 'the cluster with "troupe up"';
+    session.print(`restored ${contents}; start ${next}`);
   },
 };
 

@@ -3,6 +3,7 @@
 // One pass over a live bucket is not a snapshot: a value can be superseded and erased before the pass reaches it. The
 // write that superseded it is then in the log, so the reader replays the log in rounds. After a round with no missing
 // revision, it holds exactly the state at that round's last revision.
+import { belongsToCluster } from '../../actors/cluster/adoption.ts';
 import type { Bucket, Entry } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -27,6 +28,13 @@ export interface Snapshot {
   readonly revision: number;
   /** In order of revision. */
   readonly records: readonly StoredRecord[];
+}
+
+/** True if replicas of `serve` wrote the store, and no cluster has adopted it. */
+export function isStandalone({ cluster, records }: Snapshot): boolean {
+  const stored = records.find(({ key }) => key === clusterKey(cluster));
+  const settings = stored && JSON.parse(Buffer.from(stored.value).toString()).object?.spec;
+  return settings?.standalone === true && !belongsToCluster(settings);
 }
 
 /** Undefined if the cluster has no bucket. Errors: those of the store; `TIMEOUT`. */

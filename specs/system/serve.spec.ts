@@ -129,6 +129,11 @@ test('replicas and commands work with only the documented permissions', async ()
   expect(await command('why counter/c0')).toBe('Counter default/c0 has no problem.\n');
   expect((await command('history counter/c0')).match(/ADDED|MODIFIED/g)).toHaveLength(3);
   expect(await command(`backup ${server.directory}/backup`, 'cluster')).toMatch(/^saved \d+ records/);
+  await using empty = await userNats(JETSTREAM);
+  const { stdout } = await troupe(['--server', empty.url, 'restore', `${server.directory}/backup`]);
+  expect(stdout).toContain("start your application's replicas");
+  await using restored = await start(empty.url);
+  expect(await restored.actor(Counter, 'c0').ask(ADD)).toBe(4);
   const { output } = await run(MAIN, ...as('client'), 'dashboard');
   expect(output.stdout + output.stderr).toContain('http://127.0.0.1:');
   expect(logged.filter((line) => line.includes('Permissions Violation'))).toEqual([]);
