@@ -18,6 +18,8 @@ import type { Logger } from '../logger.ts';
 import type { NatsTarget } from '../nats-target.ts';
 
 type Connection = NonNullable<NatsTarget['connection']>;
+/** Options often come from `process.env`, so they accept undefined under `exactOptionalPropertyTypes` too. */
+type ConnectionOptions = { readonly [Name in keyof NatsTarget]?: NatsTarget[Name] | undefined };
 
 export interface ServeOptions {
   /** Results of `defineKind`. */
@@ -26,19 +28,19 @@ export interface ServeOptions {
    * One or more URLs, connection options, or your own connection from `@nats-io/transport-node` 3, which stays open.
    * Without it, the actors are in memory and end with the process.
    */
-  readonly nats?: string | readonly string[] | NatsTarget | Connection;
+  readonly nats?: string | readonly string[] | ConnectionOptions | Connection | undefined;
   /** Names the buckets and subjects. Programs with the same name share their actors. Default `dev`. */
-  readonly cluster?: string;
+  readonly cluster?: string | undefined;
   /** Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors. */
-  readonly name?: string;
+  readonly name?: string | undefined;
   /** JetStream streams to create unless they exist, as subjects by stream name. */
-  readonly streams?: Readonly<Record<string, readonly string[]>>;
+  readonly streams?: Readonly<Record<string, readonly string[]>> | undefined;
   /** A pino-compatible logger. Default: warnings and errors go to standard error as JSON lines. */
-  readonly logger?: Logger;
+  readonly logger?: Logger | undefined;
   /** Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. */
-  readonly time?: 'real' | 'virtual';
+  readonly time?: 'real' | 'virtual' | undefined;
   /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. */
-  readonly seed?: number | string;
+  readonly seed?: number | string | undefined;
 }
 
 const isUrl = (url: unknown) => typeof url === 'string' && url !== '';

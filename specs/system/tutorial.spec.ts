@@ -75,6 +75,19 @@ test(
   INSTALL_TIMEOUT_MS,
 );
 
+test('it compiles with the settings of "tsc --init", and its declarations keep their types', async () => {
+  const user = `import type { App } from 'troupe/actors';
+    import { Cart } from './cart.js';
+    declare const app: App;
+    // @ts-expect-error
+    await app.actor(Cart, 'ada').send({ type: 'checkout' });
+    export const { cents } = (await app.actor(Cart, 'ada').get()).status.context;`;
+  await shell('mkdir strict; cp cart.ts main.ts strict; cd strict; npx tsc --init; npx tsc --types node');
+  await writeFile(join(directory, 'strict/user.ts'), user);
+  const declared = await shell('cd strict; rm cart.ts; npx tsc --types node; cat user.d.ts; rm -r ../strict');
+  expect(declared).toContain('cents: number');
+});
+
 test('the project has one copy of xstate', async () => {
   expect(await shell('find node_modules -type d -name xstate -path "*node_modules/xstate"')).toBe(
     'node_modules/xstate\n',
