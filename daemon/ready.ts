@@ -103,7 +103,8 @@ async function fetchNode(
     return await client.get('nodes', node);
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return null;
-    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) return undefined;
+    // Replicas of `serve` have no nodes, and answer until the host has adopted their store.
+    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'UNSUPPORTED')) return undefined;
     throw error;
   }
 }

@@ -170,6 +170,22 @@ test('a cluster adopts the store while replicas run, and serve then acts as a se
   }
 });
 
+test('troupe up adopts the store while a replica runs', async () => {
+  await using server = await userNats(JETSTREAM);
+  await using app = await start(server.url);
+  await addToEach(app);
+  const directory = ['--directory', join(server.directory, 'state')];
+  const flags = ['--detach', '--runtime', 'simulated', '--wait', '5m', '--server', server.url];
+  try {
+    expect(await troupe(['up', ...flags, ...directory])).toMatchObject({ code: 0 });
+    const add = () => app.actor(Counter, 'c0').ask(ADD, { requestId: 'second' });
+    expect(await until('the replica has joined', () => add().catch(() => undefined))).toBe(2);
+  } finally {
+    await app.close();
+    await troupe(['stop', ...directory]);
+  }
+});
+
 test('a second embedded cluster without nodes takes another host name', async () => {
   await using server = await userNats(JETSTREAM);
   const options = { nats: { servers: server.url }, nodes: 0, definitions: [Counter] };
