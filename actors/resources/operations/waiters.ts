@@ -2,7 +2,7 @@
 // or for at most `HOLD_MS`. Nothing about them is stored: a caller repeats its request, also to the next owner.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
-import type { Timer } from '../../../messaging/ports.ts';
+import type { Entry, Timer } from '../../../messaging/ports.ts';
 import { HOLD_MS, PENDING, type WaitRequest } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
@@ -25,6 +25,7 @@ import {
 } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
+import { RecentVisits } from './recent-visits.ts';
 
 const MAX_WAITERS = 10_000;
 const MAX_BYTES = 16 * 1024 * 1024;
@@ -39,6 +40,7 @@ export class Waiters {
   private readonly held = new Map<Waiter, Timer>();
   private bytes = 0;
   private current: LoadedRecord | undefined;
+  private recent: RecentVisits | undefined;
   /** These two belong to `current`, and all waiters share them. */
   private reachable: ReadonlySet<string> | undefined;
   private versions: Promise<LoadedRecord[]> | undefined;
@@ -47,7 +49,7 @@ export class Waiters {
     this.definition = definition;
     this.host = host;
     this.actor = actor;
-    this.current = actor.current;
+    this.observe(actor.current);
   }
 
   add(message: ActorMessage): void {
@@ -65,6 +67,13 @@ export class Waiters {
 
   /** Called with each record that is loaded or committed. */
   observe(current: LoadedRecord | undefined): void {
+    const before = this.current?.record;
+    const isSameActor = before?.object.metadata.uid === current?.record.object.metadata.uid;
+    if (!isSameActor || !before?.actor.visits) this.recent = undefined;
+    if (current?.record.actor.visits) {
+      this.recent ??= new RecentVisits();
+      this.recent.add(current, isSameActor ? before : undefined);
+    }
     this.current = current;
     this.reachable = undefined;
     this.versions = undefined;
@@ -80,7 +89,10 @@ export class Waiters {
     const { current } = this;
     const { wait } = waiter.event;
     const reached = current && reachedIn(current.record, wait.ticket);
-    if (reached === 'now') this.answer(waiter, () => this.replyAt(current!, wait));
+    const revision = reached && this.recent?.revisionOf(wait.ticket, current.record);
+    if (revision && revision !== current.revision)
+      this.answer(waiter, async () => this.replyAt((await this.versionAt(revision)) ?? current, wait));
+    else if (revision || reached === 'now') this.answer(waiter, () => this.replyAt(current!, wait));
     else if (reached)
       this.answer(waiter, async () => this.replyAt((await this.visit(wait)) ?? current, wait));
     else if (current?.record.object.metadata.uid !== wait.ticket.uid)
@@ -113,17 +125,24 @@ export class Waiters {
     return Object.keys(ticket.visits).some((path) => this.reachable!.has(path));
   }
 
+  private async versionAt(revision: number): Promise<LoadedRecord | undefined> {
+    const entry = await this.host.bucket.getRevision(this.actor.key, revision);
+    return entry && this.versionIn(entry);
+  }
+
+  private versionIn(entry: Entry): LoadedRecord | undefined {
+    const record = recordIn(entry);
+    return (
+      record && { record: inNewestVersion(record, this.definition, this.actor.key), revision: entry.revision }
+    );
+  }
+
   /** The oldest retained version in which the wait had ended. */
   private async visit({ ticket }: WaitRequest): Promise<LoadedRecord | undefined> {
     const { key } = this.actor;
-    this.versions ??= this.host.bucket.history(key).then((entries) =>
-      entries.flatMap((entry) => {
-        const record = recordIn(entry);
-        return record
-          ? { record: inNewestVersion(record, this.definition, key), revision: entry.revision }
-          : [];
-      }),
-    );
+    this.versions ??= this.host.bucket
+      .history(key)
+      .then((entries) => entries.flatMap((entry) => this.versionIn(entry) ?? []));
     const { versions } = this;
     try {
       return (await versions).find(({ record }) => reachedIn(record, ticket));

@@ -1,6 +1,7 @@
 // `defineHandlers`: state and async functions as a kind.
 import { defineHandlers, serve } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
+import { MemoryBucket } from '../../../messaging/memory/bucket.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 const Cart = defineHandlers({
@@ -80,6 +81,9 @@ test('a repeated requestId gets the first result, or an error if that is no long
   for (let count = 0; count < 100; count++) await it.cart.add(1);
   expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
   for (let count = 0; count < 100; count++) await it.cart.text(1_000);
+  expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
+  // The idle actor is unloaded, and its record has only the latest results.
+  await it.app.advance('100s');
   await expect(it.cart.add(1, { requestId: 'first' })).rejects.toMatchObject({ details: { applied: true } });
   expect((await it.state()).cents).toBe(101);
 });
@@ -119,6 +123,22 @@ test('remoteActor is typed from the handlers and the public state', async () => 
     });
   });
   expect([output satisfies number | undefined, cents]).toEqual([3, 3]);
+});
+
+test('a caller that waits after later calls gets its own result, without a read of the history', async () => {
+  const Echo = defineHandlers({
+    kind: 'Echo',
+    state: {},
+    handlers: { echo: (_, text: string) => text.repeat(9_000), hang: () => new Promise(() => {}) },
+  });
+  await using app = await serve({ kinds: [Echo], time: 'virtual' });
+  const echo = (text: string) => Echo.of(app, 'a').echo(text, { requestId: text });
+  const [first, second] = [await echo('a'), await echo('b'), await echo('c')];
+  const history = jest.spyOn(MemoryBucket.prototype, 'history');
+  expect(await echo('a')).toBe(first);
+  await app.actor(Echo, 'a').send({ type: 'hang' });
+  expect(await echo('b')).toBe(second);
+  expect(history.mock.calls.filter(([key]) => key.startsWith('echo'))).toEqual([]);
 });
 
 test('200 callers each get their own result through a crash, one at a time and with one key', async () => {
