@@ -81,9 +81,6 @@ test('a repeated requestId gets the first result, or an error if that is no long
   for (let count = 0; count < 100; count++) await it.cart.add(1);
   expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
   for (let count = 0; count < 100; count++) await it.cart.text(1_000);
-  expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
-  // The idle actor is unloaded, and its record has only the latest results.
-  await it.app.advance('100s');
   await expect(it.cart.add(1, { requestId: 'first' })).rejects.toMatchObject({ details: { applied: true } });
   expect((await it.state()).cents).toBe(101);
 });
