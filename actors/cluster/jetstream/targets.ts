@@ -28,7 +28,11 @@ export function targetOf(object: JetStreamObject): Target {
   if (object.kind === 'NatsBucket') return bucketTarget(object as NatsBucket);
   if (object.kind === 'NatsConsumer') return consumerTarget(object as NatsConsumer);
   const { name = object.metadata.name } = (object as NatsStream).spec!;
-  return { stream: name, config: { ...configOf(STREAM_FIELDS, object.spec!), name } };
+  const config: Config = { ...configOf(STREAM_FIELDS, object.spec!), name };
+  const { subjects, mirror, sources } = config as Reach;
+  // JetStream gives a stream without any input its own name as the subject.
+  const hasNoInput = subjects?.length === 0 && !mirror && !sources?.length;
+  return { stream: name, config: hasNoInput ? { ...config, subjects: [name] } : config };
 }
 
 export function describeTarget({ stream, consumer }: Pick<Target, 'stream' | 'consumer'>): string {
