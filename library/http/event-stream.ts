@@ -140,6 +140,8 @@ export class SnapshotStream implements Follower {
     }
     if (this.#queue.length === 0) this.#enqueue(KEEP_ALIVE);
     this.#timer = clock.after(Math.min(KEEP_ALIVE_MS, leftMs), () => {
+      // A timer can fire just before `endsAt`.
+      if (leftMs <= KEEP_ALIVE_MS) return this.end();
       records.confirm().then(
         () => this.#keepAlive(endsAt),
         () => this.end(),
