@@ -187,7 +187,9 @@ class StoreSpace {
           this.queued.delete(name);
           return stopped.aborted ? undefined : work();
         })
-        .catch((error) => world.trace.log('warn', `cannot ${name}`, { message: String(error) }));
+        .catch((error) => {
+          if (!stopped.aborted) world.trace.log('warn', `cannot ${name}`, { message: String(error) });
+        });
       this.queued.set(name, run);
       this.lastStep = run;
     }
