@@ -15,6 +15,8 @@ export interface ChartCopy extends AsyncDisposable {
   readonly path: string;
   /** Whether the template, by its path in the chart, or a helper that it may use reads objects from the cluster. */
   looksUp(template: string): boolean;
+  /** Whether any template may do so. */
+  readonly hasLookup: boolean;
 }
 
 export async function copyForUpgrade(
@@ -62,7 +64,8 @@ export async function copyForUpgrade(
         (hasHelper && /include.*(secret|password|lookup)/i.test(text))
       );
     };
-    return { path, looksUp, [Symbol.asyncDispose]: remove };
+    const hasLookup = hasHelper || [...texts.values()].some((text) => LOOKUP.test(text));
+    return { path, looksUp, hasLookup, [Symbol.asyncDispose]: remove };
   } catch (error) {
     await remove();
     throw error;

@@ -102,11 +102,21 @@ async function renderChart(io: RenderIo, chart: string, options: RenderOptions):
     ...values.map((file) => `--values=${file}`),
     ...set.map((assignment) => `--set=${assignment}`),
   ];
-  const render = (flag: string, path: string): Promise<string> =>
-    run(io, 'helm', ['template', flag, ...args, '--', release ?? 'release-name', resolve(path)], chart);
+  const render = (flag: string, path: string, subject = chart): Promise<string> =>
+    run(io, 'helm', ['template', flag, ...args, '--', release ?? 'release-name', resolve(path)], subject);
   const text = await render('--include-crds', chart);
   await using copy = options.upgrade && (await copyForUpgrade(chart, options.upgrade === 'next', io.env));
-  const upgradeText = copy && (await render('--is-upgrade', copy.path));
+  const warnings: string[] = [];
+  const upgradeText =
+    copy &&
+    (await render('--is-upgrade', copy.path, `${chart} for an upgrade`).catch((error: Error) => {
+      // Many charts refuse an upgrade unless they find their current passwords, and here `lookup` finds nothing.
+      if (!copy.hasLookup) throw error;
+      warnings.push(
+        `The upgrade is rendered as an install, since lookup may need a cluster: ${error.message}`,
+      );
+      return render('--is-upgrade=false', copy.path);
+    }));
   const looksUp = copy?.looksUp;
   // Helm writes the template's path, which starts with the chart's name, above each document.
   const comments = text.split('\n').flatMap((line, index) => {
@@ -125,7 +135,7 @@ async function renderChart(io: RenderIo, chart: string, options: RenderOptions):
       looksUp: () => looksUp?.(template) ?? false,
     };
   };
-  return { name: `${chart} (rendered)`, text, upgradeText, locate };
+  return { name: `${chart} (rendered)`, text, upgradeText, warnings, locate };
 }
 
 /** Kustomize names the file of each object only if the top kustomization asks for it, so a temporary one does. */

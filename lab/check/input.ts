@@ -34,6 +34,7 @@ export interface Source {
   readonly text: string;
   /** For a chart: the text when it is rendered for an upgrade. */
   readonly upgradeText?: string;
+  readonly warnings?: readonly string[];
   /** For rendered text: points a manifest to the file that it came from. */
   readonly locate?: (manifest: Manifest) => Located;
 }
@@ -139,9 +140,9 @@ function withStubKeys(object: KubeObject, stub: KubeObject | undefined): KubeObj
  * is a chart that was also rendered for an upgrade.
  */
 export async function readManifests({ paths, recursive = false, sources }: InputOptions) {
-  const warnings: string[] = [];
   const all: Source[] = [];
   for (const path of paths) all.push(...(await sources(path, recursive)));
+  const warnings = all.flatMap((source) => source.warnings ?? []);
   const isLab = ({ value }: Manifest): boolean => (value as KubeObject).apiVersion === LAB_API_VERSION;
   const parsed = all.map((source) => parse(source, (warning) => warnings.push(warning)));
   const upgraded = all.some(({ upgradeText }) => upgradeText !== undefined)

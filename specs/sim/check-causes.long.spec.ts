@@ -90,6 +90,12 @@ const CASES: Case[] = [
   ['pods-rejected', 'install', app('shop', 1, {}, { serviceAccountName: 'shop' }), `${POD}.serviceAccountName`, /"shop" not found/, false],
   ['probe-port', 'install', app('shop', 1, { ports: [{ containerPort: 80 }], readinessProbe: { httpGet: { port: 8080 } } }),
     `${MAIN}.readinessProbe.httpGet.port`, /Readiness probe failed/, true],
+  ['variable-order', 'install', [secret, ...app('shop', 1, { envFrom: [{ secretRef: { name: 'keys' } }], env: Object.entries({
+    SOUND: '$$(B) $(date) $(token)', A: '$(B)', B: 'b', C: '$(B)', token: 't' }).map(([name, value]) => ({ name, value })) })],
+    `${MAIN}.env[1].value`, /B is defined after A/],
+  ['ephemeral-data', 'rollout', [workload('Deployment', 'db', {},
+    { volumeMounts: [{ name: 'run', mountPath: '/var/run/postgresql' }, { name: 'data', mountPath: '/var/lib/postgresql/data' }] },
+    { volumes: [{ name: 'run', emptyDir: {} }, { name: 'data', emptyDir: {} }] })], `${POD}.volumes[1]`, /postgresql\/data is lost/],
   ['job-sidecar', 'job-sidecar', [object('batch/v1', 'Job', 'report', { template: { spec: { restartPolicy: 'Never',
     containers: [{ name: 'main', image: 'report' }, { name: 'proxy', image: 'cloud-sql-proxy' }] } } })], `${POD}.containers[1]`, /not completed/,
     true],

@@ -3,7 +3,6 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { terminalReport } from '../../cli/sim/check-terminal.ts';
-import type { ChartFlags } from '../../cli/sim/flags.ts';
 import { renderingSources } from '../../cli/sim/render.ts';
 import { sources } from '../../cli/world.ts';
 import { loadInput } from '../../lab/check/input.ts';
@@ -22,7 +21,11 @@ function write(name: string, text: string): void {
   writeFileSync(join(root, name), text, { mode: 0o755 });
 }
 
-async function load(name: string, flags: ChartFlags & { namespace?: string } = {}, PATH = join(root, 'bin')) {
+async function load(
+  name: string,
+  flags: Parameters<typeof renderingSources>[2] = {},
+  PATH = join(root, 'bin'),
+) {
   const paths = [join(root, name)];
   const read = renderingSources({ env: { PATH }, sources }, paths, flags);
   return loadInput({ paths, recursive: true, namespace: flags.namespace, sources: read });
@@ -112,6 +115,19 @@ describe('a chart', () => {
       'strategy',
       undefined,
     ]);
+  });
+
+  test('that refuses an upgrade is still checked if it may only miss the results of lookup', async () => {
+    const refusal = '[ "$2" = --is-upgrade ] && echo "Error: no password" >&2 && exit 1';
+    write('strict/helm', `#!/bin/sh\n${refusal}\n/bin/cat ${root}/bin/helm.out`);
+    write('db/Chart.yaml', 'name: db');
+    const upgrade = () => load('db', { upgrade: 'next' }, join(root, 'strict'));
+    await expect(upgrade()).rejects.toThrow(/db for an upgrade: helm template: Error: no password/);
+    write('db/templates/_password.tpl', '{{ lookup "v1" "Secret" .Release.Namespace "db" }}');
+    expect(await upgrade()).toMatchObject({
+      release: { origin: 'chart' },
+      warnings: [expect.stringMatching(/rendered as an install.*no password/)],
+    });
   });
 
   test.each([

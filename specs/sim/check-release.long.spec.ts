@@ -47,6 +47,9 @@ const mounting = (claimName: string) =>
   workload('Deployment', 'files', { strategy: { type: 'Recreate' } }, MOUNTED, {
     volumes: [{ name: 'data', persistentVolumeClaim: { claimName } }],
   });
+const SHADOWED = withField(database('db'), `${POD}.volumes`, [
+  { name: 'data', persistentVolumeClaim: { claimName: 'data' } },
+]);
 const labelled = (labels: object, selector: object) => [
   withField(service('web'), 'spec.selector', { app: 'web', ...labels }),
   workload('Deployment', 'web', {
@@ -97,6 +100,7 @@ const CASES: Case[] = [
   ['a larger claim template', 'upgrade', [database('db', '2Gi')],
     ['error immutable-field spec.volumeClaimTemplates[0].spec.resources.requests.storage'], [database('db')]],
   ['a renamed StatefulSet', 'upgrade', [database('pg')], ['error lost-claim metadata.name'], [database('db')]],
+  ['a volume that a claim template replaces', 'upgrade', [SHADOWED], [], [SHADOWED]],
   ['a renamed claim', 'upgrade', [claim('b'), mounting('b')], [`error lost-claim ${POD}.volumes[0]`], [claim('a'), mounting('a')]],
   ['a renamed Deployment', 'upgrade', [web()[0]!, withField(web()[1]!, 'metadata.name', 'new')], ['error upgrade-downtime metadata.name'], web()],
   ['a removed definition', 'upgrade', [secret()], ['error deleted-definition metadata.name'], [secret(), DEFINITION]],
@@ -177,4 +181,25 @@ test('a chart that generates a password is reported as secret-regenerated unless
     ['secret-regenerated data[password]'],
     [],
   ]);
+});
+
+test('a chart that generates a certificate and its authority must replace the pods', async () => {
+  const rendered = (value: string, checksum: string) => [
+    { ...secret(), stringData: { 'tls.crt': value } },
+    ...web({ ...MOUNTED, args: [checksum] }, { volumes: [{ name: 'data', secret: { secretName: 'db' } }] }),
+    object('apiregistration.k8s.io/v1', 'APIService', 'v1.example.com', {
+      group: 'example.com',
+      version: 'v1',
+      groupPriorityMinimum: 1,
+      versionPriority: 1,
+      caBundle: btoa(value),
+      service: { namespace: 'default', name: 'web', port: 80 },
+    }),
+  ];
+  const found = async (checksum: string) => {
+    const chart = { upgraded: rendered('new', checksum), looksUp: false };
+    const { findings } = await check(rendered('old', 'old'), ['upgrade'], { chart });
+    return findings.map(({ id, path }) => `${id} ${path}`);
+  };
+  expect([await found('old'), await found('new')]).toEqual([['secret-regenerated data[tls.crt]'], []]);
 });

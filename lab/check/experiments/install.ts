@@ -10,6 +10,7 @@ import { valueAt } from '../patch.ts';
 import { routeProblems } from '../requests/routes.ts';
 import { serviceProblems } from '../requests/services.ts';
 import { patienceFor, type Run, SetupFailedError, type Trials } from '../trial.ts';
+import { variableOrder } from '../variables.ts';
 
 const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
 /** A server's main port is usually one of these. Ports that only answer probes have other numbers. */
@@ -34,6 +35,7 @@ export async function install(trials: Trials): Promise<Observation[]> {
     return [
       ...serviceProblems(run, trials),
       ...routeProblems(run, trials.app),
+      ...workloads.flatMap((workload) => variableOrder(run, trials.app, workload)),
       ...(await probePorts(trials)),
       ...inactiveAutoscalers(run),
     ];

@@ -18,6 +18,9 @@ const SLOW_START_MS = 20_000;
 const SIGKILL_EXIT_CODE = 137;
 const MIN_NODES = 3;
 const REPLACE_FIRST = { type: 'RollingUpdate', rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } };
+/** Where the usual images of databases keep their data. Those of caches, such as Redis, are left out. */
+const DATA_DIRECTORY =
+  /^\/((var\/lib|bitnami)\/(postgresql|pgsql|mysql|mariadb|mongodb|clickhouse|influxdb2?)(\/data)?|data\/db)\/?$/;
 
 function canRollOut({ kind, object, replicas }: Workload): boolean {
   const isManual = object.spec?.paused || valueAt(object, 'spec.updateStrategy.type') === 'OnDelete';
@@ -61,6 +64,7 @@ export const rollout: Experiment = {
     return [
       ...(hasOutage ? downtime(run, workload) : droppedRequests(run, workload)),
       ...killed(run, workload),
+      ...lostData(run, workload),
     ];
   },
 };
@@ -181,6 +185,29 @@ function killed(run: Run, workload: Workload): Observation[] {
         cause: `The preStop hook leaves too little of the grace period of ${graceSeconds}s for the shutdown`,
         advice: 'Make the grace period cover the hook and the shutdown',
         edits: [{ object, path, value }],
+        run,
+      },
+    ];
+  });
+}
+
+/** Several replicas may copy the data from each other, so only a single pod counts. */
+function lostData(run: Run, workload: Workload): Observation[] {
+  const { label, kind, pod, podPath, replicas } = workload;
+  if (replicas > 1 || kind === 'DaemonSet' || hasClaims(workload)) return [];
+  const mounts = serverFields(workload).flatMap(({ container }) => container.volumeMounts ?? []);
+  return (pod.volumes ?? []).flatMap(({ name, emptyDir }, index): Observation[] => {
+    const mount = mounts.find((one) => one.name === name && DATA_DIRECTORY.test(one.mountPath));
+    if (!emptyDir || !mount) return [];
+    return [
+      {
+        id: 'ephemeral-data',
+        severity: 'warning',
+        object: label,
+        path: `${podPath}.volumes[${index}]`,
+        effect: `The only pod is replaced, and the data in ${mount.mountPath} is lost`,
+        cause: `Volume ${name} is an emptyDir, which is deleted with its pod`,
+        advice: 'Use a PersistentVolumeClaim, or accept the finding if the data can be rebuilt',
         run,
       },
     ];

@@ -1,32 +1,20 @@
-// Reads from the run of an upgrade what it did: downtime, lost claims, and changes that restarted nothing.
+// Reads from the run of an upgrade what it did: downtime, lost claims and deleted definitions.
 import { backendsOf } from '../../../schemas/diagnosis/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import { isHook } from '../../engine/hooks.ts';
 import { labelOf, pathOf } from '../../engine/objects.ts';
-import {
-  type Application,
-  containerFields,
-  isBatch,
-  objectsOf,
-  type Release,
-  selects,
-  type Workload,
-} from '../application.ts';
+import { type Application, isBatch, objectsOf, selects, type Workload } from '../application.ts';
 import type { Observation } from '../findings.ts';
-import { belongsTo, durationText, measurementsOf, readyCounts } from '../measure.ts';
+import { durationText, measurementsOf, readyCounts } from '../measure.ts';
 import { hasClaims } from '../nodes.ts';
 import { listAt, valueAt } from '../patch.ts';
-import { referencesIn } from '../references.ts';
-import { changedKeys, counterpart, firstDifference, isDefinition, sideOf } from '../release.ts';
+import { counterpart, firstDifference, isDefinition } from '../release.ts';
 import type { Run } from '../trial.ts';
 import { hookPathOf } from './hooks.ts';
 import { downtime } from './rollouts.ts';
 
 type Explanation = Pick<Observation, 'object' | 'path' | 'cause' | 'advice' | 'edits'> & Partial<Observation>;
-
-const CREDENTIAL = /pass|secret|token|cookie|salt|key/i;
-const CERTIFICATE = /\.(crt|key|pem)$|^tls|^ca\b/i;
 
 const serverOf = ({ workloads }: Application, service: Service): Workload | undefined =>
   workloads.find((one) => !isBatch(one) && counterpart(one.services, service));
@@ -175,12 +163,16 @@ function lostReplicas(run: Run, old: Application, workload: Workload): Observati
 
 /** The claims that a workload's first pod mounts, and the fields that name them. */
 function claimsOf({ object, pod, podPath, name, namespace }: Workload) {
-  const ofTemplates = listAt(object, 'spec.volumeClaimTemplates').map((one, index) => ({
-    name: `${valueAt(one, 'metadata.name')}-${name}-0`,
+  const templates = listAt(object, 'spec.volumeClaimTemplates').map((one) => valueAt(one, 'metadata.name'));
+  const ofTemplates = templates.map((template, index) => ({
+    name: `${template}-${name}-0`,
     path: `spec.volumeClaimTemplates[${index}]`,
   }));
-  const ofVolumes = (pod.volumes ?? []).flatMap(({ persistentVolumeClaim: claim }, index) =>
-    claim ? [{ name: claim.claimName, path: `${podPath}.volumes[${index}]` }] : [],
+  // A claim template replaces the volume of the same name.
+  const ofVolumes = (pod.volumes ?? []).flatMap(({ name: volume, persistentVolumeClaim: claim }, index) =>
+    claim && !templates.includes(volume)
+      ? [{ name: claim.claimName, path: `${podPath}.volumes[${index}]` }]
+      : [],
   );
   return [...ofTemplates, ...ofVolumes].map((one) => ({
     ...one,
@@ -262,84 +254,4 @@ function deletedDefinitions(run: Run, old: Application, isGone: (label: string) 
         run,
       };
     });
-}
-
-/** The changed keys that the workload reads, and whether it gets them only when a container starts. */
-function readKeys(workload: Workload, changed: readonly string[]) {
-  const { pod, podPath, namespace } = workload;
-  const mounts = containerFields(workload).flatMap(({ container }) => container.volumeMounts ?? []);
-  return [...referencesIn(pod, podPath, true)].flatMap(({ kind, name, key, path }) => {
-    const source = `${kind} ${namespace}/${name}`;
-    const volume = pod.volumes?.[Number(/\.volumes\[(\d+)\]/.exec(path)?.[1])];
-    const isFixed = !volume || mounts.some((one) => one.name === volume.name && one.subPath);
-    return changed
-      .filter((one) => (key ? one === `${source} ${key}` : one.startsWith(`${source} `)))
-      .map((one) => ({ source, key: one.slice(source.length + 1), path, isFixed, id: one }));
-  });
-}
-
-export function staleConfig(
-  run: Run,
-  { before, generated, reused, origin }: Release,
-  after: readonly KubeObject[],
-): Observation[] {
-  const old = sideOf(before);
-  const changed = changedKeys(
-    old.objects,
-    after.filter((one) => !isHook(one) || /upgrade/.test(JSON.stringify(one.metadata.annotations))),
-  );
-  return sideOf(after).workloads.flatMap((workload): Observation[] => {
-    const { label, object } = workload;
-    if (isBatch(workload) || workload.replicas === 0 || !counterpart(old.objects, object)) return [];
-    const keys = readKeys(workload, changed);
-    const random = keys.find(
-      ({ id, source, key }) =>
-        generated.includes(id) &&
-        source.startsWith('Secret') &&
-        !reused.includes(source) &&
-        CREDENTIAL.test(key) &&
-        !CERTIFICATE.test(key),
-    );
-    const rows = run.timeline.pods.filter(({ pod }) => belongsTo(run, pod, workload));
-    const hasRestarted = rows.some(({ spans }) => spans.some(({ state }) => state === 'Terminating'));
-    const stale =
-      origin === 'given' &&
-      !hasRestarted &&
-      !run.violation?.message.includes('(after') &&
-      keys.filter(({ id }) => !generated.includes(id));
-    const first = stale && (stale.find(({ isFixed }) => isFixed) ?? stale[0]);
-    const isReloaded = /reloader\.|wave\.pusher/.test(JSON.stringify(object.metadata.annotations ?? {}));
-    const observations: Observation[] = [];
-    if (random) {
-      const isStored = hasClaims(workload) && /pass|cookie/i.test(random.key);
-      observations.push({
-        ...{
-          id: 'secret-regenerated',
-          severity: 'warning',
-          object: random.source,
-          path: `data[${random.key}]`,
-          workload: label,
-          run,
-        },
-        effect:
-          `${label} gets another ${random.key} at its next start` +
-          `${isStored ? ', while its volume has the first one' : ''}`,
-        cause:
-          'The template generates a value each time it is rendered, and does not look up the current one',
-        advice: 'Set the value, use an existing Secret, or keep it with lookup',
-      });
-    }
-    if (first && !isReloaded) {
-      observations.push({
-        ...{ id: 'config-restarts-nothing', severity: 'warning', object: label, path: first.path, run },
-        advisory: !first.isFixed && workload.pod.containers.some(({ name }) => /reload|watch/.test(name)),
-        effect:
-          `No pod is replaced, so the pods keep the old ${first.key}` +
-          `${first.isFixed ? '' : ' unless they read the file again'}`,
-        cause: `${first.source} changes, but the pod template does not`,
-        advice: 'Put a checksum of it in an annotation of the pod template, or in its name',
-      });
-    }
-    return observations;
-  });
 }

@@ -32,7 +32,8 @@ import { patienceFor, type ReleaseExperiment, type Run, type Trials } from '../t
 import { hookPod, releaseFailure } from './hooks.ts';
 import { allowedSeconds } from './margins.ts';
 import { stalled } from './rollouts.ts';
-import { deletions, downtimeOf, staleConfig } from './upgrade-effects.ts';
+import { staleConfig } from './stale-config.ts';
+import { deletions, downtimeOf } from './upgrade-effects.ts';
 
 const PULL_MS = 10_000;
 const START_SECONDS = 15;
