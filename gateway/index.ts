@@ -34,6 +34,8 @@ export interface GatewayOptions {
   readonly audit?: AuditLog;
   /** @internal Parses long YAML bodies. */
   readonly worker?: TaskWorker;
+  /** @internal Lists built-in objects without `apiVersion` and `kind`, as kube-apiserver does, which costs more. */
+  readonly omitsItemTypes?: boolean;
   readonly limits?: Partial<GatewayLimits>;
 }
 
@@ -55,14 +57,18 @@ export interface Gateway {
  * console.log(gateway.url); // https://127.0.0.1:6443
  */
 export async function startGateway(options: GatewayOptions): Promise<Gateway> {
-  const { client, address, port, tls, clock, random, trace, audit } = options;
+  const { client, address, port, tls, clock, random, trace, audit, omitsItemTypes } = options;
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const shutdown = sharedAbortController();
   const aggregation = new Aggregation({ client, random }, tls.proxyClient);
   const flowControl = new GatewayFlowControl(clock, limits, options.worker);
   const telemetry = new GatewayTelemetry(client, options.tracer, flowControl);
   const nodeLeases = new NodeLeases(client, clock);
-  const routes = createRoutes({ client, clock, random, limits, nodeLeases }, aggregation, telemetry);
+  const routes = createRoutes(
+    { client, clock, random, limits, nodeLeases, omitsItemTypes },
+    aggregation,
+    telemetry,
+  );
   const world = { client, routes, clock, trace, limits, flowControl, shutdown: shutdown.signal };
   const server = await listen({
     address,

@@ -201,7 +201,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     if (options.api || options.apiOnly) {
       const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');
       if (time) closers.push(time.followRealTime());
-      const api = await serveOnLoopback(cluster, await worldOf('gateway'));
+      const api = await serveOnLoopback(cluster, await worldOf('gateway'), options.apiOnly);
       closers.push(api.close);
       kubeconfigPath = api.kubeconfigPath;
     }

@@ -22,7 +22,7 @@ export interface LoopbackApi {
   close(): Promise<void>;
 }
 
-export async function serveOnLoopback(cluster: string, world: World): Promise<LoopbackApi> {
+export async function serveOnLoopback(cluster: string, world: World, apiOnly = false): Promise<LoopbackApi> {
   const { bus, random, trace } = world;
   // Keys never come from the seed. Certificates and timeouts use real time; only ages use the cluster's clock.
   const clock = { ...systemClock(), now: () => world.clock.now() };
@@ -62,6 +62,7 @@ export async function serveOnLoopback(cluster: string, world: World): Promise<Lo
       tracer: world.tracer,
       audit: auditLogOf(world),
       worker: world.worker,
+      omitsItemTypes: apiOnly,
     });
     if (await publishAuthority(world, cluster, { certificate: certificates.authority, isTemporary: true })) {
       await publishAuthentication(client, certificates).catch(({ message }) =>

@@ -70,7 +70,15 @@ export function openGateway(options: OpenGatewayOptions): OpenGateway | undefine
     const stopping = new AbortController();
     signal.addEventListener('abort', () => stopping.abort(), { once: true });
     const listen = options.listen ?? plan?.apiListen;
-    const served = { paths, cluster, world, renewer, listen, signal: stopping.signal };
+    const served = {
+      paths,
+      cluster,
+      world,
+      renewer,
+      listen,
+      apiOnly: plan?.apiOnly,
+      signal: stopping.signal,
+    };
     const task = serveUntilAborted(served).catch(fail);
     const unwatch = options.view?.onChange(() => void renewUntilDone(served), ['revocations']);
     void task.then(unwatch);
@@ -91,6 +99,7 @@ interface GatewayTask {
   readonly world: World;
   readonly renewer: CertificateRenewer;
   readonly listen: ClusterPlan['apiListen'];
+  readonly apiOnly?: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -167,6 +176,7 @@ async function open(task: GatewayTask, client: Client, attempt: number): Promise
     tracer,
     audit: auditLogOf(world),
     worker,
+    omitsItemTypes: task.apiOnly,
   });
   if (!listen) writePrivate(paths.apiPort, `${gateway.port}\n`);
   return { gateway, address };

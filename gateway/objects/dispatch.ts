@@ -33,7 +33,9 @@ export async function handleObjectRequest(
     if (method === 'DELETE') return deleteObject(client, request, target);
   } else {
     if (method === 'GET')
-      return isWatch(query) ? watchObjects(world, request, target) : listObjects(client, request, target);
+      return isWatch(query)
+        ? watchObjects(world, request, target)
+        : listObjects(client, request, target, world.omitsItemTypes);
     // A namespaced collection is read-only across all namespaces.
     if (target.kind.namespaced && target.id.namespace === '') throw methodNotAllowed();
     if (method === 'POST') return createObject(client, request, target);

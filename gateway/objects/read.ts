@@ -9,7 +9,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
-import { representationFor } from './representation.ts';
+import { type Representation, representationFor } from './representation.ts';
 import type { Target } from './target.ts';
 
 const COMMA = Buffer.from(',');
@@ -34,9 +34,10 @@ export async function listObjects(
   client: Client,
   request: GatewayRequest,
   target: Target,
+  omitsItemTypes = false,
 ): Promise<JsonResponse> {
   try {
-    return await listPage(client, request, target);
+    return await listPage(client, request, target, representationFor(request, target.kind, omitsItemTypes));
   } catch (error) {
     const position =
       hasCode(error, 'GONE') && parseContinueToken(request.query.get('continue'), target.id.plural);
@@ -51,9 +52,9 @@ export async function listObjects(
 async function listPage(
   client: Client,
   request: GatewayRequest,
-  { kind, id }: Target,
+  { id }: Target,
+  representation: Representation,
 ): Promise<JsonResponse> {
-  const representation = representationFor(request, kind);
   const options = listOptionsOf(request.query);
   if (!representation.isPlain) {
     const { list, warnings } = await client.raw.list(id, options, request.signal, request.limiter);

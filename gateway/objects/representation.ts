@@ -4,6 +4,7 @@
 import { withImpliedManager } from '../../actors/resources/index.ts';
 import type { WatchEvent } from '../../client/index.ts';
 import { type Kind, listKindOf } from '../../schemas/kind.ts';
+import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayRequest } from '../request.ts';
 import { type TableOptions, tableOf } from './table.ts';
@@ -24,11 +25,17 @@ export interface Representation {
 
 const META = { apiVersion: 'meta.k8s.io/v1' };
 
-export function representationFor(request: GatewayRequest, kind: Kind): Representation {
+export function representationFor(
+  request: GatewayRequest,
+  kind: Kind,
+  omitsItemTypes = false,
+): Representation {
   const as = /;\s*as=(\w+)/.exec((request.headers.accept ?? '').split(',')[0]!)?.[1];
   if (as === 'Table') return tableRepresentation(request, kind);
   if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList')
     return withManagedFields(METADATA, kind);
+  if (omitsItemTypes && BUILT_IN.of(kind))
+    return withManagedFields(plainRepresentation(kind, withoutType), kind);
   return Object.assign(withManagedFields(plainRepresentation(kind), kind), { isPlain: true });
 }
 
@@ -69,10 +76,17 @@ function tableRepresentation({ query, clock }: GatewayRequest, kind: Kind): Repr
   };
 }
 
-function plainRepresentation(kind: Kind): Representation {
+const withoutType = ({ apiVersion: _apiVersion, kind: _kind, ...item }: KubeObject): object => item;
+
+function plainRepresentation(kind: Kind, itemOf?: (object: KubeObject) => object): Representation {
   return {
     object: (object) => object,
-    list: ({ metadata, items }) => ({ kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items }),
+    list: ({ metadata, items }) => ({
+      kind: listKindOf(kind),
+      apiVersion: kind.apiVersion,
+      metadata,
+      items: itemOf ? items.map(itemOf) : items,
+    }),
     event: ({ type, object }) => ({ type, object }),
   };
 }

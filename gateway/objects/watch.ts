@@ -25,6 +25,7 @@ export interface WatchWorld {
   readonly random: Random;
   readonly limits: GatewayLimits;
   readonly nodeLeases: NodeLeases;
+  readonly omitsItemTypes?: boolean;
 }
 
 /** Errors: `BAD_REQUEST`, `INVALID`; `TIMEOUT` for initial events at a resource version in the future. */

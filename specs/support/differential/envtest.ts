@@ -236,7 +236,7 @@ async function cleanUp(send: Send): Promise<void> {
   await send('PATCH', widget, { metadata: { finalizers: ['example.com/hold'] } });
   for (const path of [`${CUSTOM}/widgets`, `${BATCH}/jobs`, `${CORE}/services`]) {
     await send('DELETE', path, { propagationPolicy: 'Foreground' });
-    await send('GET', path, undefined, 'items.*.metadata.finalizers');
+    await send('GET', path, undefined, 'items.*.metadata.finalizers', 'items.*.apiVersion', 'items.*.kind');
   }
   await send('PATCH', widget, { metadata: { finalizers: null } });
   await send('GET', widget);

@@ -156,7 +156,7 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   },
   {
     text:
-      'Either server can omit a zero or empty value that the other returns, and the items of a list always have `apiVersion` and `kind`. ' +
+      'Either server can omit a zero or empty value that the other returns, and the items of a list have `apiVersion` and `kind`. ' +
       "A Job whose labels are removed does not get its template's.",
     isHarmless: true,
     matches: ({ at, kind, troupe, kubernetes }) => {
