@@ -45,7 +45,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 test('all programs compile', async () => {
   for (const [document] of DOCUMENTS) {
     const programs = programsOf(document);
-    expect(programs).toHaveLength({ 'docs/guides/embedding.md': 7 }[document] ?? 1);
+    expect(programs).toHaveLength({ 'docs/guides/embedding.md': 8 }[document] ?? 1);
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
   const tsconfig = {
