@@ -75,6 +75,8 @@ test("the kv package and Troupe read each other's writes", async () => {
   expect(await kv.create('pods.default.web', 'again')).toBe(4);
   await kv.delete('pods.default.web');
   expect(await bucket.get('pods.default.web')).toMatchObject({ operation: 'delete', revision: 5 });
+  // A purge also removes the entries that the server has not delivered yet.
+  await watch.arrivals.count(6);
   await kv.purge('pods.default.web');
   expect(await bucket.history('pods.default.web')).toMatchObject([{ operation: 'delete', revision: 6 }]);
   expect(await bucket.update('pods.default.web', text('ours'), 0)).toBe(7);
