@@ -1,9 +1,10 @@
 // The Bucket port of one client of a memory network. It injects the network's faults into reads and writes. The read
 // fault `before` simulates a deposed leader, which returns the previous value of a key.
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkMarker } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
+import { type KeyedWrite, WriteBatcher } from '../write-batcher.ts';
 import type { BucketState } from './bucket-state.ts';
 import { type Client, crashAwareClock } from './client.ts';
 import type { ReadFate, WriteFate } from './faults.ts';
@@ -11,12 +12,19 @@ import type { MemoryNetwork } from './network.ts';
 import { openState } from './store.ts';
 import { watchState } from './watch.ts';
 
+interface Write extends KeyedWrite {
+  readonly operation: Entry['operation'];
+  readonly expected?: number;
+  readonly deletedBy?: string;
+}
+
 export class MemoryBucket implements Bucket {
   readonly name: string;
   readonly #network: MemoryNetwork;
   readonly #client: Client;
   readonly #settings: BucketSettings;
   readonly #closing: AbortSignal;
+  readonly #batcher: WriteBatcher<Write> | undefined;
 
   constructor(
     network: MemoryNetwork,
@@ -30,6 +38,13 @@ export class MemoryBucket implements Bucket {
     this.#client = client;
     this.#settings = settings;
     this.#closing = closing;
+    if (!network.minBatchWrites || settings.storage !== 'file') return;
+    this.#batcher = new WriteBatcher({
+      minWrites: network.minBatchWrites,
+      sendOne: (write) => this.#send([write]),
+      sendBatch: (writes) =>
+        this.#send(writes).catch((error) => (hasCode(error, 'UNSURE') ? Promise.reject(error) : undefined)),
+    });
   }
 
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
@@ -72,12 +87,12 @@ export class MemoryBucket implements Bucket {
 
   async update(key: string, value: Uint8Array, expected: number): Promise<number> {
     this.#checkWrite(key, value);
-    return this.#write(key, value, 'put', expected);
+    return this.#write({ key, value, operation: 'put', expected });
   }
 
   async put(key: string, value: Uint8Array): Promise<number> {
     this.#checkWrite(key, value);
-    return this.#write(key, value, 'put', undefined);
+    return this.#write({ key, value, operation: 'put' });
   }
 
   async delete(
@@ -88,7 +103,7 @@ export class MemoryBucket implements Bucket {
   ): Promise<number> {
     checkKey(key);
     checkMarker(key, value);
-    return this.#write(key, value, 'delete', expected, user);
+    return this.#write({ key, value, operation: 'delete', expected, deletedBy: user });
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
@@ -150,29 +165,33 @@ export class MemoryBucket implements Bucket {
     return read(this.#state(), network.clock.now(), false);
   }
 
-  async #write(
-    key: string,
-    value: Uint8Array,
-    operation: Entry['operation'],
-    expected: number | undefined,
-    deletedBy?: string,
-  ): Promise<number> {
+  #write(write: Write): Promise<number> {
+    return this.#batcher?.write(write) ?? this.#send([write]);
+  }
+
+  /** Stores all of the writes or none, and returns the last revision. A fault of one write is a fault of all. */
+  async #send(writes: readonly Write[]): Promise<number> {
     if (!this.#client.alive) return new Promise(() => {});
     this.#requireConnection();
-    const network = this.#network;
-    const store = (bytes: Uint8Array) => {
-      const state = this.#state();
-      const nowMs = network.clock.now();
-      if (expected !== undefined) state.compare(key, expected, nowMs);
-      return state.append(key, bytes, operation, nowMs, deletedBy);
-    };
-    const hook = network.faults.onWrite;
-    const fate: WriteFate = hook ? hook.call(network.faults, this.#client.name, this.name, key) : 'ok';
-    if (fate === 'ok' || fate === undefined) return store(value);
-    const bytes = value.slice();
-    return new Promise((resolve, reject) =>
-      this.#writeWithFault(fate, key, () => store(bytes), resolve, reject),
-    );
+    for (const { key } of writes) {
+      const fate = this.#network.faults.onWrite?.(this.#client.name, this.name, key) ?? 'ok';
+      if (fate === 'ok') continue;
+      const copies = writes.map((write) => ({ ...write, value: write.value.slice() }));
+      return new Promise((resolve, reject) =>
+        this.#writeWithFault(fate, key, () => this.#store(copies), resolve, reject),
+      );
+    }
+    return this.#store(writes);
+  }
+
+  #store(writes: readonly Write[]): number {
+    const state = this.#state();
+    const nowMs = this.#network.clock.now();
+    for (const { key, expected } of writes) if (expected !== undefined) state.compare(key, expected, nowMs);
+    let revision = 0;
+    for (const { key, value, operation, deletedBy } of writes)
+      revision = state.append(key, value, operation, nowMs, deletedBy);
+    return revision;
   }
 
   #writeWithFault(

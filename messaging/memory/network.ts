@@ -56,6 +56,8 @@ export class MemoryNetwork {
   readonly writeTimeoutMs: number;
   /** May be replaced at any time; then call {@link refresh}. */
   faults: NetworkFaults;
+  /** @internal If set, buckets that are opened later send this many concurrent writes as an atomic batch. */
+  minBatchWrites: number | undefined;
   readonly interests = new SubjectTree<Interest>();
   /** Reply subjects of requests in flight. */
   readonly inboxes = new Map<string, Interest>();

@@ -183,6 +183,11 @@ export class NatsAdmin implements AsyncDisposable {
 
   async #transfer(stream: string, target: NatsAdmin, timeoutMs: number): Promise<void> {
     const { config, state } = await this.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, timeoutMs);
+    if (config.allow_atomic) {
+      // Replicas need no atomic batches, and a member older than 2.12 cannot hold a stream that allows them.
+      await this.update({ ...config, allow_atomic: false });
+      return this.#transfer(stream, target, timeoutMs);
+    }
     const { connection, clock } = this.#link;
     const restore = await target.#api<{ deliver_subject: string }>(
       `STREAM.RESTORE.${stream}`,

@@ -7,6 +7,7 @@ import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import { retry } from '../retry.ts';
+import { AtomicBatches, type BucketWrite } from './atomic-batches.ts';
 import { duringFailover, isFailoverError, READ_MS } from './failover.ts';
 import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
@@ -34,6 +35,8 @@ export interface BucketInput {
   /** False for a stream with `deny_delete`, which can only be purged. */
   readonly canDelete: boolean;
   readonly writeTimeoutMs: number;
+  /** Whether the server syncs each write, if the caller knows. */
+  readonly syncAlways: boolean | undefined;
   readonly closing: AbortSignal;
   /** Fetches the stream's info. If the stream is missing, re-creates a memory stream and otherwise throws NOT_FOUND. */
   readonly ensureStream: () => Promise<StreamInfo>;
@@ -47,6 +50,7 @@ export class NatsBucket implements Bucket {
   readonly #prefix: string;
   readonly #quorum: Quorum;
   readonly #wasClustered: boolean;
+  readonly #batches: AtomicBatches | undefined;
 
   constructor(input: BucketInput) {
     this.name = input.name;
@@ -54,6 +58,9 @@ export class NatsBucket implements Bucket {
     this.#prefix = `$KV.${input.name}.`;
     this.#quorum = new Quorum({ ...input, clock: input.link.clock });
     this.#wasClustered = input.link.isClustered;
+    const sendOne = this.#send.bind(this);
+    const isOnDisk = input.config.storage === 'file';
+    this.#batches = isOnDisk ? new AtomicBatches({ ...input, prefix: this.#prefix, sendOne }) : undefined;
   }
 
   /** True if the standalone server has become part of a cluster, which adds replicas to the bucket. */
@@ -176,14 +183,15 @@ export class NatsBucket implements Bucket {
   #write(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
     const { link, quota, config } = this.#input;
     checkSize(value, headers, link.maxPayloadBytes, key);
-    if (!quota.appliesTo(config)) return this.#send(key, value, headers);
+    const write = { key, value, headers };
+    if (!quota.appliesTo(config)) return this.#batches?.write(write) ?? this.#send(write);
     const bytes =
       Buffer.byteLength(this.#prefix + key + JSON.stringify(headers)) + value.length + FRAMING_BYTES;
-    return quota.admit(config, bytes, () => this.#send(key, value, headers));
+    return quota.admit(config, bytes, () => this.#send(write));
   }
 
   /** Sends the write again only after proof that it was not stored. Throws {@link JetStreamError}, or a TroupeError. */
-  async #send(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
+  async #send({ key, value, headers }: BucketWrite): Promise<number> {
     const { link, stream, writeTimeoutMs } = this.#input;
     const subject = this.#prefix + key;
     const request = () => link.rawRequest(subject, value, headers, writeTimeoutMs);

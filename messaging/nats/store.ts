@@ -79,6 +79,7 @@ export class NatsStore implements Store {
       replicas: info.config.num_replicas,
       canDelete: info.config.deny_delete !== true,
       writeTimeoutMs: this.#options.writeTimeoutMs,
+      syncAlways: this.#options.connection.syncAlways,
       closing: this.#closing.signal,
       ensureStream: () => this.#ensureStream(name),
       onNoLeader: () => this.#recoverIfInMemory(name),

@@ -15,7 +15,7 @@ export interface Write {
 
 /** Returns the new revision. Throws {@link JetStreamError} or a TroupeError. */
 export function revisionIn(reply: Uint8Array, write: Write): number {
-  const { seq, error } = parse(reply);
+  const { seq, error } = parseAcknowledgement(reply);
   if (error) throw rejection(error, write);
   if (typeof seq === 'number') return seq;
   throw new TroupeError('UNSURE', `${write.key}: the reply to the write is not a JetStream acknowledgement`);
@@ -38,7 +38,15 @@ export function unacknowledged(why: unknown, key: string, timeoutMs: number): un
   }
 }
 
-function parse(reply: Uint8Array): { seq?: unknown; error?: ApiError } {
+interface Acknowledgement {
+  readonly seq?: unknown;
+  /** The ID and size of an atomic batch. */
+  readonly batch?: unknown;
+  readonly count?: unknown;
+  readonly error?: ApiError;
+}
+
+export function parseAcknowledgement(reply: Uint8Array): Acknowledgement {
   try {
     return (decode(reply) as object | undefined) ?? {};
   } catch {

@@ -5,7 +5,7 @@ import { runSeed } from './support/run.ts';
 
 test.each(PLANTED_BUGS)(
   'detects the planted bug within $withinSeeds seeds: $name',
-  async ({ plant, expectedViolations, withinSeeds, swarm }) => {
+  async ({ plant, expectedViolations, withinSeeds, swarm = {} }) => {
     const { options, remove } = plant();
     let seed = -1;
     let invariant: string | undefined;

@@ -1,6 +1,8 @@
 // The `request-outcomes` invariant holds with 200 callers and stalled hosts, and detects each planted bug.
+import { MemoryNetwork } from '../../messaging/memory/network.ts';
 import { app } from './support/apps.ts';
 import { PLANTED_OUTCOMES } from './support/planted-outcomes.ts';
+import { replaceMethod } from './support/planting.ts';
 import { eventsOf, run } from './support/scenarios.ts';
 
 const SMALL = {
@@ -39,6 +41,30 @@ test('200 callers get one outcome each while hosts stall and crash and messages 
     ],
     invariants: [{ type: 'request-outcomes', callers: 200, interval: '4s' }],
   });
+  expect(explanation).toEqual([]);
+  expect(steps.filter(({ hits }) => hits === 0)).toEqual([]);
+});
+
+test('200 callers get one outcome each while commits form atomic batches that are rejected or lose their reply', async () => {
+  const { remove } = replaceMethod(
+    MemoryNetwork,
+    'store',
+    (store) =>
+      function batching(this: MemoryNetwork, name: string) {
+        this.minBatchWrites = 2;
+        return store.call(this, name);
+      },
+  );
+  const { explanation, steps } = await run([], {
+    cluster: { nodes: 1, hosts: 2 },
+    duration: '16s',
+    faults: [
+      { type: 'host-pause', target: 'h2', at: '2s', duration: '8s' },
+      { type: 'host-crash', target: 'h1', at: '12s', duration: '3s' },
+      { type: 'write-ack-loss', percent: 2, duration: '14s' },
+    ],
+    invariants: [{ type: 'request-outcomes', callers: 200, interval: '4s' }],
+  }).finally(remove);
   expect(explanation).toEqual([]);
   expect(steps.filter(({ hits }) => hits === 0)).toEqual([]);
 });

@@ -58,6 +58,8 @@ export class SwarmCluster extends SimCluster {
     const { random } = this;
     this.options = options;
     this.swarm = swarm;
+    if (swarm.batches ?? (!options.swarm && seededRandom(seed).fork('batches').below(2) === 0))
+      this.network.minBatchWrites = 2;
     this.history = new History(this.timeline);
     if (swarm.latencyMs > 0) this.addLatency(latencyRule(swarm.latencyMs, random.fork('latency')));
     this.invariants = new Invariants({

@@ -34,11 +34,12 @@ export class ServiceSimulation {
   readonly limits: LimitOverrides;
   private starts = 0;
 
-  /** By default, the views of even seeds keep no idle actor. */
+  /** By default, the views of even seeds keep no idle actor. Every third seed commits in atomic batches. */
   constructor(seed: number, limits: LimitOverrides = seed % 2 === 0 ? { idleRecordBytes: 0 } : {}) {
     this.limits = limits;
     this.random = seededRandom(seed);
     this.network = memoryNetwork({ clock: this.clock, random: this.random.fork('network') });
+    if (seed % 3 === 0) this.network.minBatchWrites = 2;
   }
 
   process(name: string): SimProcess {

@@ -71,6 +71,8 @@ export interface Swarm {
   readonly randomTimerOrder: boolean;
   /** Default: true. */
   readonly skipIdleTime?: boolean;
+  /** Concurrent commits form atomic batches. Default: drawn from the seed, unless other settings are given. */
+  readonly batches?: boolean;
   /** The maximum message latency. 0 disables it. */
   readonly latencyMs: number;
   /** The maximum difference between the hosts' clocks. */
