@@ -1,7 +1,7 @@
 // Runs one step of a user's machine, which may use all of xstate. Pure: no clock, I/O or randomness.
 
 import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
-import { sameJson } from '../../../schemas/json.ts';
+import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import {
   compact,
   invocationsOf,
@@ -15,6 +15,7 @@ import { type Charts, nameOf } from './charts.ts';
 import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';
 import { asJsonWould, copyJson } from './json.ts';
+import { LiveSystems } from './live-systems.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
@@ -28,6 +29,7 @@ const NOTHING = { changed: false, effects: [], arm: new Map<string, number>(), d
 
 export class MachineStepper implements MachineSteps {
   private readonly options: SystemOptions;
+  private readonly live = new LiveSystems();
 
   constructor(charts: Charts, hasObject: boolean) {
     this.options = { charts, hasObject };
@@ -44,7 +46,9 @@ export class MachineStepper implements MachineSteps {
   }
 
   step(state: State, event: ReportEvent, nowMs?: number): Step {
-    const system = this.restore(state, nowMs);
+    const kept = this.live.take(state);
+    kept?.reopen(state, nowMs);
+    const system = kept ?? this.restore(state, nowMs);
     const before = system.root.actor.getSnapshot();
     const report = event[REPORT];
     const isIgnored = report
@@ -74,7 +78,11 @@ export class MachineStepper implements MachineSteps {
       step.effects.length > 0 ||
       system.root.actor.getSnapshot() !== before ||
       !sameJson(withoutOrder(step.machine), withoutOrder(state.machine));
-    return { ...step, changed, ...(report && { machine: { ...step.machine, lastReport: report.id } }) };
+    if (report) return { ...step, changed, machine: { ...step.machine, lastReport: report.id } };
+    // A context that includes the object is put together for each step, so its system could not be found again.
+    if (system.mayReopen && !step.done && !this.options.hasObject && isPlainObject(step.context))
+      this.live.keep(changed ? step : state, system);
+    return changed ? step : { ...step, changed };
   }
 
   /** A step in which `change` modifies the actors directly, in place of an event. */
@@ -140,12 +148,8 @@ export class MachineStepper implements MachineSteps {
     if (status === 'error') actions.effects.push(...failureEffects(error));
     scheduler.retain((from) => isActive(members.get(from)!));
     const writer = new SnapshotWriter(members);
-    const { object, ...own } = context;
     const stored = this.options.hasObject
-      ? {
-          ...(writer.encode(this.charts.hasCodecSpec ? asJsonWould(own) : own, 'context') as object),
-          object: copyJson(object, 'context.object'),
-        }
+      ? this.storeWithObject(context, writer)
       : writer.encode(context, 'context');
     const fields = compact<StoredMachine>(
       Object.assign(writer.snapshot(root), {
@@ -172,8 +176,14 @@ export class MachineStepper implements MachineSteps {
       microsteps: system.microsteps,
       arm,
       disarm,
-      ...progress,
+      done: progress.done,
+      settled: progress.settled,
     };
+  }
+
+  private storeWithObject({ object, ...own }: MachineContext, writer: SnapshotWriter): object {
+    const encoded = writer.encode(this.charts.hasCodecSpec ? asJsonWould(own) : own, 'context') as object;
+    return Object.assign(encoded, { object: copyJson(object, 'context.object') });
   }
 }
 

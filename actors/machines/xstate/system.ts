@@ -1,4 +1,5 @@
-// An xstate system that lives for one step: the root machine and its descendants, restored from a record.
+// An xstate system for one step: the root machine and its descendants, restored from a record. A system without
+// children can be reopened for the actor's next step.
 //
 // The actors are xstate's own, so events pass between machines in the same order as under `createActor`. The system
 // intercepts everything impure. Timers become deadlines and actions become effects. A promise, callback or observable
@@ -49,17 +50,17 @@ export interface SystemOptions {
 
 export class System {
   readonly members = new Map<Ref, Member>();
-  readonly actions: Actions;
-  readonly scheduler: Scheduler;
+  actions!: Actions;
+  scheduler!: Scheduler;
   /** The root's state value after each of its transitions. */
-  readonly microsteps: unknown[] = [];
-  sequence: number;
+  microsteps: unknown[] = [];
+  sequence = 0;
   /** True once any action has been requested. */
   hasActed = false;
   /** True once any machine has taken a transition with a target. */
   hasMoved = false;
   private readonly options: SystemOptions;
-  private readonly nowMs: number | undefined;
+  private nowMs: number | undefined;
   private phase: 'restoring' | 'running' | 'sealed' = 'running';
   /** The first exception that fails the whole step. xstate would report it as the error of one actor. */
   private fault: { readonly error: unknown } | undefined;
@@ -70,8 +71,15 @@ export class System {
   private restoring: { readonly ref: Ref; readonly snapshot: object } | undefined;
 
   constructor(options: SystemOptions, stored: StoredMachine | undefined, nowMs?: number) {
-    const { charts, hasObject } = options;
     this.options = options;
+    this.beginStep(stored, nowMs);
+  }
+
+  private beginStep(stored: StoredMachine | undefined, nowMs: number | undefined): void {
+    const { charts, hasObject } = this.options;
+    this.microsteps = [];
+    this.hasActed = this.hasMoved = false;
+    this.events = 0;
     this.nowMs = nowMs;
     this.sequence = stored?.sequence ?? 0;
     this.actions = new Actions(charts.effects, charts.isStrict);
@@ -112,6 +120,24 @@ export class System {
     };
     fill(ROOT, { ...machine, value }, this.rootContext(context));
     for (const [ref, child] of children) fill(ref, child, fromJson(child.context, this.actorOf));
+    this.scheduler.restore();
+    this.phase = 'running';
+  }
+
+  /** False if it has children, or effects, which can still use its actors after the commit. */
+  get mayReopen(): boolean {
+    return this.members.size === 1 && this.actions.effects.every(({ type }) => type === ANNOUNCE);
+  }
+
+  /**
+   * Begins another step on the state that the last one has left. The context and the timers come from their stored
+   * form, so that the machine cannot tell this system from a restored one.
+   */
+  reopen({ context, machine }: State, nowMs: number | undefined): void {
+    this.beginStep(machine, nowMs);
+    const decoded = this.rootContext(context) as Record<string, unknown>;
+    for (const field of machine?.unset ?? []) decoded[field] = undefined;
+    this.root.actor.getSnapshot().context = decoded;
     this.scheduler.restore();
     this.phase = 'running';
   }
@@ -187,7 +213,6 @@ export class System {
   }
 
   private takeOver(system: XSystem): void {
-    const { scheduler } = this;
     const guarded = (run: () => void) => {
       try {
         if (this.phase === 'running') run();
@@ -204,9 +229,10 @@ export class System {
       this.hasMoved ||= transitions!.some(({ target }) => target);
     };
     system.scheduler = {
-      schedule: (...args: Parameters<Scheduler['schedule']>) => guarded(() => scheduler.schedule(...args)),
-      cancel: (source: XActor, id: string) => guarded(() => scheduler.cancel(source, id)),
-      cancelAll: (source: XActor) => guarded(() => scheduler.cancelAll(source)),
+      schedule: (...args: Parameters<Scheduler['schedule']>) =>
+        guarded(() => this.scheduler.schedule(...args)),
+      cancel: (source: XActor, id: string) => guarded(() => this.scheduler.cancel(source, id)),
+      cancelAll: (source: XActor) => guarded(() => this.scheduler.cancelAll(source)),
     };
   }
 
@@ -222,17 +248,16 @@ export class System {
     actor[REF] = ref;
     this.members.set(ref, { ref, actor, parent, src, logic, chart });
     actor.logic = this.logicFor(ref, chart?.machine ?? actor.logic);
-    const { actions } = this;
     const scope = actor._actorScope;
     const execute = scope.actionExecutor;
     scope.actionExecutor = (action) => {
       this.hasActed = true;
       const isBuiltIn = action.type.startsWith('xstate.');
-      execute(isBuiltIn ? action : { ...action, exec: () => actions.request(ref, action) });
+      execute(isBuiltIn ? action : { ...action, exec: () => this.actions.request(ref, action) });
     };
-    scope.logger = (...values) => actions.local((runtime) => runtime.log(values));
+    scope.logger = (...values) => this.actions.local((runtime) => runtime.log(values));
     // As under `createActor`, the events that children emit do not reach the root's listeners.
-    if (!parent) scope.emit = (event) => actions.emit(event, ++this.sequence);
+    if (!parent) scope.emit = (event) => this.actions.emit(event, ++this.sequence);
   }
 
   private sourceName({ src, logic }: XActor, { chart }: Member): string {
@@ -386,10 +411,7 @@ export interface SchedulerOptions {
   actorOf(ref: Ref): XActor | undefined;
 }
 
-/** Implements the `scheduler` of an xstate system. */
-/**
- * Turns the delayed events of one step into deadlines, and keeps their payloads.
- */
+/** The `scheduler` of an xstate system. Turns a step's delayed events into deadlines, and keeps their payloads. */
 export class Scheduler {
   readonly arm = new Map<string, number>();
   readonly disarm: string[] = [];

@@ -1,0 +1,75 @@
+// An actor's xstate system is kept between events, and a machine cannot tell it from one that was restored.
+import { assign, cancel, createMachine, emit, raise } from 'xstate';
+import { System } from '../../../actors/machines/xstate/system.ts';
+import { defineKind } from '../../../index.ts';
+import { seededRandom } from '../../../messaging/memory/index.ts';
+
+const set = (change: (context: any) => object) => ({
+  actions: assign(({ context }) => change(context)) as any,
+});
+const on = {
+  add: set(({ count }) => ({ count: count + 1 })),
+  alias: set(({ left }) => ({ right: left })),
+  push: set(({ left, right }) => ({ pushed: left.push(1), isShared: left === right })),
+  unset: set(() => ({ maybe: undefined })),
+  look: set((context) => ({ hasMaybe: 'maybe' in context, when: new Date(context.count) })),
+  fail: set((context) => {
+    context.count = -1;
+    throw new Error('failed');
+  }),
+  refuse: { guard: ({ context }: any) => context.left.push(2) < 0 },
+  later: { actions: raise({ type: 'add' }, { delay: 5, id: 'later' }) as any },
+  never: { actions: cancel('later') as any },
+  tell: { actions: emit({ type: 'told' }) as any },
+  act: { actions: () => {} },
+};
+const region = (event: string) => ({
+  initial: 'a',
+  states: { a: { on: { [event]: 'b' } }, b: { on: { [event]: 'a' }, after: { 9: 'a' } } },
+});
+const machine = createMachine({
+  context: { count: 0, left: [], right: [] },
+  on,
+  initial: 'open',
+  states: {
+    open: {
+      type: 'parallel',
+      on: { toggle: 'closed' },
+      states: { x: region('x'), y: region('y'), back: { type: 'history', history: 'deep' } },
+    },
+    closed: { on: { toggle: 'open.back' } },
+  },
+} as any);
+const stepper = (defineKind({ kind: 'Sample', machine }) as any).stepper;
+const copy = (value: unknown) => JSON.parse(JSON.stringify(value));
+
+afterEach(() => jest.restoreAllMocks());
+
+test.each([1, 2, 3])('seed %i: steps equal those of a system that is restored for each', (seed) => {
+  const random = seededRandom(seed);
+  const types = [...Object.keys(on), 'x', 'y', 'toggle', 'unknown'].filter((type) => type !== 'fail');
+  let state = stepper.start({}, 0, 'a');
+  for (let at = 1; at <= 100; at += 1) {
+    const event = {
+      type: [...types, ...Object.keys(state.machine?.timers ?? {})][random.below(types.length + 1)] ?? 'add',
+    };
+    const [expected, step] = [stepper.step(copy(state), event, at), stepper.step(state, event, at)];
+    const shown = (one: any) => copy({ ...one, arm: [...one.arm], microsteps: one.microsteps });
+    expect(shown(step)).toEqual(shown(expected));
+    if (step.changed) state = step;
+  }
+});
+
+test('the system is restored only after a step that throws, is not committed, or has an action', () => {
+  const restore = jest.spyOn(System.prototype, 'restore');
+  const send = (from: object, type: string) => stepper.step(from, { type }, 0);
+  const state = ['add', 'x', 'later', 'tell', 'add'].reduce(send, stepper.start({}, 0, 'a'));
+  expect(restore).toHaveBeenCalledTimes(1);
+  expect(() => send(state, 'fail')).toThrow('failed');
+  send(state, 'toggle');
+  const next = send(state, 'add');
+  expect([next.context.count, next.value]).toEqual([3, { open: { x: 'b', y: 'a' } }]);
+  expect(restore).toHaveBeenCalledTimes(3);
+  send(send(next, 'act'), 'add');
+  expect(restore).toHaveBeenCalledTimes(4);
+});
