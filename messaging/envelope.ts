@@ -76,7 +76,12 @@ const decoder = new TextDecoder();
 
 /** Small results share Node's buffer pool, which is much cheaper than an allocation each. Copy them to keep them. */
 export function encode(value: unknown): Uint8Array {
-  const { buffer, byteOffset, length } = Buffer.from(JSON.stringify(value) ?? '');
+  return encodeText(JSON.stringify(value) ?? '');
+}
+
+/** Like {@link encode}, for text that is JSON already. */
+export function encodeText(json: string): Uint8Array {
+  const { buffer, byteOffset, length } = Buffer.from(json);
   return new Uint8Array(buffer, byteOffset, length);
 }
 

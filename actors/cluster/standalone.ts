@@ -73,7 +73,7 @@ async function startKernel(options: StandaloneOptions, opened: OpenBuckets): Pro
   const collector = new HostedCollector(garbageCollection());
   const own = { definitions: BUILT_IN, sharedRule: collector.rule, prepare: registerCustomKinds };
   const keptKinds = reconciledKinds(options.definitions);
-  const kernel = await Host.start({ ...options, ...own, keptKinds }, opened);
+  const kernel = await Host.start({ ...options, ...own, keptKinds, omitsWaiting: true }, opened);
   const compactor = new Compactor(kernel, undefined);
   kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();

@@ -167,7 +167,7 @@ class ResourceActor implements Decider {
         definition.kind,
         actor.id,
         actor.current?.record.object,
-        decision.object,
+        actor.bytesOf(decision.object),
         bus.maxPayloadBytes,
       );
     const record = decision.record && actor.versioned(decision.record);
@@ -218,10 +218,9 @@ function checkObjectSize(
   kind: Kind,
   id: ActorId,
   before: KubeObject | undefined,
-  after: KubeObject,
+  bytes: number,
   maxPayloadBytes: number,
 ): void {
-  const bytes = bytesOf(after);
   const room = maxPayloadBytes - RESERVE_BYTES;
   if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
   checkKindSize(kind, id, bytes);

@@ -43,6 +43,8 @@ export interface HostOptions {
   readonly hostedKind?: string;
   /** The kinds of which the view must have every object, however many there are. */
   readonly keptKinds?: readonly string[];
+  /** @internal True if no service reads this host's view, which can then omit the actors that wait for a deadline. */
+  readonly omitsWaiting?: boolean;
   /** A running view in the same process, to share instead of starting another. */
   readonly view?: View;
   /** Called when the view is loaded, before the host acquires shards. */

@@ -152,6 +152,8 @@ export interface ActorHandle {
   begin(): () => void;
   /** Returns the record to store next: one whose object is unchanged keeps the revision of that object. */
   versioned(record: ActorRecord): ActorRecord;
+  /** The size of a decision's object as JSON. The object must not change before its commit. */
+  bytesOf(object: unknown): number;
   /** Publishes a message that was given up on. */
   deadLetter(to: ActorId, message: Pick<ActorMessage, 'event' | 'id' | 'from'>, error: TroupeError): void;
 }

@@ -11,6 +11,7 @@ import type { Clock, Timer } from '../../messaging/ports.ts';
 import { backOff } from '../../schemas/back-off.ts';
 import type { Behavior } from './behavior.ts';
 import { type ActorEvent, type ActorReply, DEADLINE } from './message.ts';
+import type { WaitingActor } from './store/idle-records.ts';
 import type { ActorRecord, ActorState } from './store/record.ts';
 
 /** The pseudo-deadline by which the owner of a shard finds the actors that have something to deliver. */
@@ -52,6 +53,11 @@ export class Deadlines {
   reset(key: string, record: ActorRecord, revision: number, kind: Outboxes): void {
     if (kind.outboxPosition?.(record) !== undefined) this.timers.forget(key);
     this.set(key, record, revision, kind);
+  }
+
+  /** Like {@link reset}, for an actor whose record the view has omitted. */
+  setWaiting(key: string, { deadlines, revision, storedAt }: WaitingActor): void {
+    this.timers.set(key, deadlines, revision, storedAt);
   }
 
   stop(): void {
@@ -97,7 +103,7 @@ interface Due {
 
 interface IndexedDeadlines {
   readonly revision: number;
-  readonly deadlines: Map<string, number>;
+  deadlines: Readonly<Record<string, number>>;
   readonly storedAt: number | undefined;
 }
 
@@ -138,7 +144,7 @@ export class Timers {
   /** The number of deadlines, over all actors. */
   get size(): number {
     let size = 0;
-    for (const { deadlines } of this.deadlinesByKey.values()) size += deadlines.size;
+    for (const { deadlines } of this.deadlinesByKey.values()) size += Object.keys(deadlines).length;
     return size;
   }
 
@@ -153,14 +159,14 @@ export class Timers {
     const before = this.deadlinesByKey.get(key);
     if (before && revision < before.revision) return;
     const entries = Object.entries(deadlines ?? {});
-    if (entries.length === 0) {
+    if (!deadlines || entries.length === 0) {
       this.forget(key);
       return;
     }
-    const known = { revision, deadlines: new Map(entries), storedAt };
+    const known = { revision, deadlines, storedAt };
     this.deadlinesByKey.set(key, known);
     for (const [id, at] of entries) {
-      if (before?.deadlines.get(id) !== at) this.heap.push({ at, key, id });
+      if (before?.deadlines[id] !== at) this.heap.push({ at, key, id });
     }
     this.fireIfSkewed(key, known);
     if (this.heap.size >= this.pruneAtSize) this.prune();
@@ -172,7 +178,7 @@ export class Timers {
     const live: Due[] = [];
     for (let due = this.heap.pop(); due; due = this.heap.pop()) {
       const isRetried = this.failures.has(due.key);
-      if (isRetried || this.deadlinesByKey.get(due.key)?.deadlines.get(due.id) === due.at) live.push(due);
+      if (isRetried || this.deadlinesByKey.get(due.key)?.deadlines[due.id] === due.at) live.push(due);
     }
     for (const due of live) this.heap.push(due);
     this.pruneAtSize = Math.max(MIN_PRUNE_SIZE, 2 * live.length);
@@ -185,7 +191,7 @@ export class Timers {
 
   /** Fires a deadline again with backoff, because its event could not be committed. */
   retry(key: string, id: string, maxMs = MAX_RETRY_MS): void {
-    if (!this.deadlinesByKey.get(key)?.deadlines.has(id)) return;
+    if (!Object.hasOwn(this.deadlinesByKey.get(key)?.deadlines ?? {}, id)) return;
     const failures = (this.failures.get(key) ?? 0) + 1;
     this.failures.set(key, failures);
     this.heap.push({ at: this.clock.now() + backOff(failures, FIRST_RETRY_MS, maxMs), key, id });
@@ -194,7 +200,7 @@ export class Timers {
 
   /** Fires a deadline again if its commit left it at the same time, which {@link set} takes for no change. */
   repeatIfKept(key: string, id: string, at: number): void {
-    if (this.deadlinesByKey.get(key)?.deadlines.get(id) !== at) return;
+    if (this.deadlinesByKey.get(key)?.deadlines[id] !== at) return;
     this.heap.push({ at, key, id });
     this.setAlarm();
   }
@@ -208,11 +214,11 @@ export class Timers {
   }
 
   /** Makes one of the actor's deadlines due now if the clock that set them was ahead. */
-  private fireIfSkewed(key: string, { deadlines, storedAt }: IndexedDeadlines): void {
+  private fireIfSkewed(key: string, known: IndexedDeadlines): void {
     const now = this.clock.now();
-    const [id] = deadlines.keys();
-    if (id === undefined || !isClockAhead(storedAt, now)) return;
-    deadlines.set(id, now);
+    const [id] = Object.keys(known.deadlines);
+    if (id === undefined || !isClockAhead(known.storedAt, now)) return;
+    known.deadlines = { ...known.deadlines, [id]: now };
     this.heap.push({ at: now, key, id });
   }
 
@@ -241,7 +247,7 @@ export class Timers {
     const now = this.clock.now() - this.delayMs();
     for (let due = this.heap.first; due && due.at <= now; due = this.heap.first) {
       this.heap.pop();
-      const at = this.deadlinesByKey.get(due.key)?.deadlines.get(due.id);
+      const at = this.deadlinesByKey.get(due.key)?.deadlines[due.id];
       if (at !== undefined && at <= now) this.fire(due.key, due.id, at);
     }
     this.setAlarm();

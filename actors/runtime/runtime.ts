@@ -327,13 +327,15 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   }
 
   /** Passes a change on to the activation and the deadline index, since another host may have written it. */
-  private onViewChange({ key, revision, now }: Change): void {
+  private onViewChange({ key, revision, now, isQuiet }: Change): void {
+    const activation = this.catalog.find(key);
+    if (isQuiet) return void activation?.observeRevision(revision);
     const id = idOfKey(key);
     const isOurs = this.shardGroup ? id.plural === this.shardGroup : !isCustomPlural(id.plural);
     if (now && isOurs && this.versions.observe(id.plural, now.record)) this.shards.scheduleBalance();
     if (!this.hasLease(id)) return;
     const behavior = this.catalog.behavior(id.plural);
-    this.catalog.find(key)?.observeRevision(revision);
+    activation?.observeRevision(revision);
     if (behavior?.needsActivation) this.ownership.checkWork(id, now?.record);
     if (!now || behavior) this.deadlines.set(key, now?.record, revision, behavior);
   }

@@ -118,7 +118,8 @@ async function wholeView(options: KindHostOptions): Promise<View> {
  */
 function wakeLateArrivals(host: Host): void {
   const unsubscribe = host.view.onChange(
-    ({ key, now }) => {
+    ({ key, now, isQuiet }) => {
+      if (isQuiet) return;
       const id = idOfKey(key);
       if (!now || host.catalog.find(key) || !host.accepts(id) || !host.mustResumeEffects(id)) return;
       const { settled, quarantine } = now.record.actor;

@@ -81,6 +81,7 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
     ...backlogLimits(limits),
     idle: {
       digestIfIdle,
+      omitsWaiting: true,
       maxBytes: limits.idleRecordBytes,
       keptKinds,
       scan: (filter, signal) => feed.scan(pluralOf(filter), signal),

@@ -218,8 +218,8 @@ export function wantedInvocations(record: ActorRecord | undefined): readonly Ref
 }
 
 /**
- * The digest of the release that stored a user's actor, if that has nothing to do until its next message. No host then
- * has to find it, not even to collect garbage. A malformed record is not idle, so that it stays in the view.
+ * The digest of the release that stored a user's actor, if that has nothing to do until its next message or deadline.
+ * No host then has to read it, not even to collect garbage. A malformed record is not idle, so it stays in the view.
  */
 export function digestIfIdle(record: ActorRecord): string | undefined {
   const {
@@ -233,9 +233,8 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
       actor.settled &&
       !actor.quarantine &&
       !actor.stuck &&
-      Object.keys(actor.deadlines ?? {}).length === 0 &&
-      outboxPosition(record) === undefined &&
-      invocationsOf(actor.machine).length === 0 &&
+      (!actor.outgoing || outboxPosition(record) === undefined) &&
+      (!actor.machine || invocationsOf(actor.machine).length === 0) &&
       metadata.deletionTimestamp === undefined &&
       !metadata.ownerReferences?.length;
     return isIdle ? digest : undefined;

@@ -126,8 +126,8 @@ export class Dispatcher {
   private dispatch(change: Change): void {
     const { view, world } = this.host;
     const { key } = change;
-    if (change.now) this.enqueue(key);
-    else this.queue.forget(key);
+    if (!change.now) this.queue.forget(key);
+    else if (!change.isQuiet) this.enqueue(key);
     for (const [relation, plural] of this.relations.get(key.slice(0, key.indexOf('.'))) ?? []) {
       if (view.count(plural) === 0) continue;
       try {

@@ -147,6 +147,10 @@ export class Activation implements ActiveActor {
     return this.cache.versioned(record);
   }
 
+  bytesOf(object: unknown): number {
+    return Buffer.byteLength(this.cache.encodeDecided(object));
+  }
+
   deliver(message: ActorMessage): void {
     // A paused shard may have a new owner, so a full mailbox proves nothing about the message.
     if (this.closed || (!this.mailbox.hasRoomFor(message) && this.isPaused)) {
@@ -232,6 +236,7 @@ export class Activation implements ActiveActor {
         this.decider.onFailed?.(message, asTroupeError(error));
       }
       span?.end();
+      this.cache.forgetDecided();
       this.requests.resumeParked();
       this.cache.invalidateIfStale();
     }

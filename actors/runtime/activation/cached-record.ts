@@ -47,9 +47,12 @@ export class CachedRecord {
   private readonly key: string;
   private readonly codec: RecordCodec;
   private readonly host: ActivationHost;
-  private cached: LoadedRecord | undefined;
+  /** Undefined if the record does not exist or is not loaded. */
+  current: LoadedRecord | undefined;
   /** The cached object as JSON, if the kind's code may modify it in place. */
   private objectJson: string | undefined;
+  /** The object of the latest decision as JSON, until that is committed or discarded. */
+  private decided: { readonly object: unknown; readonly json: string } | undefined;
   private loaded = false;
   /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
   revision = 0;
@@ -67,11 +70,6 @@ export class CachedRecord {
     this.key = key;
     this.codec = codec;
     this.host = host;
-  }
-
-  /** Undefined if the record does not exist or is not loaded. */
-  get current(): LoadedRecord | undefined {
-    return this.cached;
   }
 
   get isLoaded(): boolean {
@@ -138,17 +136,32 @@ export class CachedRecord {
     if (revision !== this.revision) throw staleRevision(bucket.name, this.key, this.revision, revision);
   }
 
+  /** Encodes the object of a decision. Its comparison and its commit reuse the text. */
+  encodeDecided(object: unknown): string {
+    this.decided = { object, json: JSON.stringify(object) };
+    return this.decided.json;
+  }
+
+  /** Call it after each message, since the kind's code may then modify the object. */
+  forgetDecided(): void {
+    this.decided = undefined;
+  }
+
+  private jsonOf(object: unknown): string {
+    return this.decided && this.decided.object === object ? this.decided.json : JSON.stringify(object);
+  }
+
   /**
    * Returns the record to store next. An unchanged object keeps its revision, unless it belongs to a user's actor
    * whose state has changed, which watches can select by.
    */
   versioned(record: ActorRecord): ActorRecord {
     const { object, actor } = record;
-    const { cached, objectJson } = this;
+    const { current: cached, objectJson } = this;
     const isSame =
       cached &&
       (objectJson
-        ? objectJson === JSON.stringify(object) && sameJson(cached.record.actor.value, actor.value)
+        ? objectJson === this.jsonOf(object) && sameJson(cached.record.actor.value, actor.value)
         : sameJson(cached.record.object, object));
     const objectRevision =
       isSame && objectRevisionOf(cached) !== STAGED ? objectRevisionOf(cached) : undefined;
@@ -171,13 +184,13 @@ export class CachedRecord {
       actor: Object.assign({}, actor, { outcomes, requests: undefined }),
     });
     let stored = recordWith(this.outcomesWith(current));
-    let value = encodeRecord(stored);
+    let value = encodeRecord(stored, this.jsonOf(object));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
     if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
       value = encodeRecord(stored);
     }
-    if (!codec.isModifiedInPlace) host.view.expect(key, value, stored);
+    host.view.expect(key, value, stored, codec.isModifiedInPlace);
     const revision = await this.write(value, (expected) => {
       const write = host.bucket.update(key, value, expected);
       host.deadlines.backlog.track(write);
@@ -228,11 +241,11 @@ export class CachedRecord {
 
   /** Runs a synchronous function that may {@link stage} decisions, and then restores the cache. */
   speculate<T>(work: () => T): T {
-    const { cached, objectJson, revision, outcomes } = this;
+    const { current, objectJson, revision, outcomes } = this;
     try {
       return work();
     } finally {
-      Object.assign(this, { cached, objectJson, revision, outcomes });
+      Object.assign(this, { current, objectJson, revision, outcomes });
     }
   }
 
@@ -244,8 +257,8 @@ export class CachedRecord {
 
   /** Caches the record that was stored; undefined if it was deleted. */
   set(record: ActorRecord | undefined, revision: number): void {
-    this.cached = record && { record, revision };
-    if (this.codec.isModifiedInPlace) this.objectJson = JSON.stringify(record?.object);
+    this.current = record && { record, revision };
+    if (this.codec.isModifiedInPlace) this.objectJson = record && this.jsonOf(record.object);
     this.revision = revision;
   }
 
@@ -265,7 +278,7 @@ export class CachedRecord {
 
   invalidate(): void {
     this.loaded = false;
-    this.cached = undefined;
+    this.current = undefined;
   }
 }
 

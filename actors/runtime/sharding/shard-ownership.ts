@@ -159,6 +159,11 @@ export class ShardOwnership {
       this.options.onAcquired(entry.key);
       entry.compact();
     }
+    for (const [key, waiting] of view.idle.waiting) {
+      const id = idOfKey(key);
+      if (acquired.has(shardOf(id, limits.shards)) && hasLease(id) && !view.get(key))
+        deadlines.setWaiting(key, waiting);
+    }
     this.wake(unsettled);
     this.idleUpgrades.add(acquired);
   }

@@ -8,13 +8,14 @@ import type { IdleOptions } from './idle-records.ts';
 import type { StoredVersions } from './record.ts';
 import { View } from './view.ts';
 
-export interface HostViewOptions extends Partial<Pick<IdleOptions, 'keptKinds' | 'digestIfIdle'>> {
+export interface HostViewOptions
+  extends Partial<Pick<IdleOptions, 'keptKinds' | 'digestIfIdle' | 'omitsWaiting'>> {
   readonly world: World;
   readonly limits: RuntimeLimits;
 }
 
 export function hostView(bucket: Bucket, options: HostViewOptions): View {
-  const { world, limits, keptKinds = [], digestIfIdle = () => undefined } = options;
+  const { world, limits, omitsWaiting, keptKinds = [], digestIfIdle = () => undefined } = options;
   async function* scan(filter: string, signal: AbortSignal): AsyncGenerator<Entry> {
     for await (const event of bucket.watch({ filter, signal })) {
       if (event.type === 'current') return;
@@ -27,7 +28,7 @@ export function hostView(bucket: Bucket, options: HostViewOptions): View {
     clock: world.clock,
     trace: world.trace,
     ...backlogLimits(limits),
-    idle: { maxBytes: limits.idleRecordBytes, keptKinds, digestIfIdle, scan },
+    idle: { maxBytes: limits.idleRecordBytes, keptKinds, digestIfIdle, omitsWaiting, scan },
   });
 }
 

@@ -5,17 +5,18 @@
 // not idle, and only the most recently written idle ones. The view still receives every change, but a missing key no
 // longer proves that the object does not exist, and a change may lack its old value. A reader that needs more keeps the
 // kind, or one key, and the omitted records are then loaded from the store.
+//
+// A replica also omits the actors that only wait for a deadline. It keeps their deadlines, so that it can take over a
+// shard without reading the kind. A cluster's hosts keep those records, because they feed them to services.
 
-import { idOfKey } from '../../../messaging/identity.ts';
-import type { Clock, Entry, Timer, Trace } from '../../../messaging/ports.ts';
+import type { Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type Freshness, succeedsWithin } from './freshness.ts';
-import type { ActorRecord } from './record.ts';
+import { IdleKind, type IdleSummary, type IdleSummaryJson } from './idle-kind.ts';
+import type { ActorRecord, ActorState } from './record.ts';
 import { pluralOf, type ViewEntry } from './view-entry.ts';
 
-/** Estimated heap use of an entry, apart from its value. */
-const OVERHEAD_BYTES = 512;
 /** A partial kind keeps between one and two such shares of the limit, so that records are dropped in batches. */
 const RECENT_SHARE = 1 / 16;
 /** A kind stays whole for this long after its last reader, since watches resume and lists have further pages. */
@@ -31,9 +32,12 @@ export interface IdleOptions {
   /** The size of one kind's idle records above which the view omits them. */
   readonly maxBytes: number;
   /**
-   * For an idle record, the digest of the release that stored it. Any client can write a record, so it must not throw.
+   * For a record that is idle apart from its deadlines, the digest of the release that stored it. Any client can write
+   * a record, so it must not throw.
    */
   digestIfIdle(record: ActorRecord): string | undefined;
+  /** True if a record can be idle although it has deadlines. */
+  readonly omitsWaiting?: boolean;
   /** The kinds that are always whole. */
   readonly keptKinds: readonly string[];
   /** Reads the current entries that match a filter. It may skip keys that are written meanwhile. */
@@ -58,61 +62,6 @@ interface IdleHost {
   drop(key: string): void;
 }
 
-/** Stands for all further digests in a summary. No release has it. */
-const OTHER_DIGESTS = '*';
-const MAX_DIGESTS = 8;
-
-/** The JSON form of an {@link IdleSummary}. */
-export interface IdleSummaryJson {
-  readonly version: number;
-  readonly digests: readonly string[];
-}
-
-/** What the idle records of one kind can contain. It only grows, so it can also describe records that are gone. */
-export class IdleSummary {
-  /** The newest record version. */
-  version = 1;
-  /** The releases that stored the records. */
-  readonly digests = new Set<string>();
-  /** Known only to the cluster's hosts. */
-  readonly namespaces = new Set<string>();
-
-  add(key: string, { actor }: ActorRecord, digest: string): void {
-    this.merge({ version: actor.version ?? 1, digests: [digest] });
-    this.namespaces.add(idOfKey(key).namespace);
-  }
-
-  merge({ version, digests }: IdleSummaryJson): void {
-    this.version = Math.max(this.version, version);
-    for (const digest of digests) this.digests.add(this.digests.size < MAX_DIGESTS ? digest : OTHER_DIGESTS);
-  }
-
-  toJSON(): IdleSummaryJson {
-    return { version: this.version, digests: [...this.digests] };
-  }
-}
-
-class IdleKind {
-  readonly summary = new IdleSummary();
-  /** The sizes of the idle records that may be dropped, least recently written first. */
-  readonly sizes = new Map<string, number>();
-  bytes = 0;
-  isPartial = false;
-  keepers = 0;
-  /** Monotonic. */
-  keptUntilMs = Number.NEGATIVE_INFINITY;
-  lingering: Timer | undefined;
-  loading: Promise<void> | undefined;
-
-  track(key: string, entry: ViewEntry | undefined): void {
-    this.bytes -= this.sizes.get(key) ?? 0;
-    this.sizes.delete(key);
-    if (!entry) return;
-    this.sizes.set(key, entry.sizeBytes + OVERHEAD_BYTES);
-    this.bytes += entry.sizeBytes + OVERHEAD_BYTES;
-  }
-}
-
 /** A read of omitted records that is in progress. */
 interface Load {
   readonly plural: string;
@@ -121,7 +70,13 @@ interface Load {
   readonly cancel: AbortController;
 }
 
+export interface WaitingActor extends Pick<ActorState, 'deadlines' | 'storedAt'> {
+  readonly revision: number;
+}
+
 export class IdleRecords {
+  /** By key, the idle actors that have deadlines, whether or not their records are omitted. */
+  readonly waiting = new Map<string, WaitingActor>();
   private readonly host: IdleHost;
   private readonly view: View;
   private readonly options: IdleOptions | undefined;
@@ -138,7 +93,7 @@ export class IdleRecords {
     this.options = options;
     for (const plural of options?.keptKinds ?? []) this.keep(plural);
     view.stopped.addEventListener('abort', () => {
-      this.cancelLoads();
+      this.reset();
       for (const { lingering } of this.kinds.values()) lingering?.cancel();
     });
   }
@@ -229,14 +184,32 @@ export class IdleRecords {
     const plural = pluralOf(key);
     if (!now) for (const load of this.loads) if (load.plural === plural) load.deleted.add(key);
     const digest = now && this.options.digestIfIdle(now.record);
-    if (!now || digest === undefined) {
+    const isWaiting = digest !== undefined && hasDeadlines(now!.record);
+    this.waiting.delete(key);
+    if (!now || digest === undefined || (isWaiting && !this.options.omitsWaiting)) {
       this.kinds.get(plural)?.track(key, undefined);
       return;
     }
-    const kind = this.kindOf(plural);
-    kind.summary.add(key, now.record, digest);
-    if (!this.keptKeys.has(key)) kind.track(key, now);
+    const { deadlines, storedAt } = now.record.actor;
+    if (isWaiting) this.waiting.set(key, { revision: now.revision, deadlines, storedAt });
+    this.kindOf(plural).summary.add(key, now.record, digest);
+    this.touched(plural, now);
+  }
+
+  /** Called by the view after a quiet change, in place of {@link applied}. */
+  touched(plural: string, now: ViewEntry): void {
+    const kind = this.kinds.get(plural)!;
+    if (!this.keptKeys.has(now.key)) kind.track(now.key, now);
     this.trim(kind);
+  }
+
+  /** See {@link ViewEntry.idleTag}. Undefined if a change of this record may be more than quiet. */
+  tagOf(plural: string, record: ActorRecord): string | undefined {
+    const digest = this.kinds.get(plural)?.keepers === 0 ? this.options!.digestIfIdle(record) : undefined;
+    if (digest === undefined || hasDeadlines(record)) return undefined;
+    const { version = 1 } = record.actor;
+    const { uid } = record.object.metadata;
+    return typeof uid === 'string' && typeof version === 'number' ? `${uid} ${version} ${digest}` : undefined;
   }
 
   /** Called by the view when its source has left out the idle records of a kind. */
@@ -247,7 +220,8 @@ export class IdleRecords {
   }
 
   /** Called by the view before it reloads, since it then misses deletions. */
-  cancelLoads(): void {
+  reset(): void {
+    for (const key of this.waiting.keys()) if (!this.view.get(key)) this.waiting.delete(key);
     for (const { cancel } of this.loads) cancel.abort();
   }
 
@@ -330,6 +304,10 @@ export class IdleRecords {
       this.loads.delete(load);
     }
   }
+}
+
+function hasDeadlines({ actor }: ActorRecord): boolean {
+  return Object.keys(actor.deadlines ?? {}).length > 0;
 }
 
 function loadingError(plural: string): TroupeError {

@@ -6,7 +6,7 @@
 // can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
 // and it holds no shards while another host can read that version.
 
-import { decode, encode } from '../../../messaging/envelope.ts';
+import { decode, encode, encodeText } from '../../../messaging/envelope.ts';
 import type { ObjectKey } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -114,8 +114,10 @@ export interface LoadedRecord {
   readonly revision: number;
 }
 
-export function encodeRecord(record: ActorRecord<unknown>): Uint8Array {
-  return encode(record);
+/** Pass `objectJson` if the record's object is encoded already. */
+export function encodeRecord(record: ActorRecord<unknown>, objectJson?: string): Uint8Array {
+  if (objectJson === undefined) return encode(record);
+  return encodeText(`{"object":${objectJson},"actor":${JSON.stringify(record.actor)}}`);
 }
 
 /** Reads a stored value; throws INTERNAL when it is not a record. */

@@ -17,6 +17,8 @@ export class ViewEntry<T = AnyObject> {
   readonly createdAt: number;
   /** Set by the view while it counts the decoded form against its budget. */
   isCached = false;
+  /** Set by the view: equal for the versions of an idle actor that differ only in what its readers see. */
+  idleTag: string | undefined;
   /** The record as stored. */
   readonly value: Uint8Array;
   private decoded: ActorRecord | undefined;
@@ -70,18 +72,18 @@ export class ViewEntry<T = AnyObject> {
    */
   compact(): void {
     if (this.isCached || !this.decoded) return;
-    this.knownObjectRevision = this.objectRevision;
+    this.knownObjectRevision = this.decoded.actor.objectRevision ?? this.revision;
     this.decoded = undefined;
   }
 }
 
 /** Any client can write to the bucket, so the result is undefined for an invalid key or record. */
-export function readEntry(entry: Entry, decoded?: ActorRecord): ViewEntry | undefined {
-  const isObject = (value: unknown) => typeof value === 'object' && value !== null;
+export function readEntry(entry: Entry): ViewEntry | undefined {
   try {
     idOfKey(entry.key);
-    const seen = new ViewEntry(entry, decoded);
-    return isObject(seen.record.object.metadata) && isObject(seen.record.actor) ? seen : undefined;
+    const record = decodeRecord(entry.value, entry.key);
+    const isValid = typeof record.object.metadata === 'object' && typeof record.actor === 'object';
+    return isValid ? new ViewEntry(entry, record) : undefined;
   } catch {
     return undefined;
   }
@@ -101,6 +103,11 @@ export interface Change<T = AnyObject> {
   readonly now: ViewEntry<T> | undefined;
   /** Undefined when the key did not exist, or when the view had omitted it. */
   readonly before: ViewEntry<T> | undefined;
+  /**
+   * The actor was idle and without deadlines, and still is, and nothing keeps its kind. Such a change gives no host any
+   * work, so a listener that is not a reader of the object should not decode it.
+   */
+  readonly isQuiet?: boolean;
 }
 
 /** Narrows a change to one kind. */

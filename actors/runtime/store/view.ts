@@ -14,7 +14,7 @@ import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { RecentCache } from './recent.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
-import { type Change, type EntryOf, pluralOf, readEntry, type ViewEntry } from './view-entry.ts';
+import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5_000;
@@ -35,6 +35,12 @@ export interface ViewOptions {
   readonly idle?: IdleOptions;
 }
 
+interface OwnWrite {
+  readonly value: Uint8Array;
+  readonly record: ActorRecord;
+  readonly isModifiedInPlace: boolean;
+}
+
 export class View {
   readonly freshness: Freshness;
   readonly idle: IdleRecords;
@@ -48,7 +54,7 @@ export class View {
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<(isReload: boolean) => void>();
   private readonly decoded = new RecentCache<ViewEntry>(DECODED_BYTES, evict);
-  private readonly ownWrites = new RecentCache<{ value: Uint8Array; record: ActorRecord }>(DECODED_BYTES);
+  private readonly ownWrites = new RecentCache<OwnWrite>(DECODED_BYTES);
   private latest = 0;
   private received = 0;
   private synced = false;
@@ -119,9 +125,12 @@ export class View {
     return this.kinds.get(plural)?.size ?? 0;
   }
 
-  /** Registers a write of this process. If the watcher delivers exactly these bytes, they need no decoding. */
-  expect(key: string, value: Uint8Array, record: ActorRecord): void {
-    this.ownWrites.set(key, { value, record }, value.length);
+  /**
+   * Registers a write of this process. If the watcher delivers exactly these bytes, they need no decoding. A record
+   * that its kind may modify is not shared, and only shows whether the change is quiet.
+   */
+  expect(key: string, value: Uint8Array, record: ActorRecord, isModifiedInPlace = false): void {
+    this.ownWrites.set(key, { value, record, isModifiedInPlace }, value.length);
   }
 
   /** All entries of all kinds. */
@@ -229,7 +238,7 @@ export class View {
 
   /** Returns the keys that the view has now. */
   private beginReload(): Set<string> {
-    this.idle.cancelLoads();
+    this.idle.reset();
     if (this.wasSynced) this.beginResync(true);
     return new Set(Array.from(this.everything(), ({ key }) => key));
   }
@@ -241,11 +250,16 @@ export class View {
 
   private applyEntry(entry: Entry): void {
     const { key, revision } = entry;
-    let before = this.get(key);
+    const plural = pluralOf(key);
+    let before = this.kinds.get(plural)?.get(key);
     this.received += 1;
     if (before && revision <= before.revision) return;
     this.latest = Math.max(this.latest, revision);
-    const now = entry.operation === 'put' ? this.read(entry) : undefined;
+    const now = entry.operation === 'put' ? this.readChange(plural, entry) : undefined;
+    if (now?.idleTag && now.idleTag === before?.idleTag && this.synced) {
+      this.applyQuiet(plural, now, before);
+      return;
+    }
     // A resynchronisation may skip the deletion between two objects of one name.
     if (
       before &&
@@ -258,8 +272,20 @@ export class View {
     }
     if (now) this.put(now);
     else this.drop(key);
-    if (now || before || !this.idle.isWhole(pluralOf(key))) this.emit({ key, revision, now, before });
+    if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, now, before });
     if (this.synced) this.waiters.wakeUpTo(this.latest);
+  }
+
+  private applyQuiet(plural: string, now: ViewEntry, before: ViewEntry): void {
+    const change = { key: now.key, revision: now.revision, now, before, isQuiet: true };
+    now.idleTag = before.idleTag;
+    this.kinds.get(plural)!.set(now.key, now);
+    this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
+    this.notify(this.listeners, change);
+    evict(before);
+    now.compact();
+    this.idle.touched(plural, now);
+    this.waiters.wakeUpTo(this.latest);
   }
 
   private put(entry: ViewEntry): void {
@@ -285,12 +311,16 @@ export class View {
     now.compact();
   }
 
+  private readChange(plural: string, entry: Entry): ViewEntry | undefined {
+    const written = this.ownWrites.take(entry.key);
+    const own = written && Buffer.compare(written.value, entry.value) === 0 ? written : undefined;
+    const now = own ? new ViewEntry(entry, own.isModifiedInPlace ? undefined : own.record) : this.read(entry);
+    if (now) now.idleTag = this.idle.tagOf(plural, (own ?? now).record);
+    return now;
+  }
+
   private read(entry: Entry): ViewEntry | undefined {
-    const own = this.ownWrites.take(entry.key);
-    const seen = readEntry(
-      entry,
-      own && Buffer.compare(own.value, entry.value) === 0 ? own.record : undefined,
-    );
+    const seen = readEntry(entry);
     const { bucket, trace } = this.options;
     if (!seen)
       trace.log('error', 'ignoring an invalid object record', { bucket: bucket.name, key: entry.key });

@@ -24,21 +24,57 @@ const Till = defineKind({
   watches: [{ kind: Cart, references: () => ['c100'] }],
 });
 
-test('views keep the actors with timers and a few others, and a new service loads only the former', async () => {
+test('hosts keep the actors with timers and a few others, and services keep only their deadlines', async () => {
   const { world, views, host, service, serve, sendAll, displace, list } = await startCarts(100);
   await sendAll(cartNames(10), 'leave');
   await displace();
   const late = await host('h3');
-  for (const view of [...views(), late.kernel.view, service.hosts[0]!.view]) {
+  for (const view of [...views(), late.kernel.view]) {
     expect(heldIn(view)).toBeGreaterThanOrEqual(10);
     expect(heldIn(view)).toBeLessThanOrEqual(12);
   }
+  expect(heldIn(service.hosts[0]!.view)).toBeLessThanOrEqual(2);
   service.crash();
   const [next] = (await serve('s2')).hosts;
-  expect([heldIn(next!.view), next!.activationCount]).toEqual([10, 0]);
+  expect([next!.view.idle.waiting.size, next!.activationCount]).toEqual([10, 0]);
   await world.clock.advance(REMINDER_MS);
   expect(namesOf(await list({ fieldSelector: 'state=reminded' }))).toEqual(cartNames(10));
   for (const view of views()) expect(heldIn(view)).toBeLessThanOrEqual(2);
+});
+
+test('a replica fires the timers of omitted actors when it takes over, without reading the kind', async () => {
+  const { world, api, run, service, serve, sendAll, displace, list } = await startCarts();
+  const [{ view }] = (await serve('s2')).hosts as any;
+  await sendAll(cartNames(30), 'leave');
+  await sendAll(['c128'], 'pay');
+  await run(api.delete('carts', 'c129'));
+  await displace();
+  expect([heldIn(view) <= 2, view.idle.waiting.size]).toEqual([true, 28]);
+  const subjects: string[] = [];
+  world.network.faults = { onMessage: (_from, _to, subject) => (subjects.push(subject) && 'deliver') as any };
+  service.crash();
+  await world.clock.advance(REMINDER_MS);
+  expect(subjects.filter((subject) => subject.endsWith('.scan'))).toEqual([]);
+  expect(namesOf(await list({ fieldSelector: 'state=reminded' }))).toEqual(cartNames(28));
+  expect(view.idle.waiting.size).toBe(0);
+});
+
+test('a change is quiet only while the actor stays idle and nothing keeps its kind, and readers still see it', async () => {
+  const { api, run, views, service, send } = await startCarts(3);
+  const seen = [views()[0]!, service.hosts[0]!.view].map((view) => {
+    const changes: string[] = [];
+    view.onChange(
+      ({ isQuiet, now }) => changes.push(`${isQuiet ? 'q' : ''}${now?.record.actor.context.items ?? '-'}`),
+      [CARTS],
+    );
+    return changes;
+  });
+  await run(send('new', 'add'));
+  for (const type of ['add', 'leave', 'add', 'pay', 'add']) await run(send('new', type));
+  views()[0]!.idle.keep(CARTS);
+  await run(send('new', 'add'));
+  await run(api.delete('carts', 'new'));
+  expect(seen.map((changes) => changes.join(' '))).toEqual(['1 q2 2 3 3 q4 5 -', '1 q2 2 3 3 q4 q5 -']);
 });
 
 test('a kind below the limit stays whole', async () => {
