@@ -178,9 +178,9 @@ export function factStreamOf(cluster: string): string {
  * Splits a subject into the sending node, if it has a node's prefix, and the remaining tokens after the cluster's name.
  */
 function splitSender(subject: string): SubjectSender & { readonly tokens: readonly string[] } {
-  const [, , family, node, ...tokens] = subject.split('.');
-  if (family === 'from' && node) return { node: fromToken(node), tokens };
-  return { tokens: subject.split('.').slice(2) };
+  const all = subject.split('.');
+  if (all[2] === 'from' && all[3]) return { node: fromToken(all[3]), tokens: all.slice(4) };
+  return { tokens: all.slice(2) };
 }
 
 /** Parses `…api.<verb>.<plural>.<namespace>.<name>`, with or without a node's prefix. */

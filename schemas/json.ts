@@ -46,5 +46,6 @@ export function isOrdinary(value: unknown, depth = 0): boolean {
   const prototype: object | null = Object.getPrototypeOf(value);
   const isInstance = !Array.isArray(value) && prototype !== null && Object.getPrototypeOf(prototype) !== null;
   if (isInstance || depth > MAX_ORDINARY_DEPTH || '$troupe' in value) return false;
-  return Object.values(value).every((inner) => isOrdinary(inner, depth + 1));
+  for (const inner of Object.values(value)) if (!isOrdinary(inner, depth + 1)) return false;
+  return true;
 }

@@ -199,9 +199,10 @@ export class WatchConsumer {
 
   #receive(message: Msg): void {
     this.#lastMessageAt = this.#input.link.clock.monotonic();
-    const status = controlStatusOf(message);
+    const { data } = message;
+    const status = data.length === 0 ? controlStatusOf(message) : 0;
     if (status !== 0) this.#control(status, message);
-    else if (!this.#isEnded) this.#onEntry(message);
+    else if (!this.#isEnded) this.#onEntry(message, data);
   }
 
   #control(status: number, message: Msg): void {
@@ -218,7 +219,7 @@ export class WatchConsumer {
     this.#finish();
   }
 
-  #onEntry(message: Msg): void {
+  #onEntry(message: Msg, data: Uint8Array): void {
     const position = positionOf(message.reply ?? '');
     if (!position || position.delivered !== this.#delivered + 1) {
       this.#finish();
@@ -226,10 +227,10 @@ export class WatchConsumer {
     }
     this.#delivered = position.delivered;
     this.#outstanding -= 1;
-    this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, message.data.length, 1);
+    this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, data.length, 1);
     const { revision } = position;
     if (revision > this.#lastRevision) this.#reachCurrent();
-    this.#push(this.#entry(message, revision, position.createdAt));
+    this.#push(this.#entry(message, data, revision, position.createdAt));
     this.#receivedRevision = Math.max(this.#receivedRevision, revision);
     this.#behindSince = undefined;
     if (revision >= this.#lastRevision) this.#reachCurrent();
@@ -237,15 +238,15 @@ export class WatchConsumer {
     if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
   }
 
-  #entry(message: Msg, revision: number, createdAt: number): Entry {
+  #entry(message: Msg, data: Uint8Array, revision: number, createdAt: number): Entry {
     // Only an empty message can be a delete marker, and parsing headers is costly.
-    const headers = message.data.length === 0 ? message.headers : undefined;
+    const headers = data.length === 0 ? message.headers : undefined;
     const kind = headers?.get('KV-Operation');
     const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.has('Nats-Marker-Reason') === true;
     return {
       key: message.subject.slice(this.#input.prefix.length),
       // Copied, because the payload is a view of a larger buffer that it would keep alive.
-      value: new Uint8Array(deleted ? Buffer.from(headers!.get(MARKER_HEADER)) : message.data),
+      value: new Uint8Array(deleted ? Buffer.from(headers!.get(MARKER_HEADER)) : data),
       revision,
       operation: deleted ? 'delete' : 'put',
       createdAt,

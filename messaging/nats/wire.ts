@@ -5,6 +5,8 @@ import type { Headers } from '../ports.ts';
 import { isControlLineError, RAISE_CONTROL_LINE } from './control-line.ts';
 
 const NO_HEADERS: Headers = Object.freeze({});
+const HEADER_LINE = /([A-Za-z-]+):([^\r\n]*)\r\n/y;
+const decoder = new TextDecoder();
 
 /**
  * Encodes headers for publishing. The NATS client only calls `encode` on them. Writing the text directly avoids a map
@@ -17,12 +19,35 @@ export function toWire(headers: Headers): MsgHdrs {
   return { encode: () => bytes } as unknown as MsgHdrs;
 }
 
+/** The private fields in which the NATS client keeps a message as it arrived. */
+interface ReceivedMsg {
+  readonly _rdata?: Uint8Array;
+  readonly _msg?: { readonly hdr?: number };
+}
+
+/** The first value of each header. */
 export function fromWire(message: Msg): Headers {
+  const { _rdata: bytes, _msg: { hdr: length = -1 } = {} } = message as ReceivedMsg;
+  const ordinary = bytes && length > 0 && parseOrdinary(decoder.decode(bytes.subarray(0, length)));
+  if (ordinary) return ordinary;
   const { headers } = message;
   if (!headers) return NO_HEADERS;
   const copy: Record<string, string> = {};
   for (const [name, values] of headers) copy[name] = values[0] ?? '';
   return copy;
+}
+
+/** Undefined for anything unusual, which is left to the client's parser. That one compares every pair of headers. */
+function parseOrdinary(text: string): Headers | undefined {
+  const headers: Record<string, string> = {};
+  let end = text.indexOf('\r\n') + 2;
+  HEADER_LINE.lastIndex = end;
+  for (let line = HEADER_LINE.exec(text); line; line = HEADER_LINE.exec(text)) {
+    if (line[1]! in headers) return undefined;
+    headers[line[1]!] = line[2]!.trim();
+    end = HEADER_LINE.lastIndex;
+  }
+  return end === text.length - 2 && text.endsWith('\r\n') ? headers : undefined;
 }
 
 /** The status code of a control message from the server (503 no responders, 100 heartbeat, 404, 408, 409), or 0. */

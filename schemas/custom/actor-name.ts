@@ -22,6 +22,7 @@ export function escapeId(id: string): string {
 
 /** The ID of the actor with this object. For an ID too long for a name, its start followed by `~~` and its digest. */
 export function idOf({ metadata }: { readonly metadata: { readonly name: string } }): string {
+  if (!metadata.name.includes('~')) return metadata.name;
   const [start = '', digest] = metadata.name.split(SHORTENED);
   if (start === EMPTY) return '';
   const id = start.replace(ESCAPE_SEQUENCE, (_, long, short) =>

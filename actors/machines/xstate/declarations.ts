@@ -4,6 +4,7 @@
 
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import { sameJson } from '../../../schemas/json.ts';
 import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import { outboxOf, type Ref, ROOT, type State, type StoredChild } from '../record/stored-machine.ts';
 import { type Chart, type Charts, nameOf, nodesOf } from './charts.ts';
@@ -156,9 +157,22 @@ export function isOutdated(record: ActorRecord, { release }: Released): boolean 
   return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;
 }
 
+/** By machine, the declarations of the state value that was stored last. Most events leave it as it is. */
+const lastDeclared = new WeakMap<Charts, { readonly value: unknown; readonly declared: string[] }>();
+
+function declaredIn(charts: Charts, state: State): string[] {
+  const { value, machine } = state;
+  if (machine?.actors || machine?.status) return declarationsOf(activeMachines(charts, state));
+  const last = lastDeclared.get(charts);
+  if (last && sameJson(last.value, value)) return last.declared;
+  const declared = declarationsOf(activeMachines(charts, state));
+  lastDeclared.set(charts, { value, declared });
+  return declared;
+}
+
 /** The `release` field for a record that this definition stores. */
 export function releaseOf(record: ActorRecord, definition: Released): ActorState['release'] {
-  const declared = declarationsOf(activeMachines(definition.stepper!.charts, record.actor));
+  const declared = declaredIn(definition.stepper!.charts, record.actor);
   return {
     digest: definition.release!(),
     ...(declared.length > 0 && { declared }),

@@ -30,7 +30,7 @@ export function refOf(value: unknown): Ref | undefined {
 
 /** `onRef` is called for each actor ref in the value. Throws {@link NotJsonError}. */
 export function toJson(value: unknown, path: string, onRef: (ref: Ref) => void): unknown {
-  return new Encoder(onRef).encode(value, path);
+  return value === undefined ? value : new Encoder(onRef).encode(value, path);
 }
 
 /** Copies a value that may contain neither actor refs nor errors, in the plain form. Throws {@link NotJsonError}. */
@@ -111,7 +111,12 @@ function errorWith({ name, message, ...fields }: Fields): Error {
 }
 
 function mapFields(fields: object, map: (value: unknown, key: string) => unknown): Fields {
-  return Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, map(value, key)]));
+  // An assignment to this name would set the prototype.
+  if (Object.hasOwn(fields, '__proto__'))
+    return Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, map(value, key)]));
+  const mapped: Fields = {};
+  for (const key of Object.keys(fields)) mapped[key] = map((fields as Fields)[key], key);
+  return mapped;
 }
 
 class Encoder {
