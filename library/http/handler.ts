@@ -14,12 +14,17 @@ import { SnapshotStream } from './event-stream.ts';
 import { openApiOf } from './openapi.ts';
 import { type Access, type HandlerOptions, pluralOf, type Settings, settingsOf } from './options.ts';
 import { type RecordSource, Records } from './records.ts';
-import { decodedSegment, eventIn, lastEventIdIn, requestIdIn, waitIn } from './requests.ts';
-import { errorResponse, HEADERS, isPrivate, json } from './responses.ts';
+import { type BodyReader, decodedSegment, eventIn, lastEventIdIn, requestIdIn, waitIn } from './requests.ts';
+import { type AnyResponse, errorResponse, HEADERS, isPrivate, JsonResponse } from './responses.ts';
 import { publicSnapshot, type Target } from './snapshots.ts';
 
 /** It never rejects. */
 export type Handler = (request: Request) => Promise<Response>;
+
+type DirectHandler = (request: Request, body?: BodyReader) => Promise<AnyResponse>;
+
+/** For each handler, the same without web streams for the bodies. */
+export const directHandlers = new WeakMap<Handler, DirectHandler>();
 
 export interface HandlerParts {
   readonly client: Client;
@@ -45,7 +50,14 @@ const METHODS = new Map([
 /** Errors: `BAD_REQUEST` for an invalid or unknown option. */
 export function createHandler(parts: HandlerParts, options: HandlerOptions): Handler {
   const routes = new Routes(parts, settingsOf(options, parts.kinds));
-  return (request) => routes.serve(request).catch((error: unknown) => routes.failed(error));
+  const direct: DirectHandler = (request, body) =>
+    routes.serve(request, body).catch((error: unknown) => routes.failed(error));
+  const handler: Handler = async (request) => {
+    const response = await direct(request);
+    return response instanceof JsonResponse ? new Response(response.text, response) : response;
+  };
+  directHandlers.set(handler, direct);
+  return handler;
 }
 
 class Routes {
@@ -66,7 +78,7 @@ class Routes {
       });
   }
 
-  async serve(request: Request): Promise<Response> {
+  async serve(request: Request, body?: BodyReader): Promise<AnyResponse> {
     const { basePath, kinds, namespace, limits } = this.#settings;
     const { pathname, searchParams } = new URL(request.url);
     const path = pathname.startsWith(`${basePath}/`) ? pathname.slice(basePath.length + 1) : '';
@@ -80,7 +92,7 @@ class Routes {
     if (!isRoute) return this.#describe(request);
     const actor = { kind: definition.kind.kind, id: decodedSegment(segment) };
     const wait = waitIn(searchParams, verb ?? 'get');
-    const event = method === 'POST' ? await eventIn(request, limits.bodyBytes) : undefined;
+    const event = method === 'POST' ? await eventIn(request, limits.bodyBytes, body) : undefined;
     const refusal = await this.#refusal(
       request,
       event ? { ...actor, action: 'send', event } : { ...actor, action: 'read' },
@@ -102,7 +114,7 @@ class Routes {
     }
   }
 
-  failed(error: unknown): Response {
+  failed(error: unknown): JsonResponse {
     this.#log(error);
     return errorResponse(error);
   }
@@ -114,7 +126,7 @@ class Routes {
     this.#parts.trace.log(isKnown ? 'warn' : 'error', 'an HTTP request failed', { message: String(error) });
   }
 
-  async #refusal(request: Request, access: Access): Promise<Response | undefined> {
+  async #refusal(request: Request, access: Access): Promise<AnyResponse | undefined> {
     const verdict = await this.#settings.authorize.call(undefined, request, access);
     if (verdict === true) return undefined;
     // Some servers replace the global class, so `instanceof` would miss a Response.
@@ -122,16 +134,16 @@ class Routes {
     return errorResponse(new TroupeError('FORBIDDEN', 'the request is not authorized'));
   }
 
-  async #describe(request: Request): Promise<Response> {
+  async #describe(request: Request): Promise<AnyResponse> {
     const { kinds, basePath } = this.#settings;
     const allowed: ActorDefinition[] = [];
-    let refusal: Response | undefined;
+    let refusal: AnyResponse | undefined;
     for (const definition of kinds) {
       const one = await this.#refusal(request, { action: 'describe', kind: definition.kind.kind });
       if (!one) allowed.push(definition);
       refusal ??= one;
     }
-    return allowed.length === 0 && refusal ? refusal : json(openApiOf(allowed, basePath));
+    return allowed.length === 0 && refusal ? refusal : new JsonResponse(openApiOf(allowed, basePath));
   }
 
   get #records(): Records {
@@ -140,14 +152,14 @@ class Routes {
     return this.#recordsByView.get(source.view)!;
   }
 
-  async #get(target: Target): Promise<Response> {
+  async #get(target: Target): Promise<AnyResponse> {
     const version = await this.#records.current(keyOf(target.id));
     const snapshot = publicSnapshot(target, version, this.#parts.clock.now());
-    if (snapshot.status !== 'stopped') return json(snapshot);
+    if (snapshot.status !== 'stopped') return new JsonResponse(snapshot);
     throw new TroupeError('NOT_FOUND', `${pluralOf(target.definition)} "${target.id.name}" not found`);
   }
 
-  async #watch(request: Request, target: Target): Promise<Response> {
+  async #watch(request: Request, target: Target): Promise<AnyResponse> {
     const { streams, streamMs } = this.#settings.limits;
     const after = lastEventIdIn(request);
     // On the same connection, the client's next attempt would reach this replica again.
@@ -183,9 +195,9 @@ class Routes {
     return new Response(body, { headers });
   }
 
-  async #send({ id }: Target, body: object, options: object): Promise<Response> {
+  async #send({ id }: Target, body: object, options: object): Promise<AnyResponse> {
     const { headers } = await this.#parts.client.raw.ask('send', id, { body, options, isMinimal: true });
-    return json({ handled: headers[HEADER.result] !== 'unchanged' });
+    return new JsonResponse({ handled: headers[HEADER.result] !== 'unchanged' });
   }
 
   async #ask(
@@ -193,7 +205,7 @@ class Routes {
     target: Target,
     body: { readonly type: string },
     options: { requestId?: string; until?: string[]; withinMs?: number },
-  ): Promise<Response> {
+  ): Promise<AnyResponse> {
     const { client, clock, inTime } = this.#parts;
     const isAsync = options.until && /\brespond-async\b/i.test(request.headers.get('prefer') ?? '');
     const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal: request.signal };
@@ -206,15 +218,15 @@ class Routes {
       // The caller can continue the wait at another replica, as it can after a 503.
       if (this.#closed.aborted && hasCode(error, 'TIMEOUT'))
         throw new TroupeError('TIMEOUT', 'the app is closed');
-      if (isAsync && wasApplied(error)) return json({ applied: true }, 202);
+      if (isAsync && wasApplied(error)) return new JsonResponse({ applied: true }, 202);
       if (request.signal.aborted) return errorResponse(error);
       throw error;
     }
     if (isReply(value) && value.isTicket) throw appliedWithoutResult('its first attempt had until');
-    if (isReply(value)) return json({ reply: value.value });
+    if (isReply(value)) return new JsonResponse({ reply: value.value });
     try {
       const version = await inTime(this.#records.withObject(keyOf(target.id), value as KubeObject));
-      return json({ snapshot: publicSnapshot(target, version, clock.now()) });
+      return new JsonResponse({ snapshot: publicSnapshot(target, version, clock.now()) });
     } catch (error) {
       // Any other status would say that the event was not applied.
       this.#log(error);

@@ -2,8 +2,9 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { Handler } from './handler.ts';
-import { errorResponse } from './responses.ts';
+import { directHandlers, type Handler } from './handler.ts';
+import type { BodyReader } from './requests.ts';
+import { type AnyResponse, errorResponse, JsonResponse } from './responses.ts';
 
 /** Express removes the mount path from `url`, and its parsers leave their result in `body`. */
 type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
@@ -17,12 +18,16 @@ type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly b
 export function toNodeListener(
   handler: Handler,
 ): (request: IncomingMessage, response: ServerResponse) => void {
+  const direct = directHandlers.get(handler);
   return (incoming, outgoing) => {
     const left = new AbortController();
-    outgoing.once('close', () => left.abort());
+    outgoing.once('close', () => outgoing.writableEnded || left.abort());
     if (outgoing.destroyed) return;
-    const request = requestOf(incoming, left.signal);
-    const answered = request ? handler(request) : Promise.resolve(errorResponse(MALFORMED));
+    const body = direct && !incoming.readableEnded ? readerOf(incoming) : undefined;
+    const request = requestOf(incoming, left.signal, !body);
+    const answered: Promise<AnyResponse> = request
+      ? (direct?.(request, body) ?? handler(request))
+      : Promise.resolve(errorResponse(MALFORMED));
     answered
       .then((response) => write(response, incoming, outgoing, left.signal))
       .catch(() => outgoing.destroy());
@@ -31,16 +36,17 @@ export function toNodeListener(
 
 const MALFORMED = new TroupeError('BAD_REQUEST', 'the method, URL or headers of the request are not valid');
 
-function requestOf(incoming: NodeRequest, signal: AbortSignal): Request | undefined {
+function requestOf(incoming: NodeRequest, signal: AbortSignal, withBody: boolean): Request | undefined {
   const { method = 'GET', headers: given, socket } = incoming;
   try {
-    const headers = new Headers();
+    const headers: [string, string][] = [];
     for (const [name, values = []] of Object.entries(given))
-      if (!name.startsWith(':')) for (const value of [values].flat()) headers.append(name, value);
+      if (!name.startsWith(':'))
+        for (const value of Array.isArray(values) ? values : [values]) headers.push([name, value]);
     // Only the origin is taken from the Host header, so that it cannot change the path.
     const { origin } = new URL(`${'encrypted' in socket ? 'https' : 'http'}://${given.host ?? 'localhost'}`);
     const path = incoming.originalUrl ?? incoming.url ?? '/';
-    const body = method === 'GET' || method === 'HEAD' ? undefined : bodyOf(incoming);
+    const body = !withBody || method === 'GET' || method === 'HEAD' ? undefined : bodyOf(incoming);
     const init = { method, headers, body, signal, duplex: 'half' as const };
     return new Request(path.startsWith('/') ? origin + path : path, init);
   } catch {
@@ -52,30 +58,37 @@ function bodyOf(incoming: NodeRequest): RequestInit['body'] {
   const { body } = incoming;
   if (incoming.readableEnded)
     return typeof body === 'string' || Buffer.isBuffer(body) ? body.toString() : JSON.stringify(body);
-  // It reads only on demand, and never destroys the socket, so a request that is too large still gets its response.
-  const parts = incoming.iterator({ destroyOnReturn: false });
+  const reader = readerOf(incoming);
   const pull = async (controller: ReadableStreamDefaultController) => {
-    const { done, value } = await parts.next();
+    const { done, value } = await reader.read();
     if (done) controller.close();
     else controller.enqueue(value);
   };
   return new ReadableStream({ pull }, { highWaterMark: 0 });
 }
 
+/** It reads only on demand, and never destroys the socket, so a request that is too large still gets its response. */
+function readerOf(incoming: IncomingMessage): BodyReader {
+  const parts = incoming.iterator({ destroyOnReturn: false });
+  return { read: () => parts.next() };
+}
+
 async function write(
-  { status, headers, body }: Response,
+  response: AnyResponse,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   signal: AbortSignal,
 ): Promise<void> {
-  outgoing.statusCode = status;
-  for (const [name, value] of headers) {
+  const isJson = response instanceof JsonResponse;
+  outgoing.statusCode = response.status;
+  for (const [name, value] of isJson ? Object.entries(response.headers) : response.headers) {
     if (name === 'set-cookie') outgoing.appendHeader(name, value);
     else outgoing.setHeader(name, value);
   }
   // The rest of the body is never read, so the connection cannot carry another request.
   if (incoming.method !== 'GET' && !incoming.readableEnded) outgoing.setHeader('connection', 'close');
-  const reader = body?.getReader();
+  if (isJson) return void outgoing.end(response.text);
+  const reader = response.body?.getReader();
   const cancel = () => void reader?.cancel().catch(() => {});
   if (signal.aborted) return cancel();
   signal.addEventListener('abort', cancel);

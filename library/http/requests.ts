@@ -9,16 +9,26 @@ import type { UncheckedEvent } from './options.ts';
 /** The default and the maximum of `withinMs`. */
 export const MAX_WAIT_MS = 60_000;
 
-/** Errors: `UNSUPPORTED_MEDIA`, `TOO_LARGE`, `BAD_REQUEST`. */
-export async function eventIn(request: Request, maxBytes: number): Promise<UncheckedEvent> {
+const decoder = new TextDecoder('utf-8', { fatal: true });
+
+export interface BodyReader {
+  read(): Promise<{ readonly done?: boolean; readonly value?: Uint8Array }>;
+}
+
+/** `body` replaces that of the request. Errors: `UNSUPPORTED_MEDIA`, `TOO_LARGE`, `BAD_REQUEST`. */
+export async function eventIn(
+  request: Request,
+  maxBytes: number,
+  body?: BodyReader,
+): Promise<UncheckedEvent> {
   // A page of another origin cannot send this type without a preflight, so it cannot use the caller's cookies.
   if (!/^application\/json\s*(;|$)/i.test(request.headers.get('content-type') ?? ''))
     throw new TroupeError('UNSUPPORTED_MEDIA', 'the Content-Type must be application/json');
-  const bytes = await bodyOf(request, maxBytes);
+  const bytes = await bodyOf(request, maxBytes, body);
   let event: unknown;
   let hasTag = false;
   try {
-    event = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes), (key, value) => {
+    event = JSON.parse(decoder.decode(bytes), (key, value) => {
       hasTag ||= key === TAG;
       return value;
     });
@@ -32,15 +42,19 @@ export async function eventIn(request: Request, maxBytes: number): Promise<Unche
   return event as UncheckedEvent;
 }
 
-async function bodyOf({ body, bodyUsed, headers }: Request, maxBytes: number): Promise<Uint8Array> {
+async function bodyOf(
+  { body, bodyUsed, headers }: Request,
+  maxBytes: number,
+  given?: BodyReader,
+): Promise<Uint8Array> {
   if (bodyUsed) throw new Error('the body of the request was read before the handler got it');
   const tooLarge = () => new TroupeError('TOO_LARGE', `the body exceeds ${maxBytes} bytes`);
   if (Number(headers.get('content-length')) > maxBytes) throw tooLarge();
   const parts: Uint8Array[] = [];
-  const reader = body?.getReader();
+  const reader: BodyReader | undefined = given ?? body?.getReader();
   const read = () => reader?.read().catch(() => refuse('body', 'was not received completely'));
   let size = 0;
-  for (let part = await read(); part && !part.done; part = await read()) {
+  for (let part = await read(); part?.value; part = await read()) {
     size += part.value.length;
     if (size > maxBytes) throw tooLarge();
     parts.push(part.value);

@@ -3,19 +3,27 @@ import { ERRORS, type ErrorCode, TroupeError } from '../../schemas/errors.ts';
 
 export const HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' } as const;
 
-export function json(body: unknown, status = 200, headers: Record<string, string> = {}): Response {
-  return new Response(JSON.stringify(body), {
-    status,
-    headers: { ...HEADERS, 'content-type': 'application/json', ...headers },
-  });
+/** A complete response. It becomes a `Response` only if needed, since that one's stream costs more than an event. */
+export class JsonResponse {
+  readonly text: string;
+  readonly status: number;
+  readonly headers: Record<string, string>;
+
+  constructor(body: unknown, status = 200, headers: Record<string, string> = {}) {
+    this.text = JSON.stringify(body);
+    this.status = status;
+    this.headers = { 'content-type': 'application/json', ...HEADERS, ...headers };
+  }
 }
+
+export type AnyResponse = Response | JsonResponse;
 
 /** The messages of these errors can contain an exception of the machine, or the names of subjects and replicas. */
 export function isPrivate(code: ErrorCode): boolean {
   return ERRORS[code].http >= 500 || code === 'STEP_FAILED' || code === 'UNREACHABLE';
 }
 
-export function errorResponse(error: unknown, headers: Record<string, string> = {}): Response {
+export function errorResponse(error: unknown, headers: Record<string, string> = {}): JsonResponse {
   const { code, message, details } = error instanceof TroupeError ? error : new TroupeError('INTERNAL', '');
   const { http, about } = ERRORS[code];
   const applied = details.applied === true || undefined;
@@ -27,5 +35,8 @@ export function errorResponse(error: unknown, headers: Record<string, string> = 
         : about;
   const wait: Record<string, string> =
     http === 429 || http === 503 ? { 'retry-after': `${details.retryAfterSeconds ?? 1}` } : {};
-  return json({ code, message: isPrivate(code) ? shown : message, applied }, http, { ...wait, ...headers });
+  return new JsonResponse({ code, message: isPrivate(code) ? shown : message, applied }, http, {
+    ...wait,
+    ...headers,
+  });
 }
