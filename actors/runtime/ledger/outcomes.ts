@@ -152,7 +152,9 @@ function withRequest(table: Outcomes = {}, request: CurrentRequest, revision: nu
   const [session, sequence] = stamp;
   const before = sessionIn(table, session);
   const floor = Math.max(stamp[2], before?.floor ?? 0);
-  const done = (before?.done ?? []).filter(([number]) => number >= floor);
+  // A busy actor runs this twice for each event of a group, with as many entries as there are events in flight.
+  const done: (readonly [number, number])[] = [];
+  for (const entry of before?.done ?? []) if (entry[0] >= floor) done.push(entry);
   done.push([sequence, value]);
   return {
     sessions: { ...sessions, [session]: { until, floor, done } },
@@ -214,7 +216,7 @@ export function awaitsPredecessor(table: Outcomes | undefined, identity: Identit
   if (typeof identity !== 'object' || identity.after === undefined) return false;
   const { after, sequence } = identity;
   const { floor = 0, done = [] } = sessionIn(table, identity.session) ?? {};
-  return after >= floor && !done.some(([number]) => number === after || number === sequence);
+  return after >= floor && !done.findLast(([number]) => number === after || number === sequence);
 }
 
 // COMPAT(0.2.0): converts stored request IDs to outcomes.
@@ -226,14 +228,16 @@ export function fromRequestIds(ids: readonly string[], revision: number, storedA
 
 function findStamp(table: Outcomes | undefined, stamp: Stamp, key: string): number | undefined {
   const { floor = 0, done = [] } = sessionIn(table, stamp.session) ?? {};
-  const found = done.find(([sequence]) => sequence === stamp.sequence);
-  if (found) return found[1];
+  let count = 0;
+  for (const entry of done) {
+    if (entry[0] === stamp.sequence) return entry[1];
+    if (entry[0] < stamp.floor) count -= 1;
+  }
   if (stamp.sequence < floor)
     throw new TroupeError('TIMEOUT', `the sender of this request to "${key}" no longer waits for it`);
   if (stamp.since < (table?.forgotten ?? 0)) throw staleStamp(key, table!.forgotten!);
   // The oldest request in flight must pass, since its reply raises the floor.
   if (stamp.sequence === stamp.floor) return undefined;
-  let count = -done.filter(([sequence]) => sequence < stamp.floor).length;
   for (const entry of Object.values(table?.sessions ?? {})) count += entry.done.length;
   if (count >= MAX_NUMBERS) throw tableFull(`"${key}" has ${count} requests in flight`);
   return undefined;
