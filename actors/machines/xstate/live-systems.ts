@@ -7,16 +7,21 @@ import type { State } from '../record/stored-machine.ts';
 import type { System } from './system.ts';
 
 export class LiveSystems {
-  private readonly byContext = new WeakMap<object, Pick<State, 'value' | 'machine'> & { system: System }>();
+  private readonly byContext = new WeakMap<
+    object,
+    Pick<State, 'id' | 'value' | 'machine'> & { system: System }
+  >();
 
   /** `state` is the stored form of the system. */
-  keep({ context, value, machine }: State, system: System): void {
-    this.byContext.set(context, { value, machine, system });
+  keep({ id, context, value, machine }: State, system: System): void {
+    this.byContext.set(context, { id, value, machine, system });
   }
 
-  take({ context, value, machine }: State): System | undefined {
+  take({ id, context, value, machine }: State): System | undefined {
     const kept = this.byContext.get(context);
     this.byContext.delete(context);
-    return kept && kept.value === value && kept.machine === machine ? kept.system : undefined;
+    return kept && kept.id === id && kept.value === value && kept.machine === machine
+      ? kept.system
+      : undefined;
   }
 }
