@@ -163,6 +163,8 @@ export interface StartHostOptions
   readonly apiOnly?: boolean;
   /** @internal Runs in addition to the built-in admission plugins. */
   readonly extraPlugin?: AdmissionPlugin;
+  /** @internal The plurals of the built-in kinds to start. Default: all. */
+  readonly builtInKinds?: readonly string[];
   readonly liveness?: Partial<LivenessLimits>;
   /** Address ranges of Services and pods, and node ports. The first host fixes them; others get CONFLICT. */
   readonly services?: Partial<ServiceRanges>;
@@ -192,9 +194,11 @@ const isHosted = (definition: ActorDefinition) => definition.isHosted;
 
 function builtInDefinitions(
   ranges: ServiceRanges,
-  { liveness, disabledControllers, extraPlugin, apiOnly: isApiOnly }: StartHostOptions,
+  { liveness, disabledControllers, extraPlugin, builtInKinds, apiOnly: isApiOnly }: StartHostOptions,
 ): ActorDefinition[] {
-  return definitionsFor(ranges, { ...LIVENESS, ...liveness }).map((definition) => {
+  const all = definitionsFor(ranges, { ...LIVENESS, ...liveness });
+  const started = builtInKinds ? all.filter(({ kind }) => builtInKinds.includes(kind.plural)) : all;
+  return started.map((definition) => {
     // A plugin names the kinds that it admits, so any definition can carry it.
     if (extraPlugin && definition === RuntimeClass)
       return { ...definition, admission: [...admissionOf(definition), extraPlugin] };

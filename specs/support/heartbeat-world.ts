@@ -6,10 +6,12 @@ import { subjectsOf } from '../../messaging/subjects.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { FakeAgent } from './fake-agent.ts';
 import { KernelWorld, podNamed } from './kernel-world.ts';
+import { WORKLOAD_KINDS } from './kind-sets.ts';
 
 const HEARTBEAT_MS = 1_000;
 
 export class HeartbeatWorld extends KernelWorld {
+  protected override builtInKinds = WORKLOAD_KINDS;
   readonly agents = new Map<string, FakeAgent>();
   readonly silent = new Set<string>();
   readonly api = this.client();
@@ -35,14 +37,13 @@ export class HeartbeatWorld extends KernelWorld {
   }
 
   /** Advances the clock. Every node that is not silenced sends one heartbeat per second. */
-  async advanceSeconds(seconds: number): Promise<void> {
-    for (let passed = 0; passed < seconds; passed += 1) {
+  advanceSeconds(seconds: number): Promise<void> {
+    return this.clock.advanceInSteps(Math.ceil(seconds) * 1_000, HEARTBEAT_MS, () => {
       for (const name of this.agents.keys()) {
         if (!this.silent.has(name))
           this.heartbeatBus.publish(subjectsOf(this.cluster).beat(name), encode({}));
       }
-      await this.clock.advance(HEARTBEAT_MS);
-    }
+    });
   }
 
   /** Partitions these nodes from the network in both directions. */

@@ -4,6 +4,7 @@ import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import type { View } from '../../actors/runtime/index.ts';
 import { type ActorDefinition, defineKind } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
+import { BASE_KINDS } from './kind-sets.ts';
 
 export const CARTS = 'carts_spec_dev';
 /** About 16 carts stay whole, and one or two of a larger kind. */
@@ -33,7 +34,7 @@ export const cartNames = (count: number) => Array.from({ length: count }, (_, at
 export const heldIn = (view: View) => view.count(CARTS);
 
 export async function startCarts(count = 60) {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   const host = async (name: string) => await world.host(name, { limits: FEW_IDLE });
   const hosts = [await host('h1'), await host('h2')];
   const api = world.client();

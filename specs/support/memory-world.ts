@@ -1,11 +1,7 @@
-// The ports of simulated processes: the memory network, a manual clock and a shared log.
-import {
-  ManualClock,
-  type MemoryNetwork,
-  memoryNetwork,
-  seededRandom,
-} from '../../messaging/memory/index.ts';
+// The ports of simulated processes: the memory network, a manual clock that skips idle time, and a shared log.
+import { type MemoryNetwork, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import type { Trace, World } from '../../messaging/ports.ts';
+import { IdleSkippingClock } from './idle-skipping-clock.ts';
 
 interface LogLine {
   readonly level: string;
@@ -15,7 +11,10 @@ interface LogLine {
 
 export class MemoryWorld {
   readonly cluster = 'spec';
-  readonly clock = new ManualClock();
+  readonly clock: IdleSkippingClock = new IdleSkippingClock({
+    version: () => this.writes() + this.lines.length,
+    hasFaults: () => Object.values(this.network.faults).some(Boolean),
+  });
   readonly random = seededRandom(1);
   readonly network: MemoryNetwork;
   /** The log lines of all processes. */
@@ -27,6 +26,14 @@ export class MemoryWorld {
 
   constructor(maxPayloadBytes?: number) {
     this.network = memoryNetwork({ clock: this.clock, random: this.random.fork('network'), maxPayloadBytes });
+  }
+
+  /** The number of writes so far, without those of leases, which an idle host renews. */
+  private writes(): number {
+    let count = 0;
+    for (const { name, lastRevision } of this.network.buckets.values())
+      if (!name.endsWith('_leases')) count += lastRevision;
+    return count;
   }
 
   /** Returns the ports for the process `name`. */

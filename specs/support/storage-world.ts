@@ -7,8 +7,11 @@ import type { FakeAgent } from './fake-agent.ts';
 import { PROVISIONER } from './fake-storage.ts';
 import { HeartbeatWorld } from './heartbeat-world.ts';
 import { podNamed } from './kernel-world.ts';
+import { STORAGE_KINDS } from './kind-sets.ts';
 
 export class StorageWorld extends HeartbeatWorld {
+  protected override builtInKinds = STORAGE_KINDS;
+
   /** Adds a node that advertises these provisioners. */
   async storageNode(name: string, provisioners = PROVISIONER): Promise<FakeAgent> {
     const agent = await this.agent(name);

@@ -16,6 +16,7 @@ import { decode, encode } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { HeartbeatWorld } from '../support/heartbeat-world.ts';
 import { podNamed } from '../support/kernel-world.ts';
+import { ALL_KINDS } from '../support/kind-sets.ts';
 import { activePodsOf, deployment, template } from '../support/workloads.ts';
 
 const RELEASED = readFileSync(`${import.meta.dirname}/../support/released-records.jsonl`, 'utf8')
@@ -123,7 +124,7 @@ test('the fixture has a pending creation of every workload', () => {
 test.each(CREATING)(
   'a host creates what $key had requested when $release stopped',
   async ({ key, record }) => {
-    const world = new HeartbeatWorld();
+    const world = new HeartbeatWorld().withKinds(ALL_KINDS);
     const { metadata } = record.object;
     await world.clock.advance(record.actor.storedAt - world.clock.now());
     const first = await world.host('h1');

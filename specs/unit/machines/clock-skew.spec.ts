@@ -4,6 +4,7 @@ import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { counterKind } from '../../support/counter.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../support/kind-sets.ts';
 import { SkewedClock } from '../../support/skewed-clock.ts';
 
 const TEN_MINUTES_MS = 600_000;
@@ -14,7 +15,7 @@ const id: ActorId = { plural: 'counters', namespace: 'default', name: 'c' };
 const counter = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: 'c' } };
 
 async function started() {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   const definitions = [counterKind()];
   const clock = new SkewedClock(world.clock);
   const host = await world.host('h1', { world: { ...world.of('h1'), clock }, definitions });

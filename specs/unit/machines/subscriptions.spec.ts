@@ -7,6 +7,7 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { add, Journal, journalKind, STREAMS } from '../../support/journal.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../support/kind-sets.ts';
 
 const start = (options: ClusterOptions = {}) =>
   startCluster({ definitions: [Journal], streams: STREAMS, nodes: 0, time: 'virtual', seed: 1, ...options });
@@ -98,7 +99,7 @@ test('mistakes name their cause', async () => {
 
 /** A service whose use of the port can be observed and changed. */
 async function serve(kind = Journal) {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   await world.host('h1', { historyRetention: { maxAgeMs: 30_000 }, limits: { tombstoneGraceMs: 5_000 } });
   const own = world.of('s1');
   const jetStream = jetStreamOf(own.store);

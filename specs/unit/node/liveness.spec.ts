@@ -3,11 +3,12 @@
 import { encode } from '../../../messaging/envelope.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const subjects = subjectsOf('spec');
 
 async function started() {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const host = await world.host('h1');
   await world.agent('n1');
   const client = world.client();

@@ -11,6 +11,7 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const Node = nodeActor('10.244.0.0/16');
 const stepper = new Stepper(nodeMachine);
@@ -61,7 +62,7 @@ test('gives the first machine ten seconds to become ready before another can tak
 });
 
 test('returns the grant in the reply to the first claim', async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } };
   await world.clock.until(world.client().create(node));

@@ -1,5 +1,6 @@
 // Pod CIDR allocation when Nodes are deleted. A CIDR is not reused while pods may still have addresses in it.
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 import { AgentMachine } from '../../support/machines.ts';
 
 /** The CIDR that contains the pod IP that fake agents report. */
@@ -8,7 +9,7 @@ const FIRST = '10.244.0.0/24';
 const OTHERS = [1, 2, 4, 8, 16, 32, 64, 128].map((part) => `10.244.${part}.0/${24 - Math.log2(part)}`);
 
 async function started() {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   const client = world.client();
   const until = <T>(promise: Promise<T>) => world.clock.until(promise);

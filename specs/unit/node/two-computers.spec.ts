@@ -4,12 +4,13 @@ import { encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 import { AgentMachine } from '../../support/machines.ts';
 
 const subjects = subjectsOf('spec');
 
 async function started() {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   const client = world.client();
   const [first, second] = ['a', 'bb'].map((name) => new AgentMachine(world, name)) as [

@@ -2,9 +2,10 @@
 import type { Client } from '../../../client/index.ts';
 import { decodeReply } from '../../../messaging/envelope.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 async function cluster(...nodes: string[]) {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const host = await world.host('h1');
   const agents = [];
   for (const node of nodes) agents.push(await world.agent(node));

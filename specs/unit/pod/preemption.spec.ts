@@ -1,6 +1,7 @@
 // Preemption end to end: a high-priority pod on a full cluster evicts victims, waits for their resources, and is bound.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const classOf = (name: string, value: number, more: object = {}) =>
   ({
@@ -18,7 +19,7 @@ const requesting = (cpu: string, priorityClassName?: string) => ({
 });
 
 async function fullCluster(policy = 'PreemptLowerPriority') {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const host = await world.host('h1');
   const agent = await world.agent('n1');
   const client = world.client();

@@ -1,6 +1,7 @@
 // Readiness gates: conditions that clients write to a pod's status, and their effect on its readiness.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const GATE = 'example.com/traffic';
 const ready = { type: 'Ready', status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z' };
@@ -8,7 +9,7 @@ const RUNNING = { phase: 'Running', conditions: [ready, { ...ready, type: 'Conta
 
 /** Creates a pod with a readiness gate, whose node has reported its containers as ready. */
 async function gated(more: object = { readinessGates: [{ conditionType: GATE }] }) {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   // The fake agent sends no heartbeats, so use a long timeout.
   await world.host('h1', { liveness: { silentMs: 3_600_000 } });
   const agent = await world.agent('n1', false);

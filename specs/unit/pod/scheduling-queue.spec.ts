@@ -4,6 +4,7 @@ import type { RunningHost } from '../../../actors/host.ts';
 import { SCHEDULING_QUEUE_LIMITS } from '../../../actors/pod/scheduling/queue/scheduling-queue.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const requesting = (cpu: string, more: object = {}) => ({
   terminationGracePeriodSeconds: 1,
@@ -18,7 +19,7 @@ const required = (affinityType: 'podAffinity' | 'podAntiAffinity', more: object 
 });
 
 async function world(hosts = 1) {
-  const kernel = new KernelWorld();
+  const kernel = new KernelWorld().withKinds(POD_KINDS);
   const running: RunningHost[] = [];
   // The fake agents send no heartbeats.
   const liveness = { silentMs: Number.POSITIVE_INFINITY };

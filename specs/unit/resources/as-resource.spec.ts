@@ -7,13 +7,14 @@ import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { counterKind } from '../../support/counter.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../support/kind-sets.ts';
 
 const id: ActorId = { plural: 'counters', namespace: 'default', name: 'c' };
 const subjects = subjectsOf('spec');
 const counter = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: 'c' } };
 
 async function started(onWork?: Parameters<typeof counterKind>[0]) {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   await world.host('h1', { definitions: [counterKind(onWork)] });
   const bus = world.network.bus('client');
   const send = async (type: string, headers: Record<string, string> = {}, body?: unknown) => {
@@ -99,7 +100,7 @@ test("publishes the fact of a write once when the store's reply is lost", async 
 
 test('runs an effect after its commit, with that revision as its fence', async () => {
   const seen: { fence: number; stored: unknown }[] = [];
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   const bucketOf = () => world.network.store('reader').bucket('troupe_spec');
   const definition = counterKind(async (scope) => {
     const entry = await (await bucketOf()).get(keyOf(id));

@@ -6,6 +6,7 @@ import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { counterKind } from '../../support/counter.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const subjects = subjectsOf('spec');
 const idOf = (name: string) => ({ plural: 'counters', namespace: 'default', name });
@@ -38,7 +39,7 @@ function slowWork(last: (scope: EffectScope) => Promise<void> = async () => {}) 
 }
 
 test("a machine's effect can ask another actor while both of their shards are handed over", async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const work = slowWork(async ({ self, ask }) => {
     await ask(idOf(self.name === 'a' ? 'b' : 'a'), { type: 'add' });
   });
@@ -66,7 +67,7 @@ test("a machine's effect can ask another actor while both of their shards are ha
 });
 
 test("the next owner resumes a machine's effect that does not finish before the handover timeout", async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const work = slowWork();
   const first = await world.host('h1', { definitions: [work.kind()] });
   const ask = mailboxSender(world);
@@ -85,7 +86,7 @@ test("the next owner resumes a machine's effect that does not finish before the 
 test.each(['object.create', 'object.apply'])(
   'a retried %s gets its first reply and does not recreate the deleted object, on any host',
   async (verb) => {
-    const world = new KernelWorld();
+    const world = new KernelWorld().withKinds(POD_KINDS);
     const ask = mailboxSender(world);
     const sendEvent = async (type: string, id: string) =>
       decode((await world.clock.until(ask('a', type, id, counter('a')))).data);
@@ -104,7 +105,7 @@ test.each(['object.create', 'object.apply'])(
 );
 
 test('offers and runs each pod once during a rolling restart of hosts [long]', async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   let host = await world.host('h0');
   const agent = await world.agent('n1');
   const client = world.client();
@@ -134,7 +135,7 @@ test('offers and runs each pod once during a rolling restart of hosts [long]', a
 });
 
 test('pods that are created while a host is down run once its shards have moved', async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const first = await world.host('h1');
   const second = await world.host('h2');
   await world.clock.advance(3_000);
@@ -152,7 +153,7 @@ test('pods that are created while a host is down run once its shards have moved'
 });
 
 test('a pod runs after a NATS restart has lost the leases', async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   const first = await world.host('h1');
   await world.agent('n1');
   world.network.restart();

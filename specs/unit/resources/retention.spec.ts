@@ -4,11 +4,15 @@ import { clusterId, plainRecord, writePlainRecord } from '../../../actors/runtim
 import { retentionChecks } from '../../../cli/doctor/retention-checks.ts';
 import { parseHistoryRetention } from '../../../cli/up/retention-flags.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../support/kind-sets.ts';
 import { configMapOf, secretOf } from '../../support/retention.ts';
 
 const MINUTE = 60_000;
 
-async function start(options: Partial<StartHostOptions> = {}, world = new KernelWorld()) {
+async function start(
+  options: Partial<StartHostOptions> = {},
+  world = new KernelWorld().withKinds(BASE_KINDS),
+) {
   const host = await world.host('h1', options);
   const client = world.client();
   const { bucket } = host.kernel;
@@ -17,7 +21,7 @@ async function start(options: Partial<StartHostOptions> = {}, world = new Kernel
 }
 
 test('a store without a retention policy removes only old Secret values, and a policy persists once set', async () => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   const old = {
     apiVersion: 'troupe.dev/v1',
     kind: 'Cluster',

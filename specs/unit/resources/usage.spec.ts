@@ -2,11 +2,12 @@
 import { clientOf } from '../../../client/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const use = (pods: object[]) => ({ at: 0, windowMs: 1_000, cpuNanoCores: 5e8, memoryBytes: 2 ** 20, pods });
 
 async function started() {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   const warnings: string[] = [];
   const agents = [await world.agent('n1'), await world.agent('n2')];

@@ -6,6 +6,7 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 let world: KernelWorld;
 let client: ReturnType<KernelWorld['client']>;
@@ -26,7 +27,7 @@ const holder = async (kind: 'address' | 'port', value: string) => {
 };
 
 beforeEach(async () => {
-  world = new KernelWorld();
+  world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1', { services: { network: '10.96.0.0/27', nodePorts: '30000-30003' } });
   client = world.client();
   bucket = await until(world.of('spec').store.bucket('troupe_spec'));

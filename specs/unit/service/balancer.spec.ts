@@ -3,6 +3,7 @@ import { allocationKey, tryAllocate } from '../../../actors/service/allocation-r
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 const POOL = '192.0.2.0/30';
 let world: KernelWorld;
@@ -45,7 +46,7 @@ async function eventsOf(name: string): Promise<string[]> {
 }
 
 async function start(): Promise<void> {
-  world = new KernelWorld();
+  world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1', { loadBalancerPool: POOL });
   client = world.client();
   bucket = await until(world.of('spec').store.bucket('troupe_spec'));
@@ -279,7 +280,7 @@ test('an invalid or recreated pool keeps existing addresses, and a different ran
 });
 
 test('without a pool, a Service waits with a condition until one is configured', async () => {
-  world = new KernelWorld();
+  world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   client = world.client();
   bucket = await until(world.of('spec').store.bucket('troupe_spec'));

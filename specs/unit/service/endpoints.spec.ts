@@ -4,6 +4,7 @@ import { Endpoints as EndpointSet } from '../../../actors/service/endpoints/acto
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
 
 let world: KernelWorld;
 let client: ReturnType<KernelWorld['client']>;
@@ -55,7 +56,7 @@ const subsets = async (name: string): Promise<any> =>
   ((await until(client.get('endpoints', name))) as any).subsets;
 
 beforeEach(async () => {
-  world = new KernelWorld();
+  world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   client = world.client();
   agent = await world.agent('n1', false);

@@ -1,11 +1,12 @@
 // Repeated applies of ConfigMaps and Secrets with strict validation, as the CLI sends them.
 import { KernelWorld } from '../../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../../support/kind-sets.ts';
 
 test.each([
   ['ConfigMap', { data: { a: '1' } }, { data: { a: '2' } }],
   ['Secret', { stringData: { a: '1' } }, { stringData: { a: '2' } }],
 ])('reapplies a %s with strict validation', async (kind, first, second) => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   await world.host('h1');
   const client = world.client();
   const apply = async (values: object) => {
@@ -21,7 +22,7 @@ test.each([
   ['ConfigMap', 'data'],
   ['Secret', 'stringData'],
 ])('never stores a null value in the %s field %s', async (kind, field) => {
-  const world = new KernelWorld();
+  const world = new KernelWorld().withKinds(BASE_KINDS);
   await world.host('h1');
   const client = world.client();
   const metadata = { name: 'c', labels: { kept: 'x', unset: null } };

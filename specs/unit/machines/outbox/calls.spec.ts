@@ -2,6 +2,7 @@
 import { assign, setup } from 'xstate';
 import { askActor, defineKind, effect, type TroupeError, type UserScope } from '../../../../index.ts';
 import { KernelWorld } from '../../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../../support/kind-sets.ts';
 import { add, Ledger, type LedgerEvent } from '../../../support/ledger.ts';
 import { recordAt, startKinds } from '../../../support/user-kinds.ts';
 
@@ -165,7 +166,7 @@ test("a call that does not fit in the sender's record fails in every run, and th
     );
     await send(Ledger, 'main', add(1));
   });
-  const world = new KernelWorld(2 ** 20);
+  const world = new KernelWorld(2 ** 20).withKinds(BASE_KINDS);
   const { clock } = world;
   const definitions = [Worker, Ledger];
   const host = await world.host('h1', { definitions });

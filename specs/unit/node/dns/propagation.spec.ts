@@ -12,13 +12,14 @@ import { subjectsOf } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { resolveService } from '../../../support/dns.ts';
 import { KernelWorld, podNamed } from '../../../support/kernel-world.ts';
+import { POD_KINDS } from '../../../support/kind-sets.ts';
 
 const WITHIN_MS = 100;
 const ADDRESS = '10.244.9.1';
 const POD_COUNT = 20;
 
 test("DNS reflects a change in a pod's readiness within 100 ms", async () => {
-  const cluster = new KernelWorld();
+  const cluster = new KernelWorld().withKinds(POD_KINDS);
   const { clock } = cluster;
   await cluster.host('h1');
   const client = cluster.client();

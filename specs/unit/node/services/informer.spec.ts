@@ -7,6 +7,7 @@ import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { KernelWorld } from '../../../support/kernel-world.ts';
+import { POD_KINDS } from '../../../support/kind-sets.ts';
 
 let world: KernelWorld;
 let client: ReturnType<KernelWorld['client']>;
@@ -48,7 +49,7 @@ const keysOf = ({ informer }: ReturnType<typeof startInformer>) =>
   [...informer.keys()].filter((key) => key !== 'default/kubernetes');
 
 beforeEach(async () => {
-  world = new KernelWorld();
+  world = new KernelWorld().withKinds(POD_KINDS);
   controller = new AbortController();
   host = await world.host('h1');
   client = world.client();
