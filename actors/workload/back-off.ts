@@ -5,7 +5,7 @@ import type { ObserveScope } from '../resources/index.ts';
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 300_000;
 /** Limit on outstanding creations, and on outstanding deletions. A spec change never waits behind more than this. */
-export const MAX_OUTSTANDING = 500;
+export const POD_REQUEST_LIMITS = { outstanding: 500 };
 
 /** Number of consecutive refusals, and the time of the last one in epoch milliseconds. */
 export interface CreateBackoff {
@@ -30,7 +30,7 @@ export function retryAt({ times, at }: CreateBackoff): number {
  * tried.
  */
 export function remainingCreations(outstanding: number, wasRefused: boolean): number {
-  return Math.max(0, (wasRefused ? 1 : MAX_OUTSTANDING) - outstanding);
+  return Math.max(0, (wasRefused ? 1 : POD_REQUEST_LIMITS.outstanding) - outstanding);
 }
 
 /** Schedules the reconcile that retries a refused creation. */

@@ -16,7 +16,7 @@ export interface AuditSink {
 }
 
 /** Includes the batch that is being written. */
-export const MAX_QUEUED_BYTES = 16 * 2 ** 20;
+export const QUEUE_LIMITS = { bytes: 16 * 2 ** 20 };
 const BATCH_BYTES = 2 ** 20;
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5_000;
@@ -39,7 +39,7 @@ export class SinkQueue {
   }
 
   push(line: Buffer): void {
-    if (this.#closed.signal.aborted || this.queuedBytes + line.length > MAX_QUEUED_BYTES) {
+    if (this.#closed.signal.aborted || this.queuedBytes + line.length > QUEUE_LIMITS.bytes) {
       this.dropped += 1;
       this.#warn('audit events are being dropped', { dropped: this.dropped });
       return;

@@ -11,7 +11,7 @@ interface Amount {
   bytes: number;
 }
 
-const PER_KIND: Amount = { count: 1_000, bytes: 16 * 2 ** 20 };
+export const PER_KIND: Amount = { count: 1_000, bytes: 16 * 2 ** 20 };
 const PER_CLUSTER: Amount = { count: 10_000, bytes: 64 * 2 ** 20 };
 const COLLECT_MS = 1_000;
 

@@ -16,10 +16,8 @@ const HELD = 'Troupe-Held';
 const MAX_WAIT_MS = 30_000;
 /** An agent's limit for one request, and a margin for its error to arrive. */
 const FORWARD_MS = 31_000;
-/** As many as one agent forwards at a time. */
-const MAX_REQUESTS = 256;
-const MAX_BYTES = 16 * 2 ** 20;
-const MAX_HOST_BYTES = 64 * 2 ** 20;
+/** A Service holds as many requests as one agent forwards at a time. */
+export const HELD_LIMITS = { requests: 256, serviceBytes: 16 * 2 ** 20, hostBytes: 64 * 2 ** 20 };
 const POLL_MS = 25;
 /** Agents subscribe within this time after a pod has become ready. */
 const AGENT_DELAY_MS = 5_000;
@@ -97,7 +95,8 @@ export class HeldRequests {
       return message.respond(new Uint8Array(), { [HELD]: this.id });
     const bytes = sizeBytes(message.data, message.headers);
     this.rate.add(world.clock.monotonic());
-    if (this.count >= MAX_REQUESTS || this.bytes + bytes > MAX_BYTES || total.bytes + bytes > MAX_HOST_BYTES)
+    const { requests, serviceBytes, hostBytes } = HELD_LIMITS;
+    if (this.count >= requests || this.bytes + bytes > serviceBytes || total.bytes + bytes > hostBytes)
       throw new TroupeError('TOO_MANY_REQUESTS', 'too many requests are waiting for a pod of the Service');
     const account = (sign: number) => {
       this.count += sign;

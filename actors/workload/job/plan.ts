@@ -14,7 +14,7 @@ import { sameJson } from '../../../schemas/json.ts';
 import { countBelow, freeIndexes } from '../../../schemas/workload/index-ranges.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
-import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
+import { POD_REQUEST_LIMITS, remainingCreations } from '../back-off.ts';
 import { type Condition, jobConditions, jobOutcomeOf } from './conditions.ts';
 import { countFinishedPods, type JobCounts, type JobOutcome, type TrackedPod } from './count.ts';
 import type { JobObserved, ObservedJobPod } from './events.ts';
@@ -159,7 +159,7 @@ function selectPodsToDelete(
   };
   const mustDelete = activePods.filter((pod) => rank(pod) < 2).length;
   const sorted = [...activePods].reverse().sort((left, right) => rank(left) - rank(right));
-  const deletions = sorted.slice(0, Math.min(Math.max(surplus, mustDelete), MAX_OUTSTANDING));
+  const deletions = sorted.slice(0, Math.min(Math.max(surplus, mustDelete), POD_REQUEST_LIMITS.outstanding));
   return {
     pods: Object.fromEntries(
       deletions.map(({ name }) => [name, { ...pods[name], isDeletedByJob: true as const }]),

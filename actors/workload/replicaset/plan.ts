@@ -8,7 +8,7 @@
 import { sameJson } from '../../../schemas/json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { generatedName } from '../../resources/index.ts';
-import { MAX_OUTSTANDING, remainingCreations } from '../back-off.ts';
+import { POD_REQUEST_LIMITS, remainingCreations } from '../back-off.ts';
 import type { ObservedReplica, SetCounted } from './events.ts';
 
 export interface ReplicaCounts {
@@ -74,7 +74,7 @@ export function planReplicaSet(
   const deleting = new Set(podsToDelete.map(([name]) => name));
   const active = members.filter(({ name }) => !deleting.has(name));
   const surplus = Math.max(0, active.length - wanted);
-  const deletable = Math.max(0, MAX_OUTSTANDING - podsToDelete.length);
+  const deletable = Math.max(0, POD_REQUEST_LIMITS.outstanding - podsToDelete.length);
   const toDelete = active.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
   const missing = Math.max(0, wanted - members.length - podsToCreate.length);
   const { failure: previousFailure, attempts: failed, isBackingOff: wasBackingOff, ...rest } = before;

@@ -11,7 +11,7 @@ import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from '../../../schemas/workload/stateful-set.ts';
 import { UPDATE_WHEN_READY } from '../../../schemas/workload/well-known-keys.ts';
-import { MAX_OUTSTANDING } from '../back-off.ts';
+import { POD_REQUEST_LIMITS } from '../back-off.ts';
 import type { ObservedPod, PodsObserved } from '../revisioned-set/events.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
 import type { ControllerStrategy } from '../revisioned-set/machine.ts';
@@ -99,10 +99,13 @@ function assignSlots(
   const ordinal = ({ name }: ObservedPod) => ordinalOf(set, name) ?? 0;
   // Slots more than two batches beyond the last pod are all empty, and none of them is filled in this step.
   const used = pods.reduce((max, pod) => Math.max(max, ordinal(pod) - start + 1), 0);
-  const slots = Array.from({ length: Math.min(replicas, used + 2 * MAX_OUTSTANDING) }, (_, index) => {
-    const name = `${set.metadata.name}-${start + index}`;
-    return { name, index, pod: named.get(name) };
-  });
+  const slots = Array.from(
+    { length: Math.min(replicas, used + 2 * POD_REQUEST_LIMITS.outstanding) },
+    (_, index) => {
+      const name = `${set.metadata.name}-${start + index}`;
+      return { name, index, pod: named.get(name) };
+    },
+  );
   const wanted = new Set(slots.map(({ name }) => name));
   const surplus = pods.filter(({ name }) => !wanted.has(name)).sort((a, b) => ordinal(b) - ordinal(a));
   return { slots: slots, surplus };
@@ -157,7 +160,7 @@ function deleteExcess(
 ): boolean {
   for (const pod of isOrdered
     ? surplus
-    : surplus.filter(({ isTerminating }) => !isTerminating).slice(0, MAX_OUTSTANDING)) {
+    : surplus.filter(({ isTerminating }) => !isTerminating).slice(0, POD_REQUEST_LIMITS.outstanding)) {
     // As in Kubernetes, an unavailable pod waits until it is the lowest unavailable one.
     const isBlocked =
       isOrdered && !planner.isAvailable(pod) && !surplus.slice(1).every((one) => planner.isAvailable(one));

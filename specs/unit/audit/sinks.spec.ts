@@ -5,12 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { natsSink } from '../../../actors/access/audit/nats-sink.ts';
-import { type AuditSink, MAX_QUEUED_BYTES, SinkQueue } from '../../../actors/access/audit/sink-queue.ts';
+import { type AuditSink, QUEUE_LIMITS, SinkQueue } from '../../../actors/access/audit/sink-queue.ts';
 import { fileSink, prepareLogFile } from '../../../daemon/audit/file-sink.ts';
 import { startCluster } from '../../../index.ts';
 import { ManualClock, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Bus } from '../../../messaging/ports.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { metric } from '../../support/telemetry.ts';
 
 let directory: string;
@@ -58,7 +59,7 @@ test('a stalled sink delays no request, and its queue drops and counts what does
     const text = await cluster.metrics('h1');
     expect(metric(text, 'troupe_audit_events_dropped_total', { sink: 'callback' })).toBeGreaterThan(30);
     expect(metric(text, 'troupe_audit_queue_bytes', { sink: 'callback' })).toBeLessThanOrEqual(
-      MAX_QUEUED_BYTES,
+      QUEUE_LIMITS.bytes,
     );
     expect(JSON.stringify(warn.mock.calls)).toContain('audit events are being dropped');
     // `close` waits only two seconds for a sink, and could then return in the middle of a rotation.
@@ -74,6 +75,25 @@ test('a stalled sink delays no request, and its queue drops and counts what does
     expect(statSync(join(directory, name))).toMatchObject({ mode: 0o100600 });
     expect(read(name).length).toBeLessThanOrEqual(2 ** 20);
   }
+});
+
+test('a full queue drops and counts new events, and takes more when its sink has caught up', async () => {
+  injectLimits(QUEUE_LIMITS, { bytes: 4 });
+  const [clock, log] = [new ManualClock(), jest.fn()];
+  const stored: string[] = [];
+  const write: AuditSink['write'] = async (lines, onStored) => {
+    await clock.sleep(1_000);
+    stored.push(...lines.map(String));
+    onStored(lines.length);
+  };
+  const queue = new SinkQueue({ name: 'slow', write }, { clock, trace: { ...silentTrace, log } });
+  for (const line of ['a1', 'a2', 'a3', 'a4']) queue.push(Buffer.from(line));
+  expect(queue).toMatchObject({ queuedBytes: 4, dropped: 2 });
+  expect(log.mock.calls).toEqual([['warn', 'audit events are being dropped', { sink: 'slow', dropped: 1 }]]);
+  await clock.advance(1_000);
+  queue.push(Buffer.from('b1'));
+  await clock.advance(1_000);
+  expect(stored).toEqual(['a1', 'a2', 'b1']);
 });
 
 test('closing gives up on a stalled sink, and counts its events as dropped', async () => {

@@ -248,27 +248,6 @@ describe('errors and limits', () => {
     expect((await open(new Request(`${ORIGIN}/actors/carts/e/send`, init))).status).toBe(413);
     expect(parts).toBeLessThan(70);
   });
-
-  test('requests and streams beyond their limits get 429, until others end', async () => {
-    const small = app.handler({ authorize: () => true, limits: { requests: 1, streams: 1 } });
-    const both = await Promise.all([
-      call(small, 'carts/l/send', add(1)),
-      call(small, 'carts/l/send', add(1)),
-    ]);
-    expect(both.map(({ status, headers }) => [status, headers.get('retry-after')])).toEqual([
-      [200, null],
-      [429, '1'],
-    ]);
-    const first = await call(small, 'carts/l/watch');
-    expect((await call(small, 'carts/l/watch')).status).toBe(429);
-    await first.body!.cancel();
-    const left = new AbortController();
-    expect((await small(new Request(`${ORIGIN}/actors/carts/l/watch`, { signal: left.signal }))).status).toBe(
-      200,
-    );
-    left.abort();
-    expect((await call(small, 'carts/l/watch')).status).toBe(200);
-  });
 });
 
 describe('server-sent events', () => {

@@ -1,9 +1,10 @@
 // Dead letters: what is stored, its bounds, and redelivery through the client and the command.
 import { assign, createMachine, fromCallback, sendTo } from 'xstate';
-import { excessOf } from '../../../actors/cluster/dead-letters/retention.ts';
+import { excessOf, PER_KIND } from '../../../actors/cluster/dead-letters/retention.ts';
 import { ownDeadLetter } from '../../../actors/cluster/hosting/relayed-dead-letters.ts';
 import { actorOf, defineKind, publish } from '../../../index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
 const INBOXES = 'inboxes.actors.troupe.dev';
@@ -150,15 +151,19 @@ test("the limits drop clients' events first, and then the oldest", () => {
   expect(excessOf(letters, perKind, { count: 2, bytes: 99 })).toEqual(['large', 'old', 'client']);
 });
 
-test('a kind keeps at most 16 MiB of dead letters [long]', async () => {
+test.each([
+  ['64 KiB of dead letters', { bytes: 65_536 }, 20_000, 3],
+  ['16 MiB of dead letters [long]', {}, 250_000, 66],
+])('a kind keeps at most %s', async (_size, limits, bytes, fitting) => {
+  injectLimits(PER_KIND, limits);
   const { host, inbox, letters } = await started();
-  for (let n = 0; n < 70; n += 1)
-    await host.run(inbox.send({ type: 'add', n, item: 'x'.repeat(250_000) }).catch(() => {}));
+  for (let n = 0; n < fitting + 4; n += 1)
+    await host.run(inbox.send({ type: 'add', n, item: 'x'.repeat(bytes) }).catch(() => {}));
   await host.clock.advance(3_000);
   const kept = (await letters())
     .map(({ spec }) => JSON.parse(spec.event).n)
     .sort((left, right) => left - right);
-  expect(kept).toEqual(Array.from({ length: 66 }, (_, at) => at + 4));
+  expect(kept).toEqual(Array.from({ length: fitting }, (_, at) => at + 4));
 });
 
 test('a forged dead letter reaches neither a reserved subject nor a verb', async () => {

@@ -4,6 +4,7 @@ import { listPlainRecords } from '../../../actors/runtime/index.ts';
 import { defineKind, refuse } from '../../../index.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
+const MINUTE_MS = 60_000;
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 const failureOf = (work: Promise<unknown>): Promise<any> => work.catch((error) => error);
 
@@ -94,3 +95,22 @@ test('[long] a full actor refuses new IDs, forgets none if a page cannot be writ
   expect(await pages()).toBe(0);
   expect(await addAll([0])).toEqual([accepted + 2]);
 });
+
+test.each([
+  ['20 minutes', 20, 2, { maxAgeMs: MINUTE_MS }],
+  ['24 hours [long]', 24 * 60, 200, undefined],
+])(
+  'IDs outlive their actor and its history for %s, and no longer',
+  async (_size, minutes, ids, historyRetention) => {
+    const { host, counter, addAll } = await start({ retention: `${minutes}m` });
+    // A host stores its retention policy for the whole cluster.
+    if (historyRetention) await host.run((await host.world.host('h2', { historyRetention })).stop());
+    for (const id of range(ids)) await addAll([id]);
+    await host.run(counter.delete());
+    await host.clock.advance((minutes - 6) * MINUTE_MS);
+    expect(await addAll([0, ids - 1])).toEqual([1, ids]);
+    await expect(host.run(counter.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await host.clock.advance(30 * MINUTE_MS);
+    expect(await addAll([ids - 1, 0])).toEqual([1, 2]);
+  },
+);

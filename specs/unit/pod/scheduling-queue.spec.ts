@@ -5,6 +5,7 @@ import { SCHEDULING_QUEUE_LIMITS } from '../../../actors/pod/scheduling/queue/sc
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 import { POD_KINDS } from '../../support/kind-sets.ts';
+import { injectLimits } from '../../support/limits.ts';
 
 const requesting = (cpu: string, more: object = {}) => ({
   terminationGracePeriodSeconds: 1,
@@ -180,9 +181,13 @@ test('an irrelevant change causes no writes', async () => {
   await stop();
 });
 
-test('limits the number of concurrent scheduling attempts [long]', async () => {
+test.each([
+  ['2', { maxInFlight: 2 }, 6],
+  ['the default [long]', {}, 60],
+])('limits the number of concurrent scheduling attempts to %s', async (_size, limits, pods) => {
+  injectLimits(SCHEDULING_QUEUE_LIMITS, limits);
   const { kernel, clock, create, running, stop } = await world();
-  for (let n = 0; n < 60; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
+  for (let n = 0; n < pods; n += 1) await create(podNamed(`w${n}`, requesting('10m')));
   await clock.advance(LONG_WAIT_MS);
   let peak = 0;
   running[0]!.kernel.view.onChange(() => {
@@ -198,7 +203,7 @@ test('limits the number of concurrent scheduling attempts [long]', async () => {
   const bound = [...running[0]!.kernel.view.all('pods')].filter(
     ({ record }) => (record.object.spec as { nodeName?: string }).nodeName === 'n1',
   );
-  expect(bound).toHaveLength(60);
+  expect(bound).toHaveLength(pods);
   await stop();
 });
 

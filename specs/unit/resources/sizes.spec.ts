@@ -103,3 +103,22 @@ test('a patch cannot repeat work on one large value', () => {
   const moves = Array(1_000).fill({ op: 'move', from: '/-1', path: '/-1' });
   expect(() => jsonPatch(Array(60_000).fill(0), moves)).toThrow('shifts more than 100000000 list items');
 });
+
+test('a list has every object when defaults make it larger than a small message', async () => {
+  const { client, until } = await apiWorld({}, 131_072);
+  const define = async (properties: object) => {
+    const schema = { openAPIV3Schema: { type: 'object', properties } };
+    const versions = [{ name: 'v1', served: true, storage: true, schema }];
+    const spec = { group: 'a.dev', scope: 'Cluster', names: { plural: 'gadgets', kind: 'Gadget' }, versions };
+    const type = { apiVersion: 'apiextensions.k8s.io/v1', kind: 'CustomResourceDefinition' };
+    await until(client.apply({ ...type, metadata: { name: 'gadgets.a.dev' }, spec }));
+    // A list waits until the host's view has the change.
+    await until(client.list('crd'));
+  };
+  await define({});
+  for (const name of 'abcdefgh')
+    await until(client.create({ apiVersion: 'a.dev/v1', kind: 'Gadget', metadata: { name } }));
+  await define({ text: { type: 'string', default: 'x'.repeat(20_000) } });
+  const { items } = await until(client.list('gadgets'));
+  expect(items.map(({ text }) => String(text).length)).toEqual(Array(8).fill(20_000));
+});

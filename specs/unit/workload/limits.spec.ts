@@ -1,9 +1,12 @@
 // Very large workloads are rejected above the limits, and their pods are created in bounded batches below them.
+
+import { POD_REQUEST_LIMITS } from '../../../actors/workload/back-off.ts';
 import { inBatches } from '../../../actors/workload/batches.ts';
 import { limitReplicas } from '../../../actors/workload/limits.ts';
 import { startCluster, systemClock } from '../../../index.ts';
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { podNamed } from '../../support/kernel-world.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { cronJob, deployment, job, replicaSet, statefulSet } from '../../support/workloads.ts';
 
 const MILLION = 1_000_000;
@@ -53,26 +56,32 @@ test('a stored workload above the limit can stay or shrink, but not grow', () =>
   expect(check(21)).toThrow('less than or equal to 5');
 });
 
-test.each([
-  ['deploy', deployment(MILLION), { replicas: 1 }],
-  ['sts', statefulSet(MILLION, { podManagementPolicy: 'Parallel' }), { replicas: 1 }],
-  ['job', job({ parallelism: MILLION }, 'web'), { parallelism: 1 }],
-])(
-  'with the limit raised, scaling a %s back down interrupts the creation of a million pods [long]',
-  async (kind, object, spec) => {
-    cluster = await startCluster({ nodes: 0, limits: { maxReplicas: MILLION } });
-    await cluster.create(object);
-    await untilPods((count) => count >= 100);
-    await cluster.patch(kind, 'web', { spec });
-    let peak = 0;
-    await untilPods((count) => {
-      peak = Math.max(peak, count);
-      return count === 1;
-    });
-    // One batch of 500 can complete during each message between the patch and the workload's next count.
-    expect(peak).toBeLessThan(10 * 500);
-  },
-);
+describe.each([
+  ['5', { outstanding: 5 }, 5],
+  ['500 [long]', {}, 500],
+])('in batches of %s', (_size, limits, batch) => {
+  test.each([
+    ['deploy', deployment(MILLION), { replicas: 1 }],
+    ['sts', statefulSet(MILLION, { podManagementPolicy: 'Parallel' }), { replicas: 1 }],
+    ['job', job({ parallelism: MILLION }, 'web'), { parallelism: 1 }],
+  ])(
+    'with the limit raised, scaling a %s back down interrupts the creation of a million pods',
+    async (kind, object, spec) => {
+      injectLimits(POD_REQUEST_LIMITS, limits);
+      cluster = await startCluster({ nodes: 0, limits: { maxReplicas: MILLION } });
+      await cluster.create(object);
+      await untilPods((count) => count >= Math.min(batch, 100));
+      await cluster.patch(kind, 'web', { spec });
+      let peak = 0;
+      await untilPods((count) => {
+        peak = Math.max(peak, count);
+        return count === 1;
+      });
+      // One batch can complete during each message between the patch and the workload's next count.
+      expect(peak).toBeLessThan(10 * batch);
+    },
+  );
+});
 
 test('all workloads on a host share one limit on requests in flight', async () => {
   const scope: any = { signal: new AbortController().signal, world: { clock: systemClock() } };

@@ -1,0 +1,35 @@
+// The limits of `app.handler()`, at small sizes.
+import { type App, serve } from 'troupe/actors';
+import { Cart, call, ORIGIN } from './cart.ts';
+
+let app: App;
+beforeAll(async () => {
+  app = await serve({ kinds: [Cart], time: 'virtual' });
+});
+afterAll(() => app.close());
+
+const add = (cents: number) => ({ type: 'add', cents });
+
+test('a body beyond the limit gets 413', async () => {
+  const small = app.handler({ authorize: () => true, limits: { bodyBytes: JSON.stringify(add(1)).length } });
+  expect((await call(small, 'carts/b/send', add(1))).status).toBe(200);
+  expect((await call(small, 'carts/b/send', add(10))).status).toBe(413);
+});
+
+test('requests and streams beyond their limits get 429, until others end', async () => {
+  const small = app.handler({ authorize: () => true, limits: { requests: 1, streams: 1 } });
+  const both = await Promise.all([call(small, 'carts/l/send', add(1)), call(small, 'carts/l/send', add(1))]);
+  expect(both.map(({ status, headers }) => [status, headers.get('retry-after')])).toEqual([
+    [200, null],
+    [429, '1'],
+  ]);
+  const first = await call(small, 'carts/l/watch');
+  expect((await call(small, 'carts/l/watch')).status).toBe(429);
+  await first.body!.cancel();
+  const left = new AbortController();
+  expect((await small(new Request(`${ORIGIN}/actors/carts/l/watch`, { signal: left.signal }))).status).toBe(
+    200,
+  );
+  left.abort();
+  expect((await call(small, 'carts/l/watch')).status).toBe(200);
+});
