@@ -1,6 +1,6 @@
 // The kind of the `idle-actors` benchmark: a cart that waits for a message, or for a reminder in a week.
 import { assign, createMachine } from 'xstate';
-import { defineKind } from '../index.ts';
+import { defineKind } from '../library/actors/index.ts';
 
 const WEEK_MS = 7 * 24 * 3_600_000;
 

@@ -26,3 +26,10 @@ export function quantile(samples: readonly number[], share: number): number {
   const sorted = [...samples].sort((left, right) => left - right);
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
 }
+
+/** A count or duration times `BENCH_SCALE`. A scale below 1 checks quickly that a benchmark runs. */
+export function scaled(size: number): number {
+  const scale = Number(process.env.BENCH_SCALE ?? 1);
+  if (!(scale > 0 && scale <= 1)) throw new Error('BENCH_SCALE must be above 0 and at most 1');
+  return Math.max(1, Math.round(size * scale));
+}

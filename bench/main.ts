@@ -18,6 +18,7 @@ import { placementRate } from './placement.ts';
 import { podNetwork } from './pod-network.ts';
 import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { realPodOverhead, realPodsStart } from './real-pods.ts';
+import { replicaScaling } from './replica-scaling.ts';
 import { versusRestate } from './restate/index.ts';
 import { growth, hostScaling } from './scaling.ts';
 import { serveCost } from './serve.ts';
@@ -31,7 +32,7 @@ import { versusKubernetes } from './versus/index.ts';
 import { volumeWrites } from './volume-writes.ts';
 import { volumesRunning } from './volumes.ts';
 
-const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
+const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<Figure>>> = {
   'embedded-ready': embeddedReady,
   'cold-start': coldStart,
   'create-acked': createAcked,
@@ -40,6 +41,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'versus-kubernetes': versusKubernetes,
   'versus-restate': versusRestate,
   'host-scaling': hostScaling,
+  'replica-scaling': replicaScaling,
   'stream-writes': streamWrites,
   growth,
   fairness,
@@ -94,6 +96,6 @@ if (unknown.length > 0) {
 console.log(['name', 'value', 'unit', 'baseline', 'ratio'].join('\t'));
 for (const name of requested.length > 0 ? requested : Object.keys(BENCHES)) {
   const figures = await BENCHES[name]!();
-  for (const figure of figures) console.log(formatFigure(figure));
+  for await (const figure of figures) console.log(formatFigure(figure));
 }
 process.exit(0);

@@ -7,6 +7,7 @@ import { type NatsServer, startNatsServer } from '../daemon/nats-server/index.ts
 import { connectNats, type NatsOptions } from '../messaging/nats/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
+import type { Reading, ReplicaOptions } from './replica.ts';
 
 export const CLUSTER = 'bench';
 
@@ -25,6 +26,8 @@ export interface ProcessGroup extends AsyncDisposable {
   readonly directory: string;
   /** Runs a cluster component in a child process, and resolves when it reports ready. */
   spawn(part: string, ...args: string[]): Promise<ChildProcess>;
+  /** Runs a replica of `serve()` in a child process, and resolves when it holds its share of the actors. */
+  serve(options: ReplicaOptions): Promise<ChildProcess>;
   connect(name: string): Promise<World & { close(): Promise<void> }>;
 }
 
@@ -38,9 +41,10 @@ export function withNewerServer(): NodeJS.ProcessEnv {
 export async function openTestbed({
   startMs = MESSAGE_TIMEOUT_MS,
   syncAlways = false,
+  newerServer = false,
 } = {}): Promise<Testbed> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
-  const environment = syncAlways ? withNewerServer() : undefined;
+  const environment = syncAlways || newerServer ? withNewerServer() : undefined;
   const server = await startNatsServer({ directory: join(directory, 'nats'), syncAlways, environment });
   const target = { servers: server.url, ...server.credentials };
   const group = createProcessGroup(target, directory, startMs);
@@ -55,13 +59,16 @@ export async function openTestbed({
 export function createProcessGroup(target: Target, directory: string, startMs?: number): ProcessGroup {
   const children: ChildProcess[] = [];
   const closers: (() => Promise<void>)[] = [];
-  const spawn = async (part: string, ...args: string[]) => {
+  const start = async (program: string, name: string, args: string[]) => {
     const env = { ...process.env, BENCH_TARGET: JSON.stringify(target) };
-    const child = fork(join(import.meta.dirname, 'part.js'), [part, ...args], { env });
+    const child = fork(join(import.meta.dirname, program), args, { env });
     children.push(child);
-    await nextChildMessage(child, part, startMs);
+    await nextChildMessage(child, name, startMs);
     return child;
   };
+  const spawn = (part: string, ...args: string[]) => start('part.js', part, [part, ...args]);
+  const serve = (options: ReplicaOptions) =>
+    start('replica.js', options.name, [JSON.stringify({ ...options, cluster: CLUSTER })]);
   const connect = async (name: string) => {
     const world = await connectTo(target, name);
     closers.push(world.close);
@@ -71,7 +78,7 @@ export function createProcessGroup(target: Target, directory: string, startMs?: 
     for (const close of closers) await close().catch(() => {});
     await Promise.all(children.map(terminateChild));
   };
-  return { target, directory, spawn, connect, [Symbol.asyncDispose]: dispose };
+  return { target, directory, spawn, serve, connect, [Symbol.asyncDispose]: dispose };
 }
 
 export async function connectTo(target: Target, name: string): Promise<World & { close(): Promise<void> }> {
@@ -93,12 +100,22 @@ export function nextChildMessage(
       () => reject(new Error(`${part} sent no message within ${withinMs} ms`)),
       withinMs,
     );
-    child.once('message', resolve);
-    child.once('error', reject);
-    child.once('exit', (code) => reject(new Error(`${part} exited with ${code} before it sent a message`)));
-    child.once('message', () => clearTimeout(timer));
-    child.once('exit', () => clearTimeout(timer));
+    const onExit = (code: number | null): void => {
+      clearTimeout(timer);
+      reject(new Error(`${part} exited with ${code} before it sent a message`));
+    };
+    child.once('error', reject).once('exit', onExit);
+    child.once('message', (message) => {
+      clearTimeout(timer);
+      child.off('error', reject).off('exit', onExit);
+      resolve(message);
+    });
   });
+}
+
+export function readReplica(replica: ChildProcess, reading: Reading): Promise<number> {
+  replica.send(reading);
+  return nextChildMessage(replica, 'a replica') as Promise<number>;
 }
 
 /** Terminates a child process with SIGTERM, and with SIGKILL after 5 seconds. */

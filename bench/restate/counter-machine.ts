@@ -1,6 +1,6 @@
 // Troupe's counter.
 import { assign, createMachine } from 'xstate';
-import { defineKind } from '../../index.ts';
+import { defineKind } from '../../library/actors/index.ts';
 
 export const Counter = defineKind({
   kind: 'Counter',

@@ -130,6 +130,7 @@ const ENTRY_POINTS = [
   'bench/main.ts',
   'bench/dns-server.ts',
   'bench/part.ts',
+  'bench/replica.ts',
   'bench/restate/compare.ts',
   'bench/restate/counter-service.ts',
   'bench/traffic.ts',
