@@ -5,8 +5,9 @@ import { Session } from 'node:inspector/promises';
 import { serve, toNodeListener } from '../library/actors/index.ts';
 import { Cart } from './cart-machine.ts';
 import { Counter } from './restate/counter-machine.ts';
+import { Order } from './restate/order-machine.ts';
 
-const KINDS = { Cart, Counter };
+const KINDS = { Cart, Counter, Order };
 
 export interface ReplicaOptions {
   readonly name: string;

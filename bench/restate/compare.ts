@@ -1,56 +1,117 @@
-// The program that `versus-restate` runs in its network namespace. It sends the figures to its parent.
-import { type Figure, quantile } from '../figures.ts';
+// The program that `versus-restate` runs in its network namespace. It prints each figure as soon as it has it.
+import { formatFigure, quantile, rounded, scaled } from '../figures.ts';
+import { inParallel } from '../versus/side.ts';
 import { startRestate } from './restate-side.ts';
-import type { Counters } from './side.ts';
-import { startTroupeCounters } from './troupe-side.ts';
+import { charge, type Side } from './side.ts';
+import { type Setup, startTroupe } from './troupe-side.ts';
 
-const ROUNDS = 5;
-const ROUND_MS = 3_000;
-const LOADS = [
-  { name: 'counters-100', actors: 100, inFlight: 64 },
-  { name: 'counter-hot', actors: 1, inFlight: 64 },
-  { name: 'counter-sequential', actors: 1, inFlight: 1 },
-] as const;
+const ROUNDS = 3;
+const WARM_ROUND_MS = scaled(2_000);
+const COLD_ROUND_MS = scaled(3_000);
 
-type Load = (typeof LOADS)[number];
+type SideName = Setup | 'restate';
 
-/** Both sides run throughout and take turns, so that a change in the computer's load affects both. */
-async function compare(): Promise<Figure[]> {
-  await using troupe = await startTroupeCounters();
-  await using restate = await startRestate(JSON.parse(process.argv[2]!));
-  console.log(`# ${troupe.description}\n# ${restate.description}`);
-  const figures: Figure[] = [];
-  for (const load of LOADS) {
-    const sides = [troupe, restate].map((side) => ({ side, rates: [] as number[] }));
-    // Round 0 warms up.
-    for (let round = 0; round <= ROUNDS; round += 1)
-      for (const { side, rates } of round % 2 ? sides : sides.toReversed())
-        rates.push(await eventsPerSecond(side, load, `${load.name}-${round}`));
-    const [value, baseline] = sides.map(({ rates }) => quantile(rates.slice(1), 0.5));
-    figures.push({ name: load.name, unit: 'events/s', value: value!, baseline });
-  }
-  return figures;
+interface Load {
+  readonly name: string;
+  readonly unit: 'events/s' | 'sagas/s';
+  readonly counters: number;
+  readonly inFlight: number;
+  /** Operations on each side before the warm rounds, in addition to the earlier loads. */
+  readonly warmUp: number;
+  /** Each has a row. Restate's load is the same for all, so they share its figure. */
+  readonly setups: readonly Setup[];
 }
 
-/** Throws if a final count differs from the number of acknowledged events. */
-async function eventsPerSecond(side: Counters, { actors, inFlight }: Load, prefix: string): Promise<number> {
+const BASE = { unit: 'events/s', counters: 100, inFlight: 64, warmUp: 100, setups: ['serve'] } as const;
+const LOADS: readonly Load[] = [
+  { ...BASE, name: 'counters-100', warmUp: 10_000, setups: ['serve', 'http', 'cluster'] },
+  { ...BASE, name: 'counter-hot', counters: 1 },
+  { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 },
+  { ...BASE, name: 'saga', unit: 'sagas/s', warmUp: 1_500 },
+];
+
+const sidesOf = ({ setups }: Load): SideName[] => [...setups, 'restate'];
+
+function start(name: SideName): Promise<Side> {
+  return name === 'restate' ? startRestate(JSON.parse(process.argv[2]!)) : startTroupe(name);
+}
+
+/** The sides run throughout and take turns, so that a change in the computer's load affects all of them. */
+async function compareWarm(): Promise<void> {
+  await using restate = await start('restate');
+  await using serve = await start('serve');
+  await using http = await start('http');
+  await using cluster = await start('cluster');
+  const sides = { restate, serve, http, cluster };
+  for (const load of LOADS) {
+    const turns = sidesOf(load).map((name) => ({ name, side: sides[name], rates: [] as number[] }));
+    for (const { side } of turns) await perSecond(side, load, 0, { operations: scaled(load.warmUp) });
+    for (let round = 1; round <= ROUNDS; round += 1)
+      for (const { side, rates } of round % 2 ? turns : turns.toReversed())
+        rates.push(await perSecond(side, load, round, { ms: WARM_ROUND_MS }));
+    console.log(
+      `# rounds: ${turns.map(({ name, rates }) => [name, ...rates.map(rounded)].join(' ')).join('; ')}`,
+    );
+    const medians = turns.map(({ rates }) => quantile(rates, 0.5));
+    print(load, 'warm', medians);
+  }
+}
+
+/** Each figure is the first round of new processes. */
+async function compareCold(): Promise<void> {
+  for (const load of LOADS) {
+    const rates: number[] = [];
+    for (const name of sidesOf(load)) {
+      await using side = await start(name);
+      // Restate's partitions become ready one by one, and that time belongs to its start.
+      await inParallel(scaled(BASE.counters), BASE.inFlight, (index) => side.add(`ready-${index}`));
+      rates.push(await perSecond(side, load, 0, { ms: COLD_ROUND_MS }));
+    }
+    print(load, 'cold', rates);
+  }
+}
+
+function print({ name, unit, setups }: Load, phase: string, rates: readonly number[]): void {
+  for (const [index, setup] of setups.entries())
+    console.log(
+      formatFigure({ name: `${name}-${setup}-${phase}`, unit, value: rates[index]!, baseline: rates.at(-1) }),
+    );
+}
+
+/** Throws if a receipt is wrong, or if a final count differs from the number of acknowledged operations. */
+async function perSecond(
+  side: Side,
+  load: Load,
+  round: number,
+  { ms = Infinity, operations = Infinity },
+): Promise<number> {
   const acknowledged = new Map<string, number>();
+  const order = async (counter: string, cents: number): Promise<void> => {
+    const receipt = await side.order(`${counter}-${cents}`, { counter, cents });
+    if (receipt !== (await charge(cents))) throw new Error(`an order of ${cents} has the receipt ${receipt}`);
+  };
   const since = performance.now();
   let sent = 0;
   const caller = async (): Promise<void> => {
-    while (performance.now() - since < ROUND_MS) {
-      const name = `${prefix}-${sent++ % actors}`;
-      await side.add(name);
+    while (sent < operations && performance.now() - since < ms) {
+      const name = `${load.name}-${round}-${sent++ % load.counters}`;
+      await (load.unit === 'sagas/s' ? order(name, sent) : side.add(name));
       acknowledged.set(name, (acknowledged.get(name) ?? 0) + 1);
     }
   };
-  await Promise.all(Array.from({ length: inFlight }, caller));
+  await Promise.all(Array.from({ length: load.inFlight }, caller));
   const rate = (sent * 1_000) / (performance.now() - since);
-  for (const [name, expected] of acknowledged) {
+  const check = async ([name, expected]: [string, number]): Promise<void> => {
     const count = await side.count(name);
-    if (count !== expected) throw new Error(`${side.description}: ${name} counted ${count} of ${expected}`);
-  }
+    if (count !== expected) throw new Error(`${name} counted ${count} of ${expected}`);
+  };
+  await Promise.all([...acknowledged].map(check));
   return rate;
 }
 
-process.send!(await compare(), () => process.exit(0));
+// The servers are stopped on exit.
+for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.once(event, () => process.exit(1));
+// The warm rows come first, so that the cold ones do not measure the warm-up of this program.
+await compareWarm();
+await compareCold();
+process.send!('done', () => process.exit(0));

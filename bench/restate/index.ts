@@ -1,4 +1,4 @@
-// `versus-restate`: the same counter events against Troupe and against Restate, which is the baseline. Restate sends
+// `versus-restate`: the same counters and saga against Troupe and against Restate, which is the baseline. Restate sends
 // telemetry and looks for updates, so both sides run in a network namespace that has only loopback.
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
@@ -13,15 +13,21 @@ const SDK = '@restatedev/restate-sdk';
 const VERSIONS = { [SERVER]: '1.8.1', [SDK]: '1.17.2' };
 const RUN_MS = 1_200_000;
 
+/** The child process prints the figures. */
 export async function versusRestate(): Promise<Figure[]> {
+  console.log(`# Restate ${VERSIONS[SERVER]} and one nats-server, which both sync every write`);
   const run = [process.execPath, join(import.meta.dirname, 'compare.js'), JSON.stringify(install())];
   const isolated = ['--net', '--map-root-user', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...run];
   const child = spawn('unshare', isolated, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
-  return (await nextChildMessage(child, 'the comparison', RUN_MS)) as Figure[];
+  await nextChildMessage(child, 'the comparison', RUN_MS);
+  return [];
 }
 
+/** `RESTATE_DIRECTORY` selects where the packages are installed. */
 function install(): RestatePrograms {
-  const directory = join(ROOT, 'node_modules/.cache', `restate-${Object.values(VERSIONS).join('-')}`);
+  const directory =
+    process.env.RESTATE_DIRECTORY ??
+    join(ROOT, 'node_modules/.cache', `restate-${Object.values(VERSIONS).join('-')}`);
   const server = join(directory, 'node_modules', SERVER, 'bin/restate-server');
   if (!existsSync(server)) {
     mkdirSync(directory, { recursive: true });

@@ -1,12 +1,13 @@
-// One Restate server with its defaults, which sync every write, and the counter's service in another process.
-import { execFileSync, spawn } from 'node:child_process';
+// One Restate server with its defaults, which sync every write, and its service in another process.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { Agent, request } from 'node:http';
+import { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { untilAccepted } from '../versus/side.ts';
-import type { Counters } from './side.ts';
+import { post } from './post.ts';
+import type { Side } from './side.ts';
 
 /** The network namespace is new, so every port is free. */
 const [INGRESS_PORT, ADMIN_PORT, SERVICE_PORT] = [8080, 9070, 9080];
@@ -18,7 +19,7 @@ export interface RestatePrograms {
   readonly directory: string;
 }
 
-export async function startRestate({ server, node, directory }: RestatePrograms): Promise<Counters> {
+export async function startRestate({ server, node, directory }: RestatePrograms): Promise<Side> {
   const cwd = mkdtempSync(join(tmpdir(), 'troupe-bench-restate-'));
   const env = {
     ...process.env,
@@ -28,10 +29,12 @@ export async function startRestate({ server, node, directory }: RestatePrograms)
   };
   const start = (program: string, ...args: string[]) =>
     spawn(program, args, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] });
-  const service = join(import.meta.dirname, 'counter-service.js');
+  const service = join(import.meta.dirname, 'service.js');
   const children = [start(server), start(node, service, directory, String(SERVICE_PORT))];
+  const exits = children.map((child) => once(child, 'exit'));
   const agent = new Agent({ keepAlive: true });
   const stop = (): void => {
+    process.off('exit', stop);
     agent.destroy();
     for (const child of children) child.kill('SIGKILL');
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
@@ -43,24 +46,15 @@ export async function startRestate({ server, node, directory }: RestatePrograms)
   );
   await untilAccepted(() => call('ready', 'count'));
   return {
-    description: `${String(execFileSync(server, ['--version'])).trim()}, which syncs every write`,
     add: (name) => call(name, 'add'),
     count: async (name) => Number(await call(name, 'count')),
-    [Symbol.asyncDispose]: async () => stop(),
+    order: async (name, request) =>
+      JSON.parse(await post(agent, INGRESS_PORT, `/Order/${name}/place`, request)),
+    async [Symbol.asyncDispose]() {
+      for (const child of children) child.kill('SIGKILL');
+      // The next server needs the same ports.
+      await Promise.all(exits);
+      stop();
+    },
   };
-}
-
-function post(agent: Agent, port: number, path: string, body?: object): Promise<string> {
-  const headers = body && { 'content-type': 'application/json' };
-  return new Promise((resolve, reject) => {
-    request({ agent, host: '127.0.0.1', port, path, method: 'POST', headers }, (response) => {
-      const isOk = response.statusCode! < 300;
-      text(response).then(
-        (reply) => (isOk ? resolve(reply) : reject(new Error(`${path}: ${reply}`))),
-        reject,
-      );
-    })
-      .on('error', reject)
-      .end(body && JSON.stringify(body));
-  });
 }

@@ -1,18 +1,47 @@
-// One nats-server that syncs every write, a host, and the counter's service in another process.
-import { clientOf } from '../../client/index.ts';
+// Troupe in three set-ups, each with its own nats-server that syncs every write.
+import { Agent } from 'node:http';
+import { connect } from '../../library/connect.ts';
 import { CLUSTER, openTestbed } from '../testbed.ts';
 import { Counter } from './counter-machine.ts';
-import type { Counters } from './side.ts';
+import { Order } from './order-machine.ts';
+import { post } from './post.ts';
+import type { Side } from './side.ts';
 
-export async function startTroupeCounters(): Promise<Counters> {
+/** The network namespace is new, so every port is free. */
+const HTTP_PORT = 3000;
+const ADD = { type: 'add' } as const;
+
+/**
+ * `serve` is one replica that is called over NATS, and `http` one whose counters are incremented over HTTP. `cluster`
+ * is a host, and a service with the counters in another process.
+ */
+export type Setup = 'serve' | 'http' | 'cluster';
+
+export async function startTroupe(setup: Setup): Promise<Side> {
   const testbed = await openTestbed({ syncAlways: true });
-  await testbed.spawn('retaining-host', 'h1');
-  await testbed.spawn('counter-service', 's1');
-  const client = clientOf({ ...(await testbed.connect('load')), cluster: CLUSTER });
+  const port = setup === 'http' ? HTTP_PORT : undefined;
+  if (setup === 'cluster') {
+    await testbed.spawn('retaining-host', 'h1');
+    await testbed.spawn('counter-service', 's1');
+  } else {
+    await testbed.serve({ name: 'r1', kinds: ['Counter', 'Order'], port });
+  }
+  const client = await connect({ ...testbed.target, cluster: CLUSTER });
+  const agent = new Agent({ keepAlive: true });
   return {
-    description: 'Troupe, with one nats-server that syncs every write',
-    add: (name) => client.actor(Counter, name).send({ type: 'add' }),
+    add: (name) =>
+      port ? post(agent, port, `/actors/counters/${name}/send`, ADD) : client.actor(Counter, name).send(ADD),
     count: async (name) => (await client.actor(Counter, name).get())!.status!.context.count,
-    [Symbol.asyncDispose]: () => testbed[Symbol.asyncDispose](),
+    async order(name, request) {
+      const { status } = await client
+        .actor(Order, name)
+        .ask({ type: 'place', ...request }, { until: 'done' });
+      return status?.context.receipt;
+    },
+    async [Symbol.asyncDispose]() {
+      agent.destroy();
+      await client.close();
+      await testbed[Symbol.asyncDispose]();
+    },
   };
 }

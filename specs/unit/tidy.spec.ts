@@ -132,7 +132,7 @@ const ENTRY_POINTS = [
   'bench/part.ts',
   'bench/replica.ts',
   'bench/restate/compare.ts',
-  'bench/restate/counter-service.ts',
+  'bench/restate/service.ts',
   'bench/traffic.ts',
   'bench/versus/fake-kubelet.ts',
   'examples/booking/page.tsx',
