@@ -1,68 +1,66 @@
-// `versus-kubernetes`: the same HTTPS load against Troupe and against Kubernetes, which is the baseline.
+// `versus-kubernetes`: the same HTTPS load against Troupe and against Kubernetes, which is the baseline. The objects
+// that the memory and list rows need are the warm-up of the other rows.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Figure, quantile } from '../figures.ts';
-import { cpuSeconds, residentMebibytes } from '../process-usage.ts';
+import { type Figure, scaled } from '../figures.ts';
+import { residentMebibytes } from '../process-usage.ts';
 import { startKubernetes } from './kubernetes.ts';
-import { Load } from './load.ts';
-import { type Side, TIMEOUT_MS } from './side.ts';
+import { Rounds, total } from './rounds.ts';
 import { startTroupe } from './troupe.ts';
 
-const ROUNDS = 3;
-const WARM_UP_PODS = 1_000;
-const SETTLE_MS = 30_000;
+const ROUNDS = { cold: 1, warm: 3 };
+const PODS = scaled(1_000);
+const ALL_PODS = scaled(10_000);
+const CREATES = scaled(3_000);
+const ALL_CONFIG_MAPS = scaled(20_000);
+const CREATES_IN_FLIGHT = 64;
+const SETTLE_MS = scaled(30_000);
 
-/** Both sides run throughout and take turns in each round, so that a change in the computer's load affects both. */
-export async function versusKubernetes(): Promise<Figure[]> {
+type Phase = keyof typeof ROUNDS;
+
+export async function* versusKubernetes(): AsyncIterable<Figure> {
   // Both sides stop their processes on exit.
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
   await using troupe = await startTroupe();
   await using kubernetes = await startKubernetes();
   const sides = [troupe, kubernetes];
   for (const { description } of sides) console.log(`# ${description}`);
-  const loads = sides.map(({ api }) => new Load(api));
-  const onEach = async <T>(work: (load: Load, side: number) => Promise<T>): Promise<T[]> => {
-    const results: T[] = [];
-    for (const [side, load] of loads.entries()) {
-      for (const one of sides) await untilIdle(one);
-      results.push(await work(load, side));
-    }
-    return results;
-  };
-  const figures: Figure[] = [];
-  const median = async (name: string, unit: string, round: (load: Load, side: number) => Promise<number>) => {
-    const rounds: number[][] = [];
-    while (rounds.length < ROUNDS) rounds.push(await onEach(round));
-    const samplesOf = (side: number) => rounds.map((samples) => samples[side]!);
-    figures.push({ name, unit, value: quantile(samplesOf(0), 0.5), baseline: quantile(samplesOf(1), 0.5) });
-  };
-  await onEach((load) => load.churn(WARM_UP_PODS));
-  await median('pods-1000', 'pods/s', async (load) => (await load.pods(1_000)).rate);
-  await median('pod-p50', 'ms', async (load) => (await load.pods(100, 20)).medianMs);
-  await median('deployment-1000', 's', async (load) => (await load.deployment(1_000)).seconds);
-  const deployments = await onEach((load) => load.deployment(200));
-  await median('rollout-200', 's', (_, side) => deployments[side]!.rollOut());
-  await onEach((load) => load.churn(1_000));
-  await onEach((load) => load.pods(10_000 - load.podCount));
+  const rounds = new Rounds(sides);
+  const namespaces = await rounds.onEach((load) => load.namespace());
+  const row = (name: string, unit: string, work: Parameters<Rounds['median']>[3]) => (phase: Phase) =>
+    rounds.median(`${name}-${phase}`, unit, ROUNDS[phase], work);
+  const pods = row('pods-1000', 'pods/s', async (load) => (await load.pods(PODS)).rate);
+  const latency = row('pod-p50', 'ms', async (load) => (await load.pods(scaled(100), 20)).medianMs);
+  const deployment = row('deployment-1000', 's', async (load) => (await load.deployment(PODS)).seconds);
+  const watchers = row('watchers-100', 'events/s', (load) => load.watchEvents(100, scaled(1_000)));
+  const creates = row('configmap-creates', '1/s', (load, side) =>
+    load.configMaps(namespaces[side]!, CREATES, CREATES_IN_FLIGHT),
+  );
+
+  yield await pods('cold');
+  yield* rounds.cpuOfLastRow('pod-cpu-cold', PODS);
+  yield await creates('cold');
+  yield await watchers('cold');
+  yield await deployment('cold');
+  const deployments = await rounds.onEach((load) => load.deployment(scaled(200)));
+  const rollout = row('rollout-200', 's', (_, side) => deployments[side]!.rollOut());
+  yield await rollout('cold');
+
+  await rounds.onEach((load) => load.churn(PODS));
+  yield await latency('warm');
+  await rounds.onEach((load) => load.pods(ALL_PODS - load.podCount - 2 * ROUNDS.warm * PODS));
+  yield await deployment('warm');
+  yield await rollout('warm');
+  yield await pods('warm');
+  yield* rounds.cpuOfLastRow('pod-cpu-warm', PODS);
   await sleep(SETTLE_MS);
-  const [value, baseline] = sides.map((side) => total(side, residentMebibytes));
-  figures.push({ name: 'memory-10k', unit: 'MB', value: value!, baseline });
-  await median('watchers-100', 'events/s', (load) => load.watchEvents(100, 1_000));
-  const namespaces = await onEach((load) => load.namespace());
-  await onEach((load, side) => load.configMaps(namespaces[side]!, 5_000));
-  await median('configmap-creates', '1/s', (load, side) => load.configMaps(namespaces[side]!, 5_000));
-  await median('list-20000', 's', (load, side) => load.list(namespaces[side]!, 20_000));
-  return figures;
-}
+  const [value, baseline] = sides.map(({ pids }) => total(pids, residentMebibytes));
+  yield { name: 'memory-10k', unit: 'MB', value: value!, baseline };
 
-/** Waits until the control plane uses less than a fifth of a core, so that no round pays for the previous one. */
-async function untilIdle(side: Side): Promise<void> {
-  for (const until = performance.now() + TIMEOUT_MS; performance.now() < until; ) {
-    const before = total(side, cpuSeconds);
-    await sleep(500);
-    if (total(side, cpuSeconds) - before < 0.1) return;
-  }
-}
-
-function total({ pids }: Side, usage: (pid: number) => number): number {
-  return pids.reduce((sum, pid) => sum + usage(pid), 0);
+  const fill = ALL_CONFIG_MAPS - (ROUNDS.cold + ROUNDS.warm) * CREATES;
+  await rounds.onEach((load, side) => load.configMaps(namespaces[side]!, fill, CREATES_IN_FLIGHT));
+  yield await creates('warm');
+  yield await watchers('warm');
+  yield await rounds.median('list-20000', 's', ROUNDS.warm, (load, side) =>
+    load.list(namespaces[side]!, ALL_CONFIG_MAPS),
+  );
 }

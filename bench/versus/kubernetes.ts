@@ -25,6 +25,7 @@ export async function startKubernetes(): Promise<Side> {
   return {
     api,
     pids: [...pids, ...controllers],
+    nodesPid: kubelet.pid!,
     description: `Kubernetes ${versionOf('kube-apiserver')}, one etcd ${versionOf('etcd')} that syncs every write`,
     async [Symbol.asyncDispose]() {
       stopKubelet();

@@ -96,9 +96,9 @@ export class Load {
   }
 
   /** Creates ConfigMaps and returns the rate per second. */
-  async configMaps(namespace: string, count: number): Promise<number> {
+  async configMaps(namespace: string, count: number, inFlight = IN_FLIGHT): Promise<number> {
     const start = performance.now();
-    await inParallel(count, IN_FLIGHT, () =>
+    await inParallel(count, inFlight, () =>
       this.#api.send('POST', `${namespace}/configmaps`, {
         metadata: { name: `c${this.#names++}` },
         data: DATA,

@@ -13,6 +13,8 @@ export interface Side extends AsyncDisposable {
   readonly description: string;
   /** The processes of the control plane, without nodes. */
   readonly pids: readonly number[];
+  /** The process that runs all nodes. */
+  readonly nodesPid: number;
 }
 
 /** Calls `work` for 0 to `count` - 1, with at most `inFlight` calls at a time. */

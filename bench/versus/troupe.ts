@@ -27,7 +27,7 @@ export async function startTroupe(): Promise<Side> {
   troupe('cordon', 'local');
   const context = (await loadContext(stateDirectory.context))!;
   const group = createProcessGroup({ servers: context.server, creds: context.creds }, home);
-  await group.spawn('nodes', String(NODES));
+  const nodes = await group.spawn('nodes', String(NODES));
   const api = new Api(await untilAccepted(async () => endpointIn(stateDirectory.kubeconfig)));
   const [nats] = serverProcesses(stateDirectory.nats);
   const version = /\d+\.\d+\.\d+/.exec(String(execFileSync(`/proc/${nats}/exe`, ['--version'])));
@@ -35,6 +35,7 @@ export async function startTroupe(): Promise<Side> {
   return {
     api,
     pids: [nats!, ...roles.map(({ pid }) => pid)],
+    nodesPid: nodes.pid!,
     description: `Troupe, one nats-server ${version} that syncs every write`,
     async [Symbol.asyncDispose]() {
       api.close();
