@@ -1,121 +1,56 @@
-// Measures what idle actors of a user's kind cost a host, a service and nats-server. `ACTORS` sets their number.
+// Measures what idle actors cost a replica of `serve()`.
 import type { ChildProcess } from 'node:child_process';
-import { performance } from 'node:perf_hooks';
-import { decodeRecord, encodeRecord } from '../actors/runtime/index.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { clientOf } from '../client/index.ts';
-import type { World } from '../messaging/ports.ts';
-import { bucketsOf } from '../messaging/subjects.ts';
 import { Cart } from './cart-machine.ts';
-import { type Figure, quantile } from './figures.ts';
+import { type Figure, scaled } from './figures.ts';
 import { cpuSeconds, residentMebibytes } from './process-usage.ts';
-import { CLUSTER, nextChildMessage, openTestbed, type Testbed, terminateChild } from './testbed.ts';
+import { createOriginals, storeCopies } from './stored-carts.ts';
+import { CLUSTER, openTestbed, readReplica, terminateChild } from './testbed.ts';
 
-const ACTORS = Number(process.env.ACTORS ?? 1_000_000);
 /** One actor in this many has a timer. */
-const TIMER_EVERY = 100;
-const IN_FLIGHT = 500;
-const STARTS = 3;
-/** A host returns the memory of a burst after it has been idle for one of its ten-second checks. */
-const SETTLE_MS = 22_000;
-const HOST_START_MS = 1_200_000;
+const TIMER_EVERY = 10;
+const START_MS = 1_200_000;
+const REST_MS = scaled(20_000);
+const UNITS = { cpu: 's', memory: 'MB', 'peak-memory': 'MB', 'live-memory': 'MB', 'collected-memory': 'MB' };
 
-const UNITS = {
-  'host-start-cpu': 's',
-  'host-memory': 'MB',
-  'host-live-memory': 'MB',
-  'service-start': 'ms',
-  'service-start-cpu': 's',
-  'service-memory': 'MB',
-  'nats-memory': 'MB',
-  'first-page': 'ms',
-};
+type Usage = Record<keyof typeof UNITS, number>;
 
-/** `idle-actors`: each figure with the actors. Baseline: the same with two actors. */
-export async function idleActors(): Promise<Figure[]> {
-  if (!Number.isInteger(ACTORS) || ACTORS < 1) throw new Error('ACTORS must be a positive integer');
-  await using testbed = await openTestbed({ startMs: HOST_START_MS });
+/** `idle-actors`: a replica alone, and the larger of two that then join it. Baseline: a replica with two actors. */
+export async function* idleActors(): AsyncIterable<Figure> {
+  await using testbed = await openTestbed({ startMs: START_MS, newerServer: true });
   const world = await testbed.connect('load');
-  const first = [await testbed.spawn('retaining-host', 'h1'), await testbed.spawn('service', 's1')];
-  const api = clientOf({ ...world, cluster: CLUSTER });
-  await api.actor(Cart, 'open').send({ type: 'add' });
-  await api.actor(Cart, 'left').send({ type: 'leave' });
-  for (const child of first.reverse()) await terminateChild(child);
-  const empty = await measure(testbed, world, 'open');
-  await seed(world);
-  const full = await measure(testbed, world, `c${ACTORS - 1}`);
-  return Object.entries(UNITS).map(([key, unit]) => {
-    const name = key as keyof typeof UNITS;
-    return { name: `idle-actors-${name}`, value: full[name], unit, baseline: empty[name] };
-  });
-}
-
-/** Copies the records of the two actors straight into the store. */
-async function seed({ store, random }: World): Promise<void> {
-  const bucket = await store.bucket(bucketsOf(CLUSTER).objects);
-  const keyOf = (name: string) => `${Cart.kind.plural}.default.${name}`;
-  const read = async (name: string) => decodeRecord((await bucket.get(keyOf(name)))!.value, name);
-  const [open, left] = [await read('open'), await read('left')];
-  let next = 0;
-  const write = async () => {
-    for (let index = next++; index < ACTORS; index = next++) {
-      const { object, actor } = index % TIMER_EVERY === 0 ? left : open;
-      const metadata = { ...object.metadata, name: `c${index}`, uid: random.uuid() };
-      await bucket.put(keyOf(metadata.name), encodeRecord({ object: { ...object, metadata }, actor }));
-    }
-  };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, write));
-}
-
-/** Starts a host and a service, checks that the actor `name` responds, and terminates both. */
-async function measure(
-  testbed: Testbed,
-  world: World,
-  name: string,
-): Promise<Record<keyof typeof UNITS, number>> {
-  const host = await testbed.spawn('retaining-host', 'h1');
-  const hostCpu = cpuSeconds(host.pid!);
-  await untilIdle(host, world);
-  const starts: { ms: number; cpu: number }[] = [];
-  let service: ChildProcess | undefined;
-  for (let round = 0; round < STARTS; round += 1) {
-    if (service) await terminateChild(service);
+  const client = clientOf({ ...world, cluster: CLUSTER });
+  const start = (name: string) => testbed.serve({ name, kinds: ['Cart'] });
+  const first = await start('r0');
+  await createOriginals(client);
+  const empty = await usageOf(first);
+  await terminateChild(first);
+  await storeCopies(world, TIMER_EVERY);
+  for (const [row, names] of Object.entries({ alone: ['r0'], 'of-three': ['r1', 'r2'] })) {
     const since = performance.now();
-    service = await testbed.spawn('service', 's1');
-    starts.push({ ms: performance.now() - since, cpu: cpuSeconds(service.pid!) });
+    const replicas = await Promise.all(names.map(start));
+    yield { name: `idle-actors-${row}-start`, value: (performance.now() - since) / 1_000, unit: 's' };
+    await sleep(REST_MS);
+    const usages = await Promise.all(replicas.map(usageOf));
+    for (const key of Object.keys(UNITS) as (keyof Usage)[]) {
+      const value = Math.max(...usages.map((usage) => usage[key]));
+      yield { name: `idle-actors-${row}-${key}`, value, unit: UNITS[key], baseline: empty[key] };
+    }
+    // A new cart would be open, so this proves that the stored one has answered.
+    await client.actor(Cart, 'c0').ask({ type: 'add' }, { until: 'left' });
   }
-  const api = clientOf({ ...world, cluster: CLUSTER });
-  await api.actor(Cart, name).send({ type: 'add' });
-  const since = performance.now();
-  await api.list('carts', { limit: 500 });
-  const pageMs = performance.now() - since;
-  await world.clock.sleep(SETTLE_MS);
-  const memory = {
-    'host-memory': residentMebibytes(host.pid!),
-    'service-memory': residentMebibytes(service!.pid!),
-    'nats-memory': residentMebibytes(testbed.server.pid),
-  };
-  host.send('collect');
-  const liveBytes = (await nextChildMessage(host, 'host')) as number;
-  for (const child of [service!, host]) await terminateChild(child);
-  const median = (field: 'ms' | 'cpu') =>
-    quantile(
-      starts.map((one) => one[field]),
-      0.5,
-    );
-  return {
-    ...memory,
-    'host-start-cpu': hostCpu,
-    'host-live-memory': liveBytes / 2 ** 20,
-    'service-start': median('ms'),
-    'service-start-cpu': median('cpu'),
-    'first-page': pageMs,
-  };
+  yield { name: 'idle-actors-nats-memory', value: residentMebibytes(testbed.server.pid), unit: 'MB' };
 }
 
-/** After its start, the host that compacts the store reads the whole log. */
-async function untilIdle(host: ChildProcess, { clock }: World): Promise<void> {
-  for (let before = 0; cpuSeconds(host.pid!) - before > 0.15; ) {
-    before = cpuSeconds(host.pid!);
-    await clock.sleep(5_000);
-  }
+async function usageOf(replica: ChildProcess): Promise<Usage> {
+  const pid = replica.pid!;
+  return {
+    cpu: cpuSeconds(pid),
+    memory: residentMebibytes(pid),
+    'peak-memory': residentMebibytes(pid, 'VmHWM'),
+    // This forces a garbage collection, so it follows the readings that a user would see.
+    'live-memory': await readReplica(replica, 'liveMebibytes'),
+    'collected-memory': residentMebibytes(pid),
+  };
 }

@@ -9,6 +9,7 @@ import { fairness } from './fairness.ts';
 import { type Figure, formatFigure } from './figures.ts';
 import { goodput } from './goodput.ts';
 import { idleActors } from './idle-actors.ts';
+import { idleActorsInCluster } from './idle-actors-cluster.ts';
 import { joinTime } from './join.ts';
 import { logsFollow } from './logs.ts';
 import { embeddedReady, hostMemory } from './memory.ts';
@@ -66,6 +67,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   'idle-actors': idleActors,
+  'idle-actors-cluster': idleActorsInCluster,
   serve: serveCost,
   soak,
   // It needs playwright-core, which the installed package lacks.
