@@ -48,10 +48,18 @@ export async function openTestbed({
   const server = await startNatsServer({ directory: join(directory, 'nats'), syncAlways, environment });
   const target = { servers: server.url, ...server.credentials };
   const group = createProcessGroup(target, directory, startMs);
+  const remove = () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  // The other child processes notice that their parent has exited, but nats-server does not.
+  const onExit = () => {
+    if (existsSync(`/proc/${server.pid}`)) process.kill(server.pid, 'SIGKILL');
+    remove();
+  };
+  process.once('exit', onExit);
   const dispose = async () => {
     await group[Symbol.asyncDispose]();
+    process.off('exit', onExit);
     await server.stop();
-    rmSync(directory, { recursive: true, force: true });
+    remove();
   };
   return { ...group, server, [Symbol.asyncDispose]: dispose };
 }
