@@ -7,6 +7,7 @@ export const ALL_KINDS: readonly string[] = DEFINITIONS.map(({ kind }) => kind.p
 /** The kinds of a cluster's initial objects, and those that users' kinds need. */
 export const BASE_KINDS: readonly string[] = [
   ...['namespaces', 'serviceaccounts', 'priorityclasses', 'services', 'configmaps', 'secrets'],
+  ...['roles', 'rolebindings', 'clusterroles', 'clusterrolebindings'],
   ...['customresourcedefinitions', 'deadletters', 'resourcequotas', 'horizontalpodautoscalers'],
   ...['mutatingwebhookconfigurations', 'validatingwebhookconfigurations', 'validatingadmissionpolicies'],
 ];
