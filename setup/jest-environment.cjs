@@ -47,7 +47,15 @@ module.exports = class WorkerEnvironment {
     return ['node', 'node-addons'];
   }
 
-  async setup() {}
+  /**
+   * With NODE_EXTRA_CA_CERTS, Node.js parses all root certificates at each start. Of the programs that specs start,
+   * only npm connects to another computer, so only `npmEnvironment()` passes the variable on.
+   */
+  async setup() {
+    const { env } = process;
+    if (env.NODE_EXTRA_CA_CERTS) env.TROUPE_SPEC_CA_CERTS = env.NODE_EXTRA_CA_CERTS;
+    delete env.NODE_EXTRA_CA_CERTS;
+  }
 
   async teardown() {
     const { console, exit, env } = this.#before;

@@ -94,10 +94,16 @@ async function copySources(target: string): Promise<string> {
   return target;
 }
 
+/** The environment for npm, with the certificates that its registry may need. See setup/jest-environment.cjs. */
+export function npmEnvironment(): NodeJS.ProcessEnv {
+  return { NODE_EXTRA_CA_CERTS: process.env.TROUPE_SPEC_CA_CERTS, ...process.env };
+}
+
 function run(cwd: string, program: string, ...args: string[]): Promise<string> {
   // `npm run` and git hooks export variables that point at the checkout.
   const ofCheckout = /^(npm_config_local_prefix|GIT_(DIR|WORK_TREE|INDEX_FILE)|TROUPE_.*)$/;
-  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !ofCheckout.test(name)));
+  const inherited = /\bnp[mx]\b/.test([program, ...args].join(' ')) ? npmEnvironment() : process.env;
+  const env = Object.fromEntries(Object.entries(inherited).filter(([name]) => !ofCheckout.test(name)));
   return new Promise((done, fail) => {
     execFile(program, args, { cwd, env, timeout: INSTALL_TIMEOUT_MS }, (error, stdout) => {
       if (error) fail(new Error(`${error.message}\n${stdout}`));

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { cpSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { INSTALL_TIMEOUT_MS } from '../support/installed-package.ts';
+import { INSTALL_TIMEOUT_MS, npmEnvironment } from '../support/installed-package.ts';
 
 const MANIFEST = {
   name: 'troupe',
@@ -33,7 +33,7 @@ beforeAll(() => {
 afterAll(() => rmSync(work, { recursive: true, force: true }));
 
 function shell(script: string): string {
-  const inherited = Object.entries(process.env).filter(
+  const inherited = Object.entries(npmEnvironment()).filter(
     ([name]) => !/^(GIT_|npm_config_local_prefix)/.test(name),
   );
   const env = {

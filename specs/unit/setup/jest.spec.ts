@@ -24,7 +24,7 @@ function runJest(files: Record<string, string>, length = '') {
   const jest = join(PROJECT, 'node_modules/jest/bin/jest.js');
   const { stdout } = spawnSync(process.execPath, [jest, '-i', '--json', `--config=${JSON.stringify(own)}`], {
     encoding: 'utf8',
-    env: { ...process.env, TROUPE_SPEC_LENGTH: length },
+    env: { ...process.env, TROUPE_SPEC_LENGTH: length, NODE_EXTRA_CA_CERTS: '/dev/null' },
   });
   const results: any[] = JSON.parse(stdout).testResults;
   return Object.fromEntries(results.map((result) => [result.name.slice(root.length + 1), result]));
@@ -36,6 +36,7 @@ test("spec files share the product's modules but not their fixtures, and fail on
     const fixture = require('./fixture.cjs');
     test('starts clean', () => {
       expect([productLoads, ++fixture.uses, product.answer(), process.env.LEFT]).toEqual([1, 1, 42, undefined]);
+      expect([process.env.NODE_EXTRA_CA_CERTS, process.env.TROUPE_SPEC_CA_CERTS]).toEqual([undefined, '/dev/null']);
       jest.spyOn(product, 'answer').mockReturnValue(0);
       process.env.LEFT = 'behind';
     });`;
