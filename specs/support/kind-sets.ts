@@ -9,7 +9,8 @@ export const BASE_KINDS: readonly string[] = [
   ...['namespaces', 'serviceaccounts', 'priorityclasses', 'services', 'configmaps', 'secrets'],
   ...['roles', 'rolebindings', 'clusterroles', 'clusterrolebindings'],
   ...['customresourcedefinitions', 'deadletters', 'resourcequotas', 'horizontalpodautoscalers'],
-  ...['mutatingwebhookconfigurations', 'validatingwebhookconfigurations', 'validatingadmissionpolicies'],
+  ...['mutatingwebhookconfigurations', 'validatingwebhookconfigurations'],
+  ...['validatingadmissionpolicies', 'validatingadmissionpolicybindings'],
 ];
 
 export const POD_KINDS: readonly string[] = [

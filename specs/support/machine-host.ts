@@ -3,13 +3,13 @@ import type { AnyStateMachine } from 'xstate';
 import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import { type ActorDefinition, defineKind } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
-import { BASE_KINDS } from './kind-sets.ts';
+import { POD_KINDS } from './kind-sets.ts';
 
 /** One shard keeps a restart cheap. */
 const LIMITS = { shards: 1 };
 
 export class MachineHost {
-  readonly world = new KernelWorld().withKinds(BASE_KINDS);
+  readonly world = new KernelWorld().withKinds(POD_KINDS);
   readonly clock = this.world.clock;
   readonly api = this.world.client();
   service!: KindHosts;

@@ -3,7 +3,7 @@ import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import { decodeRecord } from '../../actors/runtime/index.ts';
 import type { ActorDefinition } from '../../index.ts';
 import { KernelWorld } from './kernel-world.ts';
-import { BASE_KINDS } from './kind-sets.ts';
+import { POD_KINDS } from './kind-sets.ts';
 
 /** The stored record under this key. */
 export async function recordAt(world: KernelWorld, key: string) {
@@ -13,7 +13,7 @@ export async function recordAt(world: KernelWorld, key: string) {
 }
 
 export async function startKinds(...definitions: ActorDefinition[]) {
-  const world = new KernelWorld().withKinds(BASE_KINDS);
+  const world = new KernelWorld().withKinds(POD_KINDS);
   await world.host('h1');
   /** Waits for the work, and then lets its consequences happen. */
   const run = async <T>(work: Promise<T>) => {
