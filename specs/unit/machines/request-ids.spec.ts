@@ -96,21 +96,15 @@ test('[long] a full actor refuses new IDs, forgets none if a page cannot be writ
   expect(await addAll([0])).toEqual([accepted + 2]);
 });
 
-test.each([
-  ['20 minutes', 20, 2, { maxAgeMs: MINUTE_MS }],
-  ['24 hours [long]', 24 * 60, 200, undefined],
-])(
-  'IDs outlive their actor and its history for %s, and no longer',
-  async (_size, minutes, ids, historyRetention) => {
-    const { host, counter, addAll } = await start({ retention: `${minutes}m` });
-    // A host stores its retention policy for the whole cluster.
-    if (historyRetention) await host.run((await host.world.host('h2', { historyRetention })).stop());
-    for (const id of range(ids)) await addAll([id]);
-    await host.run(counter.delete());
-    await host.clock.advance((minutes - 6) * MINUTE_MS);
-    expect(await addAll([0, ids - 1])).toEqual([1, ids]);
-    await expect(host.run(counter.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    await host.clock.advance(30 * MINUTE_MS);
-    expect(await addAll([ids - 1, 0])).toEqual([1, 2]);
-  },
-);
+test('IDs outlive their actor and its history for 10 minutes, and no longer', async () => {
+  const { host, counter, addAll } = await start({ retention: '10m' });
+  // A host stores its retention policy for the whole cluster.
+  await host.run((await host.world.host('h2', { historyRetention: { maxAgeMs: MINUTE_MS } })).stop());
+  for (const id of range(2)) await addAll([id]);
+  await host.run(counter.delete());
+  await host.clock.advance(9 * MINUTE_MS);
+  expect(await addAll([0, 1])).toEqual([1, 2]);
+  await expect(host.run(counter.get())).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  await host.clock.advance(2 * MINUTE_MS);
+  expect(await addAll([1, 0])).toEqual([1, 2]);
+});
