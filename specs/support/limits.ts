@@ -8,5 +8,5 @@ afterEach(() => {
 /** Replaces these limits until the current test ends. */
 export function injectLimits<Limits extends object>(limits: Limits, values: Partial<Limits>): void {
   for (const name of Object.keys(values) as (keyof Limits)[])
-    replaced.push(jest.replaceProperty(limits, name, values[name]!));
+    replaced.push(jest.replaceProperty(limits, name, values[name] as Limits[keyof Limits]));
 }
