@@ -63,7 +63,7 @@ async function compareCold(): Promise<void> {
     const rates: number[] = [];
     for (const name of sidesOf(load)) {
       await using side = await start(name);
-      // Restate's partitions become ready one by one, and that time belongs to its start.
+      // A side has started when actors in all of its partitions or shards answer.
       await inParallel(scaled(BASE.counters), BASE.inFlight, (index) => side.add(`ready-${index}`));
       rates.push(await perSecond(side, load, 0, { ms: COLD_ROUND_MS }));
     }
