@@ -15,8 +15,7 @@ import type { Step } from '../xstate/step.ts';
 import { type DecideContext, decisionFromStep, noChange, recommitted } from './decide.ts';
 
 /** Each commit stores all of them. A larger event is taken if it is the only one. */
-const MAX_EVENTS = 256;
-const MAX_BYTES = 64 * 1024;
+export const DEFERRAL_LIMITS = { events: 256, bytes: 64 * 1024 };
 
 /** The oldest event that is no longer deferred, with its step or with the reason why the machine does not take it. */
 export type Recalled = { readonly entry: DeferredEvent } & (
@@ -34,8 +33,9 @@ export function decideDeferral(
   const { id, from, event, options } = message;
   if (options?.mustHandle && options.wants !== 'nothing') throw deferral;
   const deferred = [...(before.actor.deferred ?? []), { id, from, event }];
-  if (deferred.length > MAX_EVENTS || (deferred.length > 1 && bytesOf(deferred) > MAX_BYTES)) {
-    const text = `the actor is busy, and stores at most ${MAX_EVENTS} deferred events or ${MAX_BYTES} bytes of them`;
+  const { events, bytes } = DEFERRAL_LIMITS;
+  if (deferred.length > events || (deferred.length > 1 && bytesOf(deferred) > bytes)) {
+    const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
     throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
   }
   const { object, actor } = recommitted(before, message, nowMs);

@@ -13,7 +13,7 @@ export interface RequestIdOptions {
 
 const DEFAULT_BYTES = 8 * 2 ** 20;
 /** An actor reads all of its pages before it accepts an ID, which must take less time than a request may. */
-const [MIN_BYTES, MAX_BYTES] = [16 * 1024, 64 * 2 ** 20];
+export const ALLOWED_BYTES = { min: 16 * 1024, max: 64 * 2 ** 20 };
 
 export function keyRetentionOf(
   given: RequestIdOptions | undefined,
@@ -28,7 +28,8 @@ export function keyRetentionOf(
     throw refuse(
       `requestIds.retention must be a duration of at least "2m" in h, m or s, such as "24h", not "${retention}"`,
     );
-  if (!Number.isInteger(maxBytes) || maxBytes < MIN_BYTES || maxBytes > MAX_BYTES)
-    throw refuse(`requestIds.maxBytes must be a whole number from ${MIN_BYTES} to ${MAX_BYTES}`);
+  const { min, max } = ALLOWED_BYTES;
+  if (!Number.isInteger(maxBytes) || maxBytes < min || maxBytes > max)
+    throw refuse(`requestIds.maxBytes must be a whole number from ${min} to ${max}`);
   return { retentionMs, maxBytes };
 }

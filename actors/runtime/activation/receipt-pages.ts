@@ -17,9 +17,8 @@ import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import type { CachedRecord } from './cached-record.ts';
 import { repeatedReply } from './repeated-requests.ts';
 
-/** Receipts are moved when they take more than this in the record. */
-const RECENT_BYTES = 4 * 1024;
-const PAGE_BYTES = 64 * 1024;
+/** Receipts are moved when they take more than `recentBytes` in the record. */
+export const RECEIPT_LIMITS = { recentBytes: 4 * 1024, pageBytes: 64 * 1024 };
 const PARALLEL_READS = 16;
 
 interface PageIndex {
@@ -54,7 +53,7 @@ export class ReceiptPages {
 
   /** Precedes each message. Errors, only for one with a key: `UNAVAILABLE`. */
   prepare(hasKey: boolean): Promise<void> | undefined {
-    const mustMove = (this.receipts?.bytes ?? 0) > RECENT_BYTES;
+    const mustMove = (this.receipts?.bytes ?? 0) > RECEIPT_LIMITS.recentBytes;
     if (!mustMove && (this.isIndexed || !hasKey)) return undefined;
     return this.update(mustMove).catch((cause: unknown) => {
       const text = `the request IDs of "${this.actor.key}" are not available: ${asTroupeError(cause).message}`;
@@ -113,7 +112,7 @@ export class ReceiptPages {
   /** Adds as many receipts as fit, and resolves to the others. */
   private fill(page: number, receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
     const { bucket, limits, world } = this.host;
-    const maxBytes = Math.min(PAGE_BYTES, world.bus.maxPayloadBytes / 2);
+    const maxBytes = Math.min(RECEIPT_LIMITS.pageBytes, world.bus.maxPayloadBytes / 2);
     const id = pageId(this.actor.id, page);
     return updateWithRetry(
       { maxAttempts: limits.commitAttempts, conflicts: ['STALE_REVISION'] },

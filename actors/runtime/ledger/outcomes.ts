@@ -28,7 +28,7 @@ export const OUTCOME_WINDOW_MS = 120_000;
  */
 const CREATION_WINDOW_MS = 3_600_000;
 /** This many keys fit in a tombstone. With all these limits, a table stays below 200 KiB. */
-export const MAX_KEYS = 2_000;
+export const OUTCOME_LIMITS = { keys: 2_000 };
 const MAX_NUMBERS = 4_096;
 const MAX_SESSIONS = 512;
 /** Keys that expire within one such period share a list. */
@@ -252,7 +252,7 @@ function findKey(table: Outcomes | undefined, id: string, key: string, nowMs: nu
     if (at >= 0) return Number.parseInt(list.slice(at + prefix.length, at + prefix.length + 13), 36);
     for (let next = list.indexOf(' '); next >= 0; next = list.indexOf(' ', next + 1)) count += 1;
   }
-  if (count < MAX_KEYS) return undefined;
+  if (count < OUTCOME_LIMITS.keys) return undefined;
   throw tableFull(`"${key}" remembers ${count} request IDs from the last ${OUTCOME_WINDOW_MS / 1_000} s`);
 }
 

@@ -1,6 +1,8 @@
 // A state defers events. They wait in order, and are handled once when the actor is no longer busy.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
+import { DEFERRAL_LIMITS } from '../../../actors/machines/decisions/decide-deferred.ts';
 import { actorOf, defer, defineKind, refuse, startCluster } from '../../../index.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 const numbers = (length: number) => Array.from({ length }, (_, at) => at + 1);
@@ -57,6 +59,19 @@ test.each(['client', 'actor', 'stream'] as const)(
     await (await cluster.faults.crashHost('h1')).heal();
     await cluster.advance('20s');
     expect(await got()).toEqual(numbers(10));
+  },
+);
+
+test.each([{ events: 2 }, { bytes: 2_500 }])(
+  'a queue that is full at %j refuses a client for now',
+  async (limits) => {
+    injectLimits(DEFERRAL_LIMITS, limits);
+    await using world = await start({ workMs: 30_000 });
+    const send = (n: number) => world.mailer.send({ type: 'mail', n, pad: 'x'.repeat(1_000) });
+    for (const n of numbers(3)) await send(n);
+    await world.cluster.advance('1s');
+    await expect(send(4)).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
+    expect([await send(4), await world.got()]).toEqual([true, [1, 2]]);
   },
 );
 

@@ -1,7 +1,10 @@
 // A kind chooses how long its actors remember callers' request IDs.
 import { assign, setup } from 'xstate';
+import { ALLOWED_BYTES } from '../../../actors/resources/kinds/request-ids.ts';
+import { RECEIPT_LIMITS } from '../../../actors/runtime/activation/receipt-pages.ts';
 import { listPlainRecords } from '../../../actors/runtime/index.ts';
 import { defineKind, refuse } from '../../../index.ts';
+import { injectLimits } from '../../support/limits.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
 const MINUTE_MS = 60_000;
@@ -48,6 +51,16 @@ test('a bad option is refused', () => {
   expect(() => counterWith('24h')).toThrow('requestIds must be an object');
 });
 
+test('IDs in several small pages get their first replies from the next owner', async () => {
+  injectLimits(RECEIPT_LIMITS, { recentBytes: 100, pageBytes: 300 });
+  const { host, counter, bucket, addAll } = await start({ retention: '24h' });
+  for (const id of range(15)) await addAll([id]);
+  expect((await host.run(listPlainRecords(bucket, 'requestids'))).length).toBeGreaterThan(1);
+  await host.crash();
+  expect(await addAll(range(15))).toEqual(range(15).map((id) => id + 1));
+  expect(await host.run(counter.ask({ type: 'count' }))).toBe(15);
+});
+
 test('[long] 2,100 IDs get their first replies from the next owner, and the record stays small', async () => {
   const { host, counter, bucket, addAll, key } = await start({ retention: '24h' });
   const asked = () => counter.ask({ type: 'bump' }, { requestId: 'object' });
@@ -67,34 +80,42 @@ test('[long] 2,100 IDs get their first replies from the next owner, and the reco
   expect(await host.run(counter.ask({ type: 'count' }))).toBe(2_171);
 });
 
-test('[long] a full actor refuses new IDs, forgets none if a page cannot be written, and frees its pages', async () => {
-  const { host, counter, addAll, bucket } = await start({ retention: '3m', maxBytes: 16_384 });
-  let accepted = 0;
-  const addUntilRefused = async () => {
-    for (; ; accepted += 1) {
-      const error = await host.clock.until(
-        failureOf(counter.ask({ type: 'add' }, { requestId: `id-${accepted}` })),
-      );
-      if (error instanceof Error) return error;
-    }
-  };
-  host.world.network.faults = {
-    onWrite: (_client, _bucket, key) => (key.startsWith('requestids.') ? 'loseRequest' : 'ok'),
-  };
-  expect(await addUntilRefused()).toMatchObject({ code: 'TIMEOUT' });
-  host.world.network.faults = {};
-  expect(await addUntilRefused()).toMatchObject({
-    code: 'TOO_MANY_REQUESTS',
-    message: expect.stringContaining('raise requestIds.maxBytes'),
-  });
-  expect(await addAll([0, accepted - 1])).toEqual([1, accepted]);
-  expect(await host.run(counter.ask({ type: 'add' }))).toBe(accepted + 1);
-  const pages = async () => (await host.run(listPlainRecords(bucket, 'requestids'))).length;
-  expect(await pages()).toBe(1);
-  await host.clock.advance(19 * 60_000);
-  expect(await pages()).toBe(0);
-  expect(await addAll([0])).toEqual([accepted + 2]);
-});
+test.each([
+  ['1 KiB', 1_024, { recentBytes: 256 }],
+  ['16 KiB [long]', 16_384, {}],
+])(
+  'an actor with %s of IDs refuses more, forgets none if a page cannot be written, and frees its pages',
+  async (_size, maxBytes, limits) => {
+    injectLimits(ALLOWED_BYTES, { min: maxBytes });
+    injectLimits(RECEIPT_LIMITS, limits);
+    const { host, counter, addAll, bucket } = await start({ retention: '3m', maxBytes });
+    let accepted = 0;
+    const addUntilRefused = async () => {
+      for (; ; accepted += 1) {
+        const error = await host.clock.until(
+          failureOf(counter.ask({ type: 'add' }, { requestId: `id-${accepted}` })),
+        );
+        if (error instanceof Error) return error;
+      }
+    };
+    host.world.network.faults = {
+      onWrite: (_client, _bucket, key) => (key.startsWith('requestids.') ? 'loseRequest' : 'ok'),
+    };
+    expect(await addUntilRefused()).toMatchObject({ code: 'TIMEOUT' });
+    host.world.network.faults = {};
+    expect(await addUntilRefused()).toMatchObject({
+      code: 'TOO_MANY_REQUESTS',
+      message: expect.stringContaining('raise requestIds.maxBytes'),
+    });
+    expect(await addAll([0, accepted - 1])).toEqual([1, accepted]);
+    expect(await host.run(counter.ask({ type: 'add' }))).toBe(accepted + 1);
+    const pages = async () => (await host.run(listPlainRecords(bucket, 'requestids'))).length;
+    expect(await pages()).toBe(1);
+    await host.clock.advance(19 * 60_000);
+    expect(await pages()).toBe(0);
+    expect(await addAll([0])).toEqual([accepted + 2]);
+  },
+);
 
 test('IDs outlive their actor and its history for 10 minutes, and no longer', async () => {
   const { host, counter, addAll } = await start({ retention: '10m' });

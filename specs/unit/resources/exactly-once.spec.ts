@@ -1,11 +1,12 @@
 // Each request of a client has exactly one outcome, even if its attempts are lost, delayed or duplicated, or hosts crash.
 import * as t from 'io-ts';
 import { assign, createMachine } from 'xstate';
-import { MAX_KEYS, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
+import { OUTCOME_LIMITS, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
 import { defineKind, startCluster } from '../../../index.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
+import { injectLimits } from '../../support/limits.ts';
 
 const map = (name: string, data: object = {}, namespace = 'default') =>
   ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace }, data }) as any;
@@ -264,22 +265,31 @@ describe('a caller-supplied request ID', () => {
     expect(await run(codeOf(client.create(map('n'), { requestId: 'a\r\nb' })))).toBe('BAD_REQUEST');
   });
 
-  test('gets 429 from a full outcome table, which evicts nothing and does not block a delete [long]', async () => {
-    const { world, client, run } = await started();
-    await run(client.create(map('m')));
-    const bus = world.network.bus('raw');
-    const patch = async (n: number) => {
-      const options = { timeoutMs: 5_000, headers: { [HEADER.id]: `id-${n}` } };
-      const subject = 'troupe.spec.api.patch.configmaps.default.m';
-      return decode((await run(bus.request(subject, encode({ data: { n: `${n}` } }), options))).data) as any;
-    };
-    for (let n = 0; n < MAX_KEYS; n += 1) await patch(n);
-    expect(await patch(MAX_KEYS)).toMatchObject({ code: 429 });
-    await run(client.delete('configmaps', 'm'));
-    await run(client.create(map('m', { n: 'new' })));
-    await patch(0);
-    expect(await run(client.get('configmaps', 'm'))).toMatchObject({ data: { n: 'new' } });
-  });
+  test.each([
+    ['3 keys', { keys: 3 }],
+    ['the default size [long]', {}],
+  ])(
+    'gets 429 from a full outcome table of %s, which evicts nothing and does not block a delete',
+    async (_size, limits) => {
+      injectLimits(OUTCOME_LIMITS, limits);
+      const { world, client, run } = await started();
+      await run(client.create(map('m')));
+      const bus = world.network.bus('raw');
+      const patch = async (n: number) => {
+        const options = { timeoutMs: 5_000, headers: { [HEADER.id]: `id-${n}` } };
+        const subject = 'troupe.spec.api.patch.configmaps.default.m';
+        return decode(
+          (await run(bus.request(subject, encode({ data: { n: `${n}` } }), options))).data,
+        ) as any;
+      };
+      for (let n = 0; n < OUTCOME_LIMITS.keys; n += 1) await patch(n);
+      expect(await patch(OUTCOME_LIMITS.keys)).toMatchObject({ code: 429 });
+      await run(client.delete('configmaps', 'm'));
+      await run(client.create(map('m', { n: 'new' })));
+      await patch(0);
+      expect(await run(client.get('configmaps', 'm'))).toMatchObject({ data: { n: 'new' } });
+    },
+  );
 });
 
 test("a create with an effect's request ID can be retried after a rejection, but never recreates a deleted object", async () => {

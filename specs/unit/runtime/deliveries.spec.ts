@@ -6,7 +6,7 @@ import {
   MAX_SENDERS,
   withoutResults,
 } from '../../../actors/runtime/ledger/deliveries.ts';
-import { MAX_KEYS } from '../../../actors/runtime/ledger/outcomes.ts';
+import { OUTCOME_LIMITS } from '../../../actors/runtime/ledger/outcomes.ts';
 import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 
 const nameOf = (sender: number) => String(sender).padStart(14, '0');
@@ -29,7 +29,7 @@ test('a full table refuses new senders until one is released, and fits in a tomb
   expect(find(full, 0, 1_000_000, 0)).toBeUndefined();
   expect(find(deliveriesAfter(full, { release: [nameOf(0), 999_999, 10] }, 11), -1, 1, 10)).toBeUndefined();
   expect(() => find(tableOf(9, 'x'.repeat(16_000)), -1, 1, 10)).toThrow('try again later');
-  const keyBytes = MAX_KEYS * ' 123456789012:zzzzzzzz'.length;
+  const keyBytes = OUTCOME_LIMITS.keys * ' 123456789012:zzzzzzzz'.length;
   expect(JSON.stringify(withoutResults(full)).length + keyBytes).toBeLessThan(MAX_MARKER_BYTES - 2_048);
 });
 
