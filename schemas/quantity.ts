@@ -9,6 +9,7 @@ const EXPONENT = /^[eE]([+-]?\d+)$/;
 /** Kubernetes caps quantities at 2^63-1 whole units. */
 const MAX_NANOS = (2n ** 63n - 1n) * NANOS;
 const MAX_LENGTH = 128;
+const MAX_CACHED_AMOUNTS = 1_000;
 
 const WRONG_FORMAT =
   "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
@@ -130,13 +131,22 @@ export function addQuantities(...texts: readonly string[]): string {
 }
 
 /** CPU in thousandths of a core, rounded up. */
-export function cpuMillis(text: string): number {
-  return Number(roundUp(nanosOf(text), 1_000_000n));
-}
+export const cpuMillis = inUnitsOf(1_000_000n);
 
 /** Bytes, rounded up. */
-export function bytesOf(text: string): number {
-  return Number(roundUp(nanosOf(text), NANOS));
+export const bytesOf = inUnitsOf(NANOS);
+
+/** Caches its results, since a cluster uses few different amounts and reads them on every change of a pod. */
+function inUnitsOf(unitNanos: bigint): (text: string) => number {
+  const amounts = new Map<string, number>();
+  return (text) => {
+    let amount = amounts.get(text);
+    if (amount !== undefined) return amount;
+    amount = Number(roundUp(nanosOf(text), unitNanos));
+    if (amounts.size >= MAX_CACHED_AMOUNTS) amounts.clear();
+    amounts.set(text, amount);
+    return amount;
+  };
 }
 
 /** Formats a number of bytes with the largest binary suffix that is exact. */

@@ -20,15 +20,18 @@ const RESOURCES = ['cpu', 'memory'] as const;
  */
 export function qosClassOf(spec: PodSpec): QosClass {
   const own = spec.resources && [{ resources: spec.resources }];
-  const all = own ?? containersOf(spec);
-  const hasResources = all.some((one) =>
-    RESOURCES.some((name) => requestOf(one, name) + limitOf(one, name) > 0),
-  );
-  if (!hasResources) return 'BestEffort';
-  const exact = all.every((one) =>
-    RESOURCES.every((name) => limitOf(one, name) > 0 && requestOf(one, name) === limitOf(one, name)),
-  );
-  return exact ? 'Guaranteed' : 'Burstable';
+  let hasResources = false;
+  let isExact = true;
+  for (const one of own ?? containersOf(spec)) {
+    for (const name of RESOURCES) {
+      const request = requestOf(one, name);
+      const limit = limitOf(one, name);
+      hasResources ||= request + limit > 0;
+      isExact &&= limit > 0 && request === limit;
+      if (hasResources && !isExact) return 'Burstable';
+    }
+  }
+  return hasResources ? 'Guaranteed' : 'BestEffort';
 }
 
 /** Whether the pod is node-critical. */

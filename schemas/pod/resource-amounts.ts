@@ -32,9 +32,7 @@ export function podRequest(spec: ResourceSpec, resource: Resource): number {
   const { resources, overhead } = spec;
   const podLevel = resources?.requests?.[resource] ?? resources?.limits?.[resource];
   const requested =
-    podLevel === undefined
-      ? peakAmount(spec, (container) => requestOf(container, resource))
-      : requestOf({ resources }, resource);
+    podLevel === undefined ? peakAmount(spec, resource, requestOf) : requestOf({ resources }, resource);
   return requested + amountOf(overhead, resource);
 }
 
@@ -45,7 +43,7 @@ export function podLimit(spec: ResourceSpec, resource: Resource): number | undef
   if (resources?.limits?.[resource] !== undefined) return limitOf({ resources }, resource) + added;
   const all = [...containers, ...initContainers];
   if (all.some((container) => limitOf(container, resource) === 0)) return undefined;
-  return peakAmount(spec, (container) => limitOf(container, resource)) + added;
+  return peakAmount(spec, resource, limitOf) + added;
 }
 
 export function isSidecar({ restartPolicy }: Pick<Container, 'restartPolicy'>): boolean {
@@ -54,14 +52,17 @@ export function isSidecar({ restartPolicy }: Pick<Container, 'restartPolicy'>): 
 
 function peakAmount(
   { containers, initContainers }: ResourceSpec,
-  amountFor: (container: Container) => number,
+  resource: Resource,
+  amountFor: (container: Container, resource: Resource) => number,
 ): number {
   let sidecars = 0;
   let largest = 0;
   for (const container of initContainers ?? []) {
-    if (isSidecar(container)) sidecars += amountFor(container);
-    largest = Math.max(largest, isSidecar(container) ? sidecars : sidecars + amountFor(container));
+    const amount = amountFor(container, resource);
+    largest = Math.max(largest, sidecars + amount);
+    if (isSidecar(container)) sidecars += amount;
   }
-  const running = (containers ?? []).reduce((sum, container) => sum + amountFor(container), sidecars);
+  let running = sidecars;
+  for (const container of containers ?? []) running += amountFor(container, resource);
   return Math.max(running, largest);
 }

@@ -88,6 +88,12 @@ test('a number of bytes round-trips through formatting and parsing', () => {
   expect(formatBytes(64 * 1024 * 1024)).toBe('64Mi');
 });
 
+test('an amount depends on its unit and not on earlier calls', () => {
+  const counts = Array.from({ length: 1_100 }, (_, count) => count);
+  const read = (text: string) => [cpuMillis(text), bytesOf(text), cpuMillis(text)].join();
+  expect(counts.map(String).map(read)).toEqual(counts.map((n) => [n * 1_000, n, n * 1_000].join()));
+});
+
 test('CPU millicores and bytes are rounded up', () => {
   expect([cpuMillis('100m'), cpuMillis('2'), cpuMillis('1u'), cpuMillis('0')]).toEqual([100, 2000, 1, 0]);
   expect([bytesOf('1Ki'), bytesOf('1k'), bytesOf('1500m')]).toEqual([1024, 1000, 2]);
