@@ -11,13 +11,13 @@ import { limitReplicas } from '../limits.ts';
 import { createWorkloadPods, deleteWorkloadPods, podFromTemplate } from '../pods.ts';
 import { SetMessage } from './events.ts';
 import { replicaSetMachine, stateFor } from './machine.ts';
-import { adoption, observePods, podSummary } from './observe.ts';
+import { adoption, countedFields, observePods } from './observe.ts';
 import { buildReplicaSetStatus } from './status.ts';
 
 const shared: Omit<KindOptions<typeof replicaSetMachine>, 'schema' | 'subresources'> = {
   machine: replicaSetMachine,
   events: SetMessage,
-  owns: [{ kind: podKind, summary: podSummary }],
+  owns: [{ kind: podKind, summary: countedFields }],
   watches: [adoption.orphans],
   observe: observePods,
   statusOwnership: { ownConditions: ['ReplicaFailure'] },

@@ -26,7 +26,7 @@ export const SetCounted = t.intersection(
       uid: t.string,
       generation: meta(t.number, "The set's generation when the pods were counted."),
       revision: t.number,
-      members: meta(t.array(ObservedReplica), 'Active pods; when there are too many, in deletion order.'),
+      members: meta(t.array(ObservedReplica), 'Active pods; when more must be deleted, in deletion order.'),
       leaving: meta(t.array(t.string), 'Names of terminating or terminated pods.'),
       terminating: meta(t.number, 'Number of terminating pods.'),
     }),

@@ -6,7 +6,7 @@ import { derivedStates, kernelEffects, machineTypes } from '../../resources/inde
 import { retryDelayMs } from '../back-off.ts';
 import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';
-import { needsReplicaSetUpdate, planReplicaSet, type SetContext, ZERO_COUNTS } from './plan.ts';
+import { planIfChanged, type SetContext, ZERO_COUNTS } from './plan.ts';
 import { applyScaleRequest, isNewScaleRequest } from './scale-requests.ts';
 
 function hasPendingWrites({ podsToCreate, podsToDelete }: SetContext): boolean {
@@ -52,9 +52,10 @@ export const replicaSetMachine = setup({
   initial: 'progressing',
   on: {
     'replicaset.counted': {
-      guard: ({ context, event }) => needsReplicaSetUpdate(context, event),
       actions: enqueueActions(({ context, event, enqueue }) => {
-        const { toCreate: names, toDelete: pods, context: after } = planReplicaSet(context, event);
+        const plan = planIfChanged(context, event);
+        if (!plan) return;
+        const { toCreate: names, toDelete: pods, context: after } = plan;
         enqueue.assign({ failure: undefined, isBackingOff: undefined, ...after });
         const added = writes.added(context, {
           createPods: names.length > 0 && { names },

@@ -24,8 +24,14 @@ const COST = 'controller.kubernetes.io/pod-deletion-cost';
 /** Failed pods older than this do not count toward the backoff. */
 const FAILURE_WINDOW_MS = 3_600_000;
 
-export const podSummary = summarize(summarizePod);
+const podSummary = summarize(summarizePod);
 export const adoption = new Adoption(podKind, podSummary);
+
+/** The fields whose change needs a reconcile. The others only rank pods, so a binding or a restart needs none. */
+export function countedFields(entry: ViewEntry): object {
+  const { uid, labels, isReady, readySince, isInactive, isTerminating, hasFailed } = podSummary(entry);
+  return { uid, labels, isReady, readySince, isInactive, isTerminating, hasFailed };
+}
 
 export function observePods(scope: ObserveScope<SetContext>): SetCounted | DependentsOutdated | undefined {
   const owned = scope.owned(podKind);
@@ -56,9 +62,12 @@ function count(scope: ObserveScope<SetContext>, ownedPods: readonly ReplicaPodSu
   const isAvailable = (pod: ReplicaPodSummary) => pod.isReady && msUntilAvailable(pod) === 0;
   const { replicas = 1 } = spec!;
   const active = ownedPods.filter(({ isInactive: isLeaving }) => !isLeaving);
-  // Rank only when scaling down, since ranking a thousand pods takes longer than the rest of the reconcile.
-  const members =
-    active.length > replicas ? sortForDeletion(active, relatedPods(scope), isAvailable) : active;
+  const { podsToDelete } = scope.context;
+  // Rank only when more pods must be deleted, since ranking a thousand takes longer than the rest of the reconcile.
+  const hasSurplus =
+    active.length > replicas &&
+    active.filter(({ name, uid }) => podsToDelete[name] !== uid).length > replicas;
+  const members = hasSurplus ? sortForDeletion(active, relatedPods(scope), isAvailable) : active;
   const failingMs = members.length < replicas ? failureBackoffMs(ownedPods, replicas, now) : 0;
   for (const ms of [failingMs, ...members.map(msUntilAvailable)]) if (ms > 0) scope.requeueIn(ms);
   return {

@@ -129,13 +129,13 @@ function generatePodNames(
   return { names, generatedNames: next };
 }
 
-/** True when the count is for this ReplicaSet's UID and generation, is not stale, and changes its context. */
-export function needsReplicaSetUpdate(context: SetContext, count: SetCounted): boolean {
+/** The plan for a count. Undefined if the count is for another UID or generation, is stale, or changes nothing. */
+export function planIfChanged(context: SetContext, count: SetCounted): ReplicaSetPlan | undefined {
   const { metadata } = context.object;
   const isCurrent = count.uid === metadata.uid && count.generation === metadata.generation;
-  if (!isCurrent || count.revision < context.counts.revision) return false;
-  const next = planReplicaSet(context, count).context;
-  return !sameJson(comparableContext(next), comparableContext(context));
+  if (!isCurrent || count.revision < context.counts.revision) return undefined;
+  const plan = planReplicaSet(context, count);
+  return sameJson(comparableContext(plan.context), comparableContext(context)) ? undefined : plan;
 }
 
 function comparableContext({ object: _object, ...context }: SetContext): object {

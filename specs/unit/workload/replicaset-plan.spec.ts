@@ -1,7 +1,10 @@
 // The plan that a ReplicaSet derives from its counted pods, and the order in which it deletes them.
+
+import { ViewEntry } from '../../../actors/runtime/store/view-entry.ts';
 import type { ObservedReplica } from '../../../actors/workload/replicaset/events.ts';
+import { countedFields } from '../../../actors/workload/replicaset/observe.ts';
 import {
-  needsReplicaSetUpdate,
+  planIfChanged,
   planReplicaSet,
   type SetContext,
   ZERO_COUNTS,
@@ -105,12 +108,12 @@ test('generates unique pod names in the generateName format', () => {
 
 test("a count is relevant only if it changes the plan and matches the ReplicaSet's UID and generation", () => {
   const { context: now } = planReplicaSet(context(1), count('a'));
-  expect(needsReplicaSetUpdate(context(1), count('a'))).toBe(true);
-  expect(needsReplicaSetUpdate(now, count('a', [], 9))).toBe(false);
-  expect(needsReplicaSetUpdate(now, count('', [], 9))).toBe(true);
-  expect(needsReplicaSetUpdate(now, count('', [], 4))).toBe(false);
-  expect(needsReplicaSetUpdate(now, { ...count('', [], 9), uid: 'another' })).toBe(false);
-  expect(needsReplicaSetUpdate(now, { ...count('', [], 9), generation: 2 })).toBe(false);
+  expect(planIfChanged(context(1), count('a'))).toBeDefined();
+  expect(planIfChanged(now, count('a', [], 9))).toBeUndefined();
+  expect(planIfChanged(now, count('', [], 9))).toBeDefined();
+  expect(planIfChanged(now, count('', [], 4))).toBeUndefined();
+  expect(planIfChanged(now, { ...count('', [], 9), uid: 'another' })).toBeUndefined();
+  expect(planIfChanged(now, { ...count('', [], 9), generation: 2 })).toBeUndefined();
 });
 
 const pod = (uid: string, more: Partial<ReplicaPodSummary> = {}): ReplicaPodSummary => ({
@@ -156,4 +159,18 @@ test('deletes pods that share a node before pods that are alone on theirs', () =
   const newer = [pod('d', { node: 'm' }), pod('e', { node: 'm' })];
   const old = [pod('a', { node: 'n' }), pod('b', { node: 'm' })];
   expect(sortForDeletion(old, [...old, ...newer]).map(({ uid }) => uid)).toEqual(['b', 'a']);
+});
+
+test.each([
+  ['binding', { spec: { nodeName: 'n1' } }, false],
+  ['restart', { status: { phase: 'Running', containerStatuses: [{ restartCount: 1 }] } }, false],
+  ['readiness', { status: { conditions: [{ type: 'Ready', status: 'True' }] } }, true],
+  ['failure', { status: { phase: 'Failed' } }, true],
+  ['deletion', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }, true],
+  ['new label', { metadata: { labels: { app: 'other' } } }, true],
+  ['new UID', { metadata: { uid: 'other' } }, true],
+])("a pod's %s causes a reconcile only if it can change the counts", (_name, change, isCounted) => {
+  const fieldsOf = (pod: object) =>
+    JSON.stringify(countedFields(new ViewEntry({} as never, { object: { metadata: {}, ...pod } } as never)));
+  expect(fieldsOf(change) !== fieldsOf({})).toBe(isCounted);
 });
