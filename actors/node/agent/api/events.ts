@@ -21,6 +21,8 @@ import { type Automount, addAutomount } from '../../../access/service-account/au
 import { isUid } from '../pod/checkpoint.ts';
 
 function read<A>(codec: t.Type<A, unknown, unknown>, value: unknown): A {
+  // These codecs convert nothing, so `decode` is only needed to name the invalid field.
+  if (codec.is(value)) return value;
   const result = codec.decode(value);
   if (result._tag === 'Right') return result.right;
   const path = result.left[0]?.context

@@ -39,7 +39,7 @@ export function containerConfig(
     workingDir: container.workingDir,
     env: [...run.env].map(([name, value]) => ({ name, value })),
     devices: volumeDevices(scope.volumes, pod, container),
-    labels: { ...podLabels(scope, pod), [LABEL.container]: container.name },
+    labels: Object.assign(podLabels(scope, pod), { [LABEL.container]: container.name }),
     annotations: {
       [ANNOTATION.fence]: String(run.fence),
       [ANNOTATION.image]: container.image ?? '',

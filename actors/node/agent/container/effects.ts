@@ -102,11 +102,11 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
     checkNotRoot(pod, container, image);
     await checkSeccompProfile(node.files, pod, container);
     const config = containerConfig(node, pod, container, {
-      ...run,
       fence: scope.fence,
       image,
       env,
       pidTarget: pidTargetOf(scope),
+      ...run,
     });
     const protecting = scope.awaitNetworkPolicies();
     if (protecting) await protecting;
@@ -114,7 +114,7 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
     const mounts = await scope.mounts(run.attempt, env);
     const id = await node.runtime.call((runtime) =>
       runtime
-        .createContainer(scope.sandboxId, { ...config, mounts }, scope.sandbox)
+        .createContainer(scope.sandboxId, Object.assign(config, { mounts }), scope.sandbox)
         .catch((error) => existingContainerId(scope, run, error)),
     );
     scope.recordId(id);
@@ -140,10 +140,12 @@ function pidTargetOf({ pod, container, runningId }: ContainerScope): string | un
 /** Errors: a `ConfigProblem` with kubelet's message if the Services have not been listed yet. */
 async function serviceEnvironment({ node, pod }: ContainerScope): Promise<Environment> {
   const { services, clock, limits } = node;
-  const timeout = new AbortController();
-  const timeoutTimer = clock.after(limits.requestMs, () => timeout.abort());
-  await services.waitForSync(timeout.signal);
-  timeoutTimer.cancel();
+  if (!services.hasSynced) {
+    const timeout = new AbortController();
+    const timeoutTimer = clock.after(limits.requestMs, () => timeout.abort());
+    await services.waitForSync(timeout.signal);
+    timeoutTimer.cancel();
+  }
   if (!services.hasSynced) {
     throw new ConfigProblem('services have not yet been read at least once, cannot construct envs');
   }
@@ -194,9 +196,9 @@ function removeInBackground(node: NodeScope, id: string): void {
     );
 }
 
-function createdObservation(scope: ContainerScope, id: string, run: Creation): Observation {
+function createdObservation(scope: ContainerScope, id: string, { attempt, imageRef }: Creation): Observation {
   const image = scope.container.image ?? '';
-  return { ...BLANK, id, state: 'created', attempt: run.attempt, image, imageRef: run.imageRef };
+  return Object.assign({}, BLANK, { id, state: 'created', attempt, image, imageRef } as const);
 }
 
 async function startContainer(scope: ContainerScope, id: string): Promise<ContainerEvent> {

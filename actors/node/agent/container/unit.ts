@@ -44,6 +44,7 @@ export interface UnitOptions {
   /** The number of runs in earlier sandboxes. */
   readonly restarts: number;
   readonly last: Observation | undefined;
+  /** Returns a new object on each call. */
   scope(): UnitScope;
   /** Called with the current run's probe results when it starts and whenever they change. */
   onHealth(health: ProbeResults): void;
@@ -93,7 +94,7 @@ export class ContainerUnit {
       trace: node.trace,
       perform: (effect) => {
         if (effect.type === 'ensureImage') own.container = this.spec;
-        return this.perform(effect, Object.assign({}, options.scope(), own));
+        return this.perform(effect, Object.assign(options.scope(), own));
       },
       onChange: () => {
         options.onChange();

@@ -101,6 +101,8 @@ export const podMachine = setup({
       return containersToStopNow(after).some((one) => !before.includes(one));
     },
     isReady: ({ event }) => eventOf(event, 'pod.adopted').ready,
+    /** Saves the transition through `next` for most pods. */
+    mayStartMain: ({ context }) => context.failure === undefined && context.settings.init.length === 0,
     hasInit: ({ context }) => context.initDone < context.settings.init.length,
     /** A sidecar only terminates permanently with its pod, so its exit code is ignored. */
     hasSucceeded: ({ context, event }) => {
@@ -182,6 +184,7 @@ export const podMachine = setup({
       on: {
         'sandbox.ready': [
           { guard: 'isStopping', target: 'removing', actions: 'setSandbox' },
+          { guard: 'mayStartMain', target: 'running', actions: ['setSandbox', 'addNextContainers'] },
           { target: 'next', actions: 'setSandbox' },
         ],
         'sandbox.failed': [

@@ -87,7 +87,7 @@ export class PodWorker implements ContainerOwner, PodScope {
   }
 
   get pod(): Pod {
-    return this.checkpoint.pod;
+    return this.file.current.pod;
   }
 
   get uid(): string {
@@ -290,7 +290,8 @@ export class PodWorker implements ContainerOwner, PodScope {
 
   /** Results are only stored for containers with a startup probe, readiness probe or postStart hook. */
   onProbeResults({ name, startupProbe, readinessProbe, lifecycle }: Container, health: ProbeResults): void {
-    if (health.started) this.cell.send({ type: 'container.started', name });
+    const isSidecar = this.state.context.settings.sidecars.includes(name);
+    if (health.started && isSidecar) this.cell.send({ type: 'container.started', name });
     if (!startupProbe && !readinessProbe && !lifecycle?.postStart) return;
     this.file
       .saveHealth(name, health)
@@ -317,7 +318,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       fence: this.checkpoint.fence,
       sandboxId: sandbox?.id ?? '',
       sandbox: this.sandboxConfig(attempt),
-      downwardContext: downwardContextOf(this.node, this.pod, sandbox?.ips ?? []),
+      downwardContext: downwardContextOf(node, pod, sandbox?.ips ?? []),
       references: this.references,
       runningId: (other: string) => this.runningContainerId(other),
       address: (pod.spec?.hostNetwork ? undefined : sandbox?.ips[0]) ?? node.hostIP,

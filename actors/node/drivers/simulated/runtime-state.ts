@@ -252,14 +252,13 @@ export class SimulatedState {
 export function sandboxStatusOf(sandbox: SimulatedSandbox): SandboxStatus {
   const { config, ip, pid } = sandbox;
   const hasOwnNetwork = config.namespaces?.network !== 'node' && pid !== undefined;
-  return {
-    ...summarize(sandbox),
+  return Object.assign(summarize(sandbox), {
     ip,
     additionalIPs: [],
     netns: hasOwnNetwork ? `/proc/${pid}/ns/net` : undefined,
     pid,
     cgroupParent: config.cgroupParent,
-  };
+  });
 }
 
 function summarize(sandbox: SimulatedSandbox): Sandbox {

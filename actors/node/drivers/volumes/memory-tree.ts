@@ -43,6 +43,8 @@ export class MemoryTree {
     const within = (one: string) => one === path || one.startsWith(prefix);
     for (const point of this.mounts.keys()) if (within(point)) this.mounts.delete(point);
     for (const [point, source] of this.mounts) if (within(source)) this.detach(point, source);
+    // `put` creates all parents, so a missing path has no descendants.
+    if (!this.nodes.has(path)) return;
     for (const one of this.nodes.keys()) if (within(one)) this.nodes.delete(one);
   }
 
