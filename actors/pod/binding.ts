@@ -19,7 +19,8 @@ export function contextAfterBinding(
   context: PodContext,
   { node, at, decision }: Granted,
 ): Partial<PodContext> {
-  const object = { ...context.object, spec: { ...context.object.spec!, nodeName: node } };
+  const spec = Object.assign({}, context.object.spec, { nodeName: node });
+  const object = Object.assign({}, context.object, { spec });
   const counter = context.counterNode === node ? context.counter : 0;
   const hasUserNodeName = boundNodeName(context.object) !== '';
   const scheduling = {

@@ -53,6 +53,14 @@ export function contextAfterReport(
   return { reported: next, ready: withTransitionTime(now, ready, now?.lastTransitionTime ?? timestamp(at)) };
 }
 
+/** A report that only confirms the pod's removal carries no status. */
+export function fieldsToStore(
+  { counter, status }: NodeReportEvent,
+  after: ReportedContext,
+): Partial<PodContext> {
+  return Object.assign({}, 'phase' in status ? after : {}, { counter, attempts: 0, nominated: undefined });
+}
+
 export function contextAfterStatusUpdate(
   { object, reported, ready, clientConditions = [], node }: PodContext,
   at: number,
@@ -117,7 +125,7 @@ export function evictionDetails(
 
 export function announceStatusChange(
   before: PodContext,
-  after: PodContext,
+  after: ReportedContext,
   enqueue: (action: () => void) => void,
 ): void {
   const { reported, ready } = before;

@@ -103,7 +103,7 @@ export const PodEvict = t.intersection(
 );
 export type PodEvict = t.TypeOf<typeof PodEvict>;
 
-export const PodEvent = t.union([
+const AnyEvent = t.union([
   PodGranted,
   PodUnschedulable,
   PodHeld,
@@ -116,6 +116,14 @@ export const PodEvent = t.union([
   NodeState,
   PodEvict,
 ]);
+
+/** No event is converted, so the faster type guard accepts a valid one. Validation only names the invalid field. */
+export const PodEvent = new t.Type(
+  AnyEvent.name,
+  AnyEvent.is,
+  (value: unknown, context) => (AnyEvent.is(value) ? t.success(value) : AnyEvent.validate(value, context)),
+  t.identity,
+);
 
 export type PodEvent = MachineEvent<
   | t.TypeOf<typeof PodEvent>

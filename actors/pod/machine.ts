@@ -55,7 +55,14 @@ export const podMachine = podSetup.createMachine({
       on: {
         'pod.granted': [
           { guard: 'isBoundElsewhere', target: 'placing', reenter: true },
-          { target: 'bound', actions: ['forgetNode', 'bind', 'announceBinding'] },
+          {
+            target: 'bound',
+            actions: [
+              'forgetNode',
+              'bind',
+              { type: 'announce', params: ({ event }) => ({ fact: 'scheduled', node: event.node }) },
+            ],
+          },
         ],
         'pod.held': 'held',
         'pod.rejected': { target: 'ended', actions: 'fail' },
@@ -98,14 +105,14 @@ export const podMachine = podSetup.createMachine({
           {
             guard: and(['isNewerReport', 'isEnded']),
             target: 'ended',
-            actions: ['announceReport', 'storeReport'],
+            actions: 'storeAndAnnounceReport',
           },
           {
             guard: and(['isNodeBehind', 'isNewerReport']),
             target: 'running',
-            actions: ['announceReport', 'storeReport', 'syncSpec'],
+            actions: ['storeAndAnnounceReport', 'syncSpec'],
           },
-          { guard: 'isNewerReport', target: 'running', actions: ['announceReport', 'storeReport'] },
+          { guard: 'isNewerReport', target: 'running', actions: 'storeAndAnnounceReport' },
         ],
         'object.statusChanged': END_BOUND,
         'pod.refused': {
@@ -146,9 +153,9 @@ export const podMachine = podSetup.createMachine({
           {
             guard: and(['isNewerReport', 'isEnded']),
             target: 'ended',
-            actions: ['announceReport', 'storeReport'],
+            actions: 'storeAndAnnounceReport',
           },
-          { guard: 'isNewerReport', actions: ['announceReport', 'storeReport'] },
+          { guard: 'isNewerReport', actions: 'storeAndAnnounceReport' },
         ],
         'object.deleted': [{ guard: 'isForced', target: 'forced' }, { target: 'stopping' }],
       },

@@ -24,6 +24,7 @@ import {
   contextAfterStatusUpdate,
   evictionDeadline,
   evictionDetails,
+  fieldsToStore,
   isDeletionRequested,
   missedStop,
   runRequestId,
@@ -107,11 +108,9 @@ export const podSetup = setup({
     storeSchedulingFailure: assign(({ context, event }) =>
       contextAfterUnschedulable(context, eventOf(event, 'pod.unplaced')),
     ),
-    /** A report that only confirms the pod's removal carries no status. */
     storeReport: assign(({ context, event }) => {
-      const { counter, status } = eventOf(event, 'node.reported');
-      const known = 'phase' in status ? contextAfterReport(context, eventOf(event, 'node.reported')) : {};
-      return { ...known, counter, attempts: 0, nominated: undefined };
+      const report = eventOf(event, 'node.reported');
+      return fieldsToStore(report, contextAfterReport(context, report));
     }),
     storeConditions: assign(({ context, event }) => contextAfterStatusUpdate(context, event.at)),
     announceConditions: enqueueActions(({ context, event, enqueue }) => {
@@ -130,25 +129,16 @@ export const podSetup = setup({
     }),
     cancelUpdateTimer: cancel('update.due'),
     storeCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
-    announceBinding: enqueueActions(({ context, enqueue }) => {
-      enqueue(
-        kernelEffect({
-          type: 'announce',
-          params: { fact: 'scheduled', node: boundNodeName(context.object) },
-        }),
-      );
-    }),
     announceYielding: enqueueActions(({ context, event, enqueue }) => {
       const { message } = eventOf(event, 'pod.gaveWay');
       const params = { fact: 'unscheduled', node: boundNodeName(context.object), message };
       enqueue(kernelEffect({ type: 'announce', params }));
     }),
-    announceReport: enqueueActions(({ context, event, enqueue }) => {
-      announceStatusChange(
-        context,
-        { ...context, ...contextAfterReport(context, eventOf(event, 'node.reported')) },
-        enqueue,
-      );
+    storeAndAnnounceReport: enqueueActions(({ context, event, enqueue }) => {
+      const report = eventOf(event, 'node.reported');
+      const after = contextAfterReport(context, report);
+      announceStatusChange(context, after, enqueue);
+      enqueue.assign(fieldsToStore(report, after));
     }),
     countAttempt: assign({ attempts: ({ context }) => context.attempts + 1 }),
     restart: assign({ attempts: 0 }),
