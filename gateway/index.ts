@@ -9,6 +9,7 @@ import { audited } from './audit.ts';
 import { GatewayFlowControl } from './flow-control.ts';
 import { NodeLeases } from './kubelet/node-leases.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts';
+import { SharedWatches } from './objects/shared-watches.ts';
 import { Aggregation } from './proxy/aggregation.ts';
 import { handleHttpRequest } from './request-handler.ts';
 import { createRoutes } from './routes.ts';
@@ -64,8 +65,9 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const flowControl = new GatewayFlowControl(clock, limits, options.worker);
   const telemetry = new GatewayTelemetry(client, options.tracer, flowControl);
   const nodeLeases = new NodeLeases(client, clock);
+  const watches = new SharedWatches(flowControl, limits.userUnreadBytes);
   const routes = createRoutes(
-    { client, clock, random, limits, nodeLeases, omitsItemTypes },
+    { client, clock, random, limits, nodeLeases, watches, omitsItemTypes },
     aggregation,
     telemetry,
   );

@@ -26,7 +26,10 @@ export const GATEWAY_LIMITS = {
   pageReads: 8,
   /** The longest wait in a queue, as in Kubernetes. */
   queueMs: 15_000,
-  /** The unread bytes of one user's responses and watches together, except for long lists. */
+  /**
+   * The unread bytes of one user's responses and watches together, except for long lists. The events that wait in the
+   * user's shared watches have a limit of the same size.
+   */
   userUnreadBytes: 64 * 1_024 * 1_024,
   /** Responses of at least this size are compressed if the client accepts gzip. */
   compressBytes: 128 * 1_024,

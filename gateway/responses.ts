@@ -53,7 +53,10 @@ export interface RawResponse {
 export interface ResponseStream {
   /** Applies backpressure: resolves when the buffer has room for more. */
   send(chunk: string | Uint8Array): Promise<void>;
-  /** For sources that cannot be paused. A client that lags too far behind is disconnected. */
+  /**
+   * For sources that cannot be paused. A client that lags too far behind is disconnected. Bytes are sent at
+   * once, and the strings of one tick together.
+   */
   push(chunk: string | Uint8Array): void;
 }
 
@@ -188,7 +191,8 @@ function responseStream({ response, clock, limits, limiter }: WriteContext): Res
       }
     },
     push(chunk) {
-      put(chunk);
+      if (typeof chunk === 'string') put(chunk);
+      else putNow(chunk);
       const unread = response.writableLength;
       if (unread > limits.unreadBytes || limiter?.setUnread(unread) === false)
         throw streamBroken('the client is not reading the response');

@@ -1,4 +1,5 @@
 // Kubernetes' objects on top of the runtime: verbs, admission, watches, reconciles and Events. README.md has the map.
+
 export { decodeMutated, type PendingRequest, runPhase } from './admission/chain.ts';
 export { checkCreation } from './admission/creation.ts';
 export { findObject, forbidden } from './admission/objects.ts';
@@ -12,6 +13,7 @@ export { finalizeRefusal } from './api/refusals.ts';
 export type { ObservedRequest, RequestObserverHost } from './api/request-observer.ts';
 export { apiOptionsOf, READ_VERBS, streamErrorHeaders } from './api/requests.ts';
 export { replicasPatch, scaleOf } from './api/scale.ts';
+export { BATCH_BYTES, fanOutPauseMs } from './api/watch-events.ts';
 export { withJsonBody, withPacedJsonBody } from './api/yaml-body.ts';
 export {
   type Admission,

@@ -1,6 +1,7 @@
 // The watch verb: streams the existing objects, if requested, and then every change, as JSON lines. A watch ends when
 // it times out, when the client stops reading, or when the cluster is unreachable for too long. Clients then resume it.
 import type { Client, ObjectList, WatchEvent } from '../../client/index.ts';
+import { RawClient } from '../../client/raw-client.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { ABORTED } from '../../messaging/shared-abort.ts';
@@ -14,6 +15,7 @@ import type { GatewayRequest } from '../request.ts';
 import { type StreamingResponse, statusResponse } from '../responses.ts';
 import { booleanParam, selectorsOf, wholeNumberParam } from './read.ts';
 import { representationFor } from './representation.ts';
+import type { SharedWatches } from './shared-watches.ts';
 import type { Target } from './target.ts';
 
 /** Marks the BOOKMARK that follows the initial events. */
@@ -25,6 +27,7 @@ export interface WatchWorld {
   readonly random: Random;
   readonly limits: GatewayLimits;
   readonly nodeLeases: NodeLeases;
+  readonly watches: SharedWatches;
   readonly omitsItemTypes?: boolean;
 }
 
@@ -32,13 +35,14 @@ export interface WatchWorld {
 export async function watchObjects(
   world: WatchWorld,
   request: GatewayRequest,
-  { kind, id }: Target,
+  target: Target,
 ): Promise<StreamingResponse> {
+  const { kind, id } = target;
   const { clock, random, limits } = world;
   const { client, query, limiter } = request;
   const seconds = wholeNumberParam(query, 'timeoutSeconds') ?? 0;
   const durationMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
-  const allowsBookmarks = booleanParam(query, 'allowWatchBookmarks');
+  const allowsBookmarks = booleanParam(query, 'allowWatchBookmarks') ?? false;
   const representation = representationFor(request, kind);
   limiter?.openStream();
   await limiter?.beforePage();
@@ -70,13 +74,12 @@ export async function watchObjects(
           if (event.type !== 'BOOKMARK' || allowsBookmarks) stream.push(lineOf(representation.event(event)));
         };
         if (hasNodeLeases) return await watchLeases(world.nodeLeases, request, id, criteria, send);
-        const events = representation.isPlain
-          ? client.raw.changeBatches(id, criteria)
-          : client.raw.changes(id, criteria);
-        for await (const event of events) {
-          if (event.type === 'BATCH') stream.push(event.lines);
-          else send(event);
-        }
+        if (representation.isPlain) {
+          // The request's client is closed with the request, which a shared watch can outlast.
+          const requester = { ...world.client.raw.requester, onBehalfOf: client.raw.requester.onBehalfOf };
+          const watcher = { allowsBookmarks, signal: stopped.signal, push: stream.push };
+          await world.watches.follow(new RawClient(requester), target, criteria, watcher);
+        } else for await (const event of client.raw.changes(id, criteria)) send(event);
       } catch (error) {
         // The headers are already sent, so an error can be reported only as an event.
         if (hasCode(error, 'STREAM_BROKEN')) throw error;

@@ -20,7 +20,7 @@ export interface EncodedEvent {
 }
 
 /** A batch is sent before it would exceed this size. */
-const BATCH_BYTES = 64 * 1024;
+export const BATCH_BYTES = 64 * 1024;
 /**
  * After a change with many watchers, each watcher pauses this long per other watcher, so that the fan-out leaves the
  * host time for writes. Sending a batch takes about a third of this time.
@@ -87,6 +87,11 @@ function storedEvent({ now }: Change, type: ChangeType, kind: Kind, forGateway: 
   return { data, resourceVersion: String(now!.objectRevision), batches: 0 };
 }
 
+/** The pause after a batch that went to this many watchers. */
+export function fanOutPauseMs(watchers: number): number {
+  return Math.min(Math.floor(PAUSE_MS_PER_WATCHER * (watchers - 1)), MAX_PAUSE_MS);
+}
+
 /** Receives the resource version of the batch's last event. Must not throw. */
 type SendBatch = (lines: Uint8Array, resourceVersion: string) => void;
 
@@ -126,8 +131,7 @@ export class EventBatch {
     const { chunks, bytes, last } = this;
     this.clear();
     if (!last) return;
-    const pauseMs = Math.min(Math.floor(PAUSE_MS_PER_WATCHER * (last.batches - 1)), MAX_PAUSE_MS);
-    this.pausedUntil = this.clock.monotonic() + pauseMs;
+    this.pausedUntil = this.clock.monotonic() + fanOutPauseMs(last.batches);
     this.send(Buffer.concat(chunks, bytes), last.resourceVersion);
   }
 

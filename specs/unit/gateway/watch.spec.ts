@@ -1,10 +1,7 @@
 // Watches over HTTPS: every change once and in order, from the requested resourceVersion until the timeout.
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import { GATEWAY_LIMITS } from '../../../gateway/limits.ts';
-import { watchObjects } from '../../../gateway/objects/watch.ts';
-import { systemRandom } from '../../../messaging/system/index.ts';
-import { configMapKind } from '../../../schemas/config-map.ts';
+import { View } from '../../../actors/runtime/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 
@@ -93,30 +90,15 @@ test('a watch without a resourceVersion starts with existing objects, and ends a
 });
 
 test('a compacted resourceVersion gets an Expired error, so that clients relist', async () => {
-  const changes = () => {
+  const changes = jest.spyOn(View.prototype, 'since').mockImplementation(() => {
     throw new TroupeError('GONE', 'too old resource version: 1 (5)');
-  };
-  const raw = { changeBatches: changes };
-  const { clock } = gateway.cluster;
-  const world = {
-    client: { raw } as never,
-    clock,
-    random: systemRandom(),
-    limits: GATEWAY_LIMITS,
-    nodeLeases: undefined as never,
-  };
-  const { signal } = new AbortController();
-  const query = new URLSearchParams('resourceVersion=1');
-  const request = { client: world.client, query, headers: {}, signal } as never;
-  const target = {
-    kind: configMapKind,
-    id: { plural: 'configmaps', namespace: '', name: '' },
-    subresource: '',
-  };
-  const sent: any[] = [];
-  const push = (line: string | Uint8Array) => void sent.push(JSON.parse(String(line)));
-  await (await watchObjects(world, request, target)).writeBody({ push, send: async (line) => push(line) });
-  expect(sent).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
+  });
+  const { text } = await gateway.request('GET', `${MAPS}?watch=true&resourceVersion=1`);
+  changes.mockRestore();
+  expect(JSON.parse(text)).toMatchObject({
+    type: 'ERROR',
+    object: { kind: 'Status', code: 410, reason: 'Expired' },
+  });
 });
 
 test('disconnects a watcher that does not read once its buffer limit is reached', async () => {
