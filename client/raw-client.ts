@@ -22,6 +22,8 @@ export interface TypedPatch {
   /** A media type, such as `application/json-patch+json`. */
   readonly type: string;
   readonly options?: object;
+  /** @internal */
+  readonly acceptsBatch?: boolean;
   // COMPAT(0.2.0): accepted and ignored.
   /** @deprecated A patch is applied in the actor's turn, so it needs only one attempt. */
   readonly attempts?: number;
@@ -41,11 +43,8 @@ export class RawClient {
   }
 
   /** Sends a request, retrying while no host responds. Throws the error that the cluster returns. */
-  ask(
-    verb: string,
-    id: ActorId,
-    { body, options, isMinimal }: Pick<ApiRequest, 'body' | 'options' | 'isMinimal'> = {},
-  ): Promise<ApiResponse> {
+  ask(verb: string, id: ActorId, request: Omit<ApiRequest, 'verb' | 'id'> = {}): Promise<ApiResponse> {
+    const { body, options, isMinimal, acceptsBatch } = request;
     const needsTags = (verb === 'send' || verb === 'ask') && !isOrdinary(body);
     return callApi(this.#requester, {
       verb,
@@ -53,19 +52,23 @@ export class RawClient {
       body: needsTags ? taggedJson(body) : body,
       options,
       isMinimal,
+      acceptsBatch,
     });
   }
 
   /** Applies a patch of any media type to the current object, atomically. Errors: `UNSUPPORTED_MEDIA`. */
-  async patch(id: ActorId, { patch, type, options }: TypedPatch): Promise<ApiResponse> {
+  async patch(id: ActorId, request: TypedPatch): Promise<ApiResponse> {
+    const { patch, type, options, acceptsBatch } = request;
     const patchType = patchTypeOf(type);
-    if (patchType === 'merge') return this.ask('patch', id, { body: patch, options });
-    return this.ask('patch', id, { body: patch, options: { ...options, patchType } }).catch(
-      (error: unknown) => {
-        if (!isPatchTypeUnknown(error)) throw error;
-        return patchInClient(this.#requester, id, { patch, type, options });
-      },
-    );
+    if (patchType === 'merge') return this.ask('patch', id, { body: patch, options, acceptsBatch });
+    return this.ask('patch', id, {
+      body: patch,
+      options: Object.assign({}, options, { patchType }),
+      acceptsBatch,
+    }).catch((error: unknown) => {
+      if (!isPatchTypeUnknown(error)) throw error;
+      return patchInClient(this.#requester, id, { patch, type, options });
+    });
   }
 
   /** All pages of one snapshot; with a `limit`, one page. */

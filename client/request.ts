@@ -209,7 +209,8 @@ async function sendWithRetries(
         : hedgedRequest(sendCopy, timing);
       const reply = parseReply(requester, await pending, sent > 1);
       budgets.get(session)?.replied();
-      const revision = Number((reply.value as Partial<KubeObject> | undefined)?.metadata?.resourceVersion);
+      const object = reply.value as Partial<KubeObject> | undefined;
+      const revision = Number(reply.headers[HEADER.batch] ?? object?.metadata?.resourceVersion);
       if (!isEvent && revision > session.revision) session.revision = revision;
       return reply;
     } catch (error) {
@@ -256,7 +257,7 @@ function parseReply(requester: Requester, message: Message, repeated: boolean): 
   const isBatch = headers[HEADER.batch] !== undefined;
   const value = isBatch ? undefined : decodeReply(message);
   const reply = { value, headers, warnings: reportWarnings(requester, message), repeated };
-  return isBatch ? { ...reply, batch: data } : reply;
+  return isBatch ? Object.assign(reply, { batch: data }) : reply;
 }
 
 /** Adds the client's timeout, so that a host that cannot complete the request replies with an error in time. */

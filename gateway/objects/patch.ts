@@ -5,6 +5,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { type GatewayRequest, mediaTypeOf } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
 import { booleanParam } from './read.ts';
+import { requestedForm } from './representation.ts';
 import type { Target } from './target.ts';
 import { writeOptions, writeResultResponse } from './write.ts';
 
@@ -19,17 +20,22 @@ export async function patchObject(
   const type = mediaTypeOf(request);
   const patch = await request.body();
   const options = { ...writeOptions(request), subresource: target.subresource || undefined };
+  const acceptsBatch = !requestedForm(request);
   if (type === APPLY) {
     const fieldManager = request.query.get('fieldManager') ?? '';
     const owned = { ...options, fieldManager, serverSide: true, force: booleanParam(request.query, 'force') };
     return writeResultResponse(
       request,
       target,
-      await raw.ask('apply', target.id, { body: patch, options: owned }).catch(throwApplyError),
+      await raw.ask('apply', target.id, { body: patch, options: owned, acceptsBatch }).catch(throwApplyError),
     );
   }
   const pinned = { ...options, resourceVersion: versionIn(patch) };
-  return writeResultResponse(request, target, await raw.patch(target.id, { patch, type, options: pinned }));
+  return writeResultResponse(
+    request,
+    target,
+    await raw.patch(target.id, { patch, type, options: pinned, acceptsBatch }),
+  );
 }
 
 /** In a server-side apply, Kubernetes has another wording for unknown fields, which clients match. */

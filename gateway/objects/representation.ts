@@ -25,12 +25,17 @@ export interface Representation {
 
 const META = { apiVersion: 'meta.k8s.io/v1' };
 
+/** Such as `Table`. Undefined if the client asks for complete objects. */
+export function requestedForm({ headers: { accept } }: GatewayRequest): string | undefined {
+  return /^[^,]*?;\s*as=(\w+)/.exec(accept ?? '')?.[1];
+}
+
 export function representationFor(
   request: GatewayRequest,
   kind: Kind,
   omitsItemTypes = false,
 ): Representation {
-  const as = /;\s*as=(\w+)/.exec((request.headers.accept ?? '').split(',')[0]!)?.[1];
+  const as = requestedForm(request);
   if (as === 'Table') return tableRepresentation(request, kind);
   if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList')
     return withManagedFields(METADATA, kind);

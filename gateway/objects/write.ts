@@ -7,7 +7,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { JsonResponse } from '../responses.ts';
-import { representationFor } from './representation.ts';
+import { representationFor, requestedForm } from './representation.ts';
 import type { Target } from './target.ts';
 
 interface WriteOptions {
@@ -74,7 +74,11 @@ export async function createObject(
   return writeResultResponse(
     request,
     target,
-    await raw.ask('create', id, { body, options: writeOptions(request) }),
+    await raw.ask('create', id, {
+      body,
+      options: writeOptions(request),
+      acceptsBatch: !requestedForm(request),
+    }),
     201,
   );
 }
@@ -85,7 +89,11 @@ export async function replaceObject(
   target: Target,
 ): Promise<JsonResponse> {
   const body = await readBodyObject(request, target);
-  const args = { body: withoutZeroVersion(body, target), options: writeOptions(request) };
+  const args = {
+    body: withoutZeroVersion(body, target),
+    options: writeOptions(request),
+    acceptsBatch: !requestedForm(request),
+  };
   try {
     return writeResultResponse(request, target, await raw.ask('replace', target.id, args));
   } catch (error) {
@@ -114,11 +122,12 @@ export function writeResultResponse(
   reply: ApiResponse,
   status?: number,
 ): JsonResponse {
-  const { value, warnings, headers } = reply;
+  const { value, batch, warnings, headers } = reply;
   const defaultStatus = headers[HEADER.result] === 'created' ? 201 : 200;
   return {
     status: status ?? defaultStatus,
-    value: representationFor(request, kind).object(value as KubeObject),
+    value: batch ? undefined : representationFor(request, kind).object(value as KubeObject),
+    json: batch && [batch],
     warnings: [...request.warnings, ...warnings],
   };
 }

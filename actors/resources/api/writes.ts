@@ -138,15 +138,11 @@ function reply(
     ? { [HEADER.route]: routeHeader(host.limits.shards) }
     : {};
   for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
-  respond(
-    message,
-    {
-      ok: true,
-      value: isStatus(value) || isReply(value) ? value : asServed(value as KubeObject, kind),
-      headers: shown,
-    },
-    host.world.trace,
-  );
+  const object = isStatus(value) || isReply(value) ? undefined : asServed(value as KubeObject, kind);
+  // The gateway would add only implied `managedFields`, so it can forward an object that has its own.
+  if (message.headers[HEADER.batch] !== undefined && object?.metadata?.managedFields)
+    shown[HEADER.batch] = object.metadata.resourceVersion || '0';
+  respond(message, { ok: true, value: object ?? value, headers: shown }, host.world.trace);
 }
 
 function parseUserEvent(body: unknown, { kind }: Kind, isHosted = false): AnyEventObject {

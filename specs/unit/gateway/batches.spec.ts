@@ -1,5 +1,5 @@
-// A gateway forwards a host's lists and watch events without decoding them. Clients see the same as through an older
-// host, which sends no batches.
+// A gateway forwards a host's lists, watch events and written objects without decoding them. Clients see the same as
+// through an older host, which sends no batches.
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { clientOf } from '../../../client/index.ts';
@@ -105,4 +105,25 @@ test('an object whose implied managers exceed a NATS message is still watched an
     objects.toSorted((left, right) => left.metadata.name.localeCompare(right.metadata.name)),
   );
   expect(JSON.stringify(items[1]).length).toBeGreaterThan(128 * 1024);
+});
+
+test('the reply to a write is the same with and without batches, and advances the session', async () => {
+  const type = 'application/merge-patch+json';
+  const table = { Accept: 'application/json;as=Table;g=meta.k8s.io;v=v1' };
+  for (const manager of ['hand', 'troupe']) {
+    const path = `${MAPS}/d-${manager}`;
+    const created = await rig.gateway.request('POST', `${MAPS}?fieldManager=${manager}`, {
+      body: map(`d-${manager}`),
+    });
+    expect([created.status, created.value.metadata.managedFields]).toMatchObject([201, [{ manager }]]);
+    expect(rig.client.raw.requester.session.revision).toBe(Number(created.value.metadata.resourceVersion));
+    for (const gateway of [rig.gateway, rig.older])
+      expect((await gateway.request('PATCH', path, { type, body: {} })).text).toBe(created.text);
+    expect((await rig.gateway.request('PATCH', path, { type, body: {}, headers: table })).value.kind).toBe(
+      'Table',
+    );
+  }
+  const id = { plural: 'configmaps', namespace: 'default', name: 'd-hand' };
+  const { batch, value } = await rig.client.raw.patch(id, { patch: {}, type, acceptsBatch: true });
+  expect([value, JSON.parse(String(Buffer.from(batch!))).metadata.name]).toEqual([undefined, 'd-hand']);
 });
