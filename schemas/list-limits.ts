@@ -12,6 +12,7 @@ const CONTAINER_LIST = /^(containers|initContainers|ephemeralContainers)$/;
 /** Reports the lists that are too long. What is no longer than in `stored` passes, so that it can still be edited. */
 export function longLists(object: unknown, stored: unknown): Findings {
   const findings = new Findings();
+  if (stored && countItems(object, stored) === 0) return findings;
   const total = countItems(object);
   if (total <= MAX_CONTAINERS) return findings;
   const check = (value: unknown, before: unknown, path: string, field: string): void => {
@@ -30,9 +31,18 @@ export function longLists(object: unknown, stored: unknown): Findings {
   return findings;
 }
 
-function countItems(value: unknown): number {
-  if (typeof value !== 'object' || value === null) return 0;
-  let count = Array.isArray(value) ? value.length : 0;
-  for (const inner of Object.values(value)) if (typeof inner === 'object') count += countItems(inner);
+/** Skips the parts that the value shares with `stored`. */
+function countItems(value: unknown, stored?: unknown): number {
+  if (typeof value !== 'object' || value === null || value === stored) return 0;
+  let count = 0;
+  if (Array.isArray(value)) {
+    for (const inner of value) count += typeof inner === 'object' ? 1 + countItems(inner) : 1;
+    return count;
+  }
+  for (const key in value) {
+    const inner = (value as Record<string, unknown>)[key];
+    if (typeof inner === 'object')
+      count += countItems(inner, (stored as Record<string, unknown> | undefined)?.[key]);
+  }
   return count;
 }

@@ -4,6 +4,7 @@ import { isAddress, NOT_ADDRESS } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { labelErrors, qualifiedNameErrors, subdomainErrors } from '../names.ts';
+import type { KubeObject } from '../object.ts';
 import { checkContainers } from './container-rules.ts';
 import type { Pod } from './kind.ts';
 import { checkLifecycle } from './lifecycle-rules.ts';
@@ -19,10 +20,22 @@ const MAX_NAMESERVERS = 3;
 const MAX_SEARCHES = 32;
 const MAX_SEARCH_CHARS = 2_048;
 
+/** The stored specs that had no findings in an update. A stored object is never modified. */
+const cleanSpecs = new WeakSet<PodSpec>();
+
 /** Reports everything that Kubernetes rejects in a Pod. */
-export function checkPod(pod: Pod, findings: Findings): void {
+export function checkPod(pod: Pod, findings: Findings, stored?: KubeObject): void {
   const spec = pod.spec!;
   warnAboutPod(pod, findings);
+  const isStored = spec === stored?.spec && pod.metadata.name === stored.metadata.name;
+  // Of the remaining rules, only those of the lifecycle read more than the spec and the name.
+  if (isStored && cleanSpecs.has(spec)) checkLifecycle(pod, findings);
+  else checkSpec(pod, findings);
+  if (isStored && findings.clean && findings.warnings.length === 0) cleanSpecs.add(spec);
+}
+
+function checkSpec(pod: Pod, findings: Findings): void {
+  const spec = pod.spec!;
   checkVolumes(spec, pod.metadata.name, findings);
   checkContainers(spec, findings);
   checkPodLevelResources(spec, findings);

@@ -22,6 +22,7 @@ export function checkPodUpdate(before: Pod, after: Pod, findings: Findings): voi
     }
   }
   checkAppArmorUpdate(before, after, findings);
+  if (oldValue === newValue) return;
   checkDeadline(oldValue.activeDeadlineSeconds, newValue.activeDeadlineSeconds, findings);
   checkTolerations(oldValue.tolerations ?? [], newValue.tolerations ?? [], findings);
   const gates = new Set(oldValue.schedulingGates?.map(({ name }) => name));

@@ -1,4 +1,5 @@
 // Validates the object of a write against its kind, according to the request's `fieldValidation`.
+import { sameJson } from '../../../schemas/json.ts';
 import { type Kind, kindOf } from '../../../schemas/kinds.ts';
 import { longLists } from '../../../schemas/list-limits.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -33,6 +34,10 @@ export function* validateObject(
     mutated === decoded.object ? decoded : orThrow(decodeObject(mutated, { strict: false, kind }));
   if (final !== decoded) final.findings.unknown.splice(0, Infinity, ...decoded.findings.unknown);
   if (request.options.fieldValidation === 'Ignore') final.findings.unknown.length = 0;
+  // Plugins may modify the decoded copy, so it shares the stored spec only now. Later checks then skip the spec.
+  // A user's code may modify the objects of its own kinds at any time.
+  if (stored?.spec && kindOf(kind) && sameJson(final.object.spec, stored.spec))
+    final.object.spec = stored.spec;
   return orThrow(checkDecoded(final, stored));
 }
 

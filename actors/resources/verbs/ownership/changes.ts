@@ -6,7 +6,7 @@ import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
 import { statusPartOf } from '../status-writes.ts';
 import type { FieldOwner } from './managed-fields.ts';
-import { type FieldMap, flattenFields, PATH_SEPARATOR } from './parts.ts';
+import { type FieldMap, flattenFields, PATH_SEPARATOR, withoutEqualFields } from './parts.ts';
 
 export interface FieldScope {
   readonly kind: Kind;
@@ -45,14 +45,13 @@ export function ownableFields(object: KubeObject, scope: FieldScope): FieldMap {
 }
 
 export function diffFields(before: KubeObject, after: KubeObject, scope: FieldScope): FieldChanges {
-  const [oldPart, freshPart] = [ownablePart(before, scope), ownablePart(after, scope)];
-  // Equal top-level fields have equal paths and values, so a patch of the metadata need not flatten the spec.
-  const equal = new Set(Object.keys(oldPart).filter((name) => sameJson(oldPart[name], freshPart[name])));
-  const changedFields = (part: object) => {
-    const changed = Object.entries(part).filter(([name]) => !equal.has(name));
-    return flattenFields(Object.fromEntries(changed), descriptionOf(scope.kind), true);
-  };
-  const [old, fresh] = [changedFields(oldPart), changedFields(freshPart)];
+  const schema = descriptionOf(scope.kind);
+  const [oldPart, freshPart] = withoutEqualFields(
+    ownablePart(before, scope),
+    ownablePart(after, scope),
+    schema,
+  );
+  const [old, fresh] = [flattenFields(oldPart, schema, true), flattenFields(freshPart, schema, true)];
   const set = new Map([...fresh].filter(([path, value]) => !sameJson(old.get(path), value)));
   const removed = new Set([...old.keys()].filter((path) => !fresh.has(path)));
   return { set, removed, isEmpty: set.size + removed.size === 0 };

@@ -18,24 +18,30 @@ export interface FieldOwner {
 
 export type ManagedFields = KubeObject['metadata']['managedFields'];
 
+type Entry = NonNullable<ManagedFields>[number];
+
 export function parseManagedFields({ metadata, apiVersion }: KubeObject): FieldOwner[] {
-  return (metadata.managedFields ?? []).map((entry) => {
-    const {
-      manager = '',
-      operation,
-      time,
-      subresource,
-      fieldsV1,
-    } = entry as Partial<Omit<FieldOwner, 'paths'>> & { readonly fieldsV1?: unknown };
-    return {
-      manager,
-      operation: operation === 'Apply' ? 'Apply' : 'Update',
-      apiVersion: (entry.apiVersion as string | undefined) ?? apiVersion,
-      ...(subresource && { subresource }),
-      ...(time && { time }),
-      paths: new Set(pathsIn(fieldsV1)),
-    };
-  });
+  return (metadata.managedFields ?? []).map((entry) => parseEntry(entry, apiVersion));
+}
+
+/** `apiVersion` is the object's. */
+export function parseEntry(entry: Entry, apiVersion: string): FieldOwner {
+  const { manager = '', operation, time, subresource } = entry as Partial<FieldOwner>;
+  return {
+    manager,
+    operation: operation === 'Apply' ? 'Apply' : 'Update',
+    apiVersion: (entry.apiVersion as string | undefined) ?? apiVersion,
+    ...(subresource && { subresource }),
+    ...(time && { time }),
+    paths: addPaths(new Set(), entry.fieldsV1, ''),
+  };
+}
+
+/** True if the entry's tree has the field with these names. It then owns that field, or one inside it. */
+export function hasField({ fieldsV1 }: Entry, names: readonly string[]): boolean {
+  let tree = fieldsV1 as FieldTree | undefined;
+  for (const name of names) tree = tree?.[name];
+  return tree !== undefined;
 }
 
 /** Omits managers that own no fields. */
@@ -68,14 +74,15 @@ export function isUnchanged(before: KubeObject, after: KubeObject): boolean {
   );
 }
 
-function pathsIn(tree: unknown, path = ''): string[] {
-  if (!isPlainObject(tree)) return [];
+function addPaths(paths: Set<string>, tree: unknown, path: string): Set<string> {
+  if (!isPlainObject(tree)) return paths;
   const names = Object.keys(tree);
-  if (names.length === 0) return path === '' ? [] : [path];
-  return names.flatMap((name) => {
-    if (name === '.') return [path];
-    return pathsIn(tree[name], path === '' ? name : `${path}${PATH_SEPARATOR}${name}`);
-  });
+  if (names.length === 0 && path !== '') paths.add(path);
+  for (const name of names) {
+    if (name === '.') paths.add(path);
+    else addPaths(paths, tree[name], path === '' ? name : `${path}${PATH_SEPARATOR}${name}`);
+  }
+  return paths;
 }
 
 function treeOf(paths: ReadonlySet<string>): FieldTree {

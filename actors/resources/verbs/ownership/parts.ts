@@ -1,7 +1,7 @@
 // The structure of objects for server-side apply. A value is split into parts with stable names: a list item is
 // identified by its keys, not by its index. An atomic value has no parts.
 
-import { isPlainObject } from '../../../../schemas/json.ts';
+import { isPlainObject, sameJson } from '../../../../schemas/json.ts';
 import type { Description } from '../../../../schemas/meta.ts';
 
 /**
@@ -46,6 +46,22 @@ export function flattenFields(
   add(value, schema, '');
   fields.delete('');
   return fields;
+}
+
+/** Equal fields have equal paths and values, so the results differ in the same paths as the arguments. */
+export function withoutEqualFields(
+  left: unknown,
+  right: unknown,
+  schema: Description | undefined,
+): unknown[] {
+  if (!isPlainObject(left) || !isPlainObject(right) || schema?.mapType === 'atomic') return [left, right];
+  const [old, fresh] = [{ ...left }, { ...right }];
+  for (const key of Object.keys(left)) {
+    if (!Object.hasOwn(right, key)) continue;
+    const isEqual = left[key] === right[key] || sameJson(left[key], right[key]);
+    [old[key], fresh[key]] = isEqual ? [] : withoutEqualFields(left[key], right[key], fieldOf(schema, key));
+  }
+  return [old, fresh];
 }
 
 /** The fields that a create sets. Structs such as `spec` exist in an empty object too, so they are not marked. */
@@ -151,15 +167,16 @@ function partsOf(value: unknown, schema: Description | undefined): Part[] | unde
   for (const key of Object.keys(value)) {
     const inner = value[key];
     if (inner === undefined) continue;
-    const field = isMap
-      ? schema.items
-      : schema?.fields && Object.hasOwn(schema.fields, key)
-        ? schema.fields[key]
-        : undefined;
+    const field = fieldOf(schema, key);
     if (inner === null && !keepsNull(field, schema)) continue;
     parts.push({ name: `f:${key}`, value: inner, schema: field, isOwnedAsItem: isMap });
   }
   return parts;
+}
+
+function fieldOf(schema: Description | undefined, key: string): Description | undefined {
+  if (schema?.type === 'map') return schema.items;
+  return schema?.fields && Object.hasOwn(schema.fields, key) ? schema.fields[key] : undefined;
 }
 
 /** Null is a value in a nullable field and inside free-form data. Elsewhere it means that the field is absent. */

@@ -8,16 +8,20 @@ import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
 import { afterChange, diffFields, type FieldWriter, LAST_APPLIED_PATH, ownablePart } from './changes.ts';
 import {
   type FieldOwner,
+  hasField,
   type ManagedFields,
+  parseEntry,
   parseManagedFields,
   toManagedFields,
   withManagedFields,
 } from './managed-fields.ts';
-import { createdTree } from './parts.ts';
+import { createdTree, PATH_SEPARATOR } from './parts.ts';
 
 export const DEFAULT_MANAGER = 'troupe';
 /** As in Kubernetes, the oldest updates beyond this number are merged into one entry. */
 const MAX_UPDATERS = 10;
+/** With more changed fields, parsing an entry is cheaper than looking each of them up in it. */
+const MAX_LOOKUPS = 64;
 const OLDEST_UPDATES_MANAGER = 'ancient-changes';
 
 /** The object with its `managedFields`, whether they are stored or implied. */
@@ -56,12 +60,23 @@ export function managedAfterUpdate(
   if (!isGiven && !stored && manager === DEFAULT_MANAGER) return undefined;
   const change = diffFields(before, after, writer);
   if (change.isEmpty) return isGiven ? toManagedFields(parseManagedFields(after)) : stored;
-  const owners = parseManagedFields(isGiven ? after : withImpliedManager(before, kind)).map((owner) =>
-    afterChange(owner, change),
-  );
-  const former = owners.find(
-    (owner) => owner.manager === manager && owner.operation === 'Update' && owner.subresource === subresource,
-  );
+  const entries = (isGiven ? after : withImpliedManager(before, kind)).metadata.managedFields;
+  const changed = [...change.set.keys(), ...change.removed].map((path) => path.split(PATH_SEPARATOR));
+  const others: NonNullable<ManagedFields> = [];
+  let former: FieldOwner | undefined;
+  for (const entry of entries ?? []) {
+    const mayChange = isGiven || entry.manager === manager || changed.length > MAX_LOOKUPS;
+    // Entries are stored in their normal form, so one that loses no field need not be parsed.
+    if (!mayChange && !changed.some((names) => hasField(entry, names))) {
+      others.push(entry);
+      continue;
+    }
+    const owner = afterChange(parseEntry(entry, before.apiVersion), change);
+    const isOwn =
+      owner.manager === manager && owner.operation === 'Update' && owner.subresource === subresource;
+    if (isOwn && !former) former = owner;
+    else others.push(...(toManagedFields([owner]) ?? []));
+  }
   const paths = new Set([...(former?.paths ?? []), ...change.set.keys()]);
   if (manager === DEFAULT_MANAGER) paths.delete(LAST_APPLIED_PATH);
   const own: FieldOwner = {
@@ -72,7 +87,9 @@ export function managedAfterUpdate(
     subresource,
     paths,
   };
-  return toManagedFields(capUpdateManagers([...owners.filter((owner) => owner !== former), own]));
+  const all = others.concat(toManagedFields([own]) ?? []);
+  if (all.length <= MAX_UPDATERS) return all.length > 0 ? all : undefined;
+  return toManagedFields(capUpdateManagers(all.map((entry) => parseEntry(entry, before.apiVersion))));
 }
 
 /** `owners` are in the order of their last write. */
