@@ -76,7 +76,7 @@ export function requestHeaders(
   requester: Requester,
   options: object | undefined,
   acceptsBatch = false,
-): Headers {
+): Record<string, string> {
   const { random, onBehalfOf, sender = 'client' } = requester;
   const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: sender };
   if (onBehalfOf) headers[HEADER.user] = userHeader(onBehalfOf);
@@ -123,8 +123,8 @@ async function sendRequest(
   const { verb, id, body } = request;
   const { requestId, ...options } = (request.options ?? {}) as { requestId?: unknown };
   const subject = subjects.api(verb, id);
-  const given = requestHeaders(requester, options, request.acceptsBatch);
-  const headers: Record<string, string> = Object.assign({}, given);
+  const headers = requestHeaders(requester, options, request.acceptsBatch);
+  const uniqueId = headers[HEADER.id]!;
   if (requestId !== undefined) headers[HEADER.id] = checkedId(requestId);
   if (request.isMinimal) headers[HEADER.prefer] = MINIMAL_REPLY;
   const data = encoded ?? (body === undefined ? EMPTY : encode(body));
@@ -136,12 +136,7 @@ async function sendRequest(
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
   // An idempotency key expires by the host's clock, so a write that has one also gets a sequence number.
-  const attempts = new WriteAttempts(
-    session,
-    session.begin(name, given[HEADER.id]!),
-    requestId !== undefined,
-    turn,
-  );
+  const attempts = new WriteAttempts(session, session.begin(name, uniqueId), requestId !== undefined, turn);
   let next = (turn && !headers[HEADER.options] && requester.routes?.busFor(request)) || bus;
   const send: Send = (timeoutMs, waitMs) => {
     const via = next;
@@ -261,8 +256,10 @@ function parseReply(requester: Requester, message: Message, repeated: boolean): 
 }
 
 /** Adds the client's timeout, so that a host that cannot complete the request replies with an error in time. */
-function withTimeoutHeader(headers: Headers, timeoutMs: number): Headers {
-  return Object.assign({}, headers, { [HEADER.timeout]: String(Math.ceil(timeoutMs)) });
+function withTimeoutHeader(headers: Headers, timeoutMs: number): Record<string, string> {
+  const copy: Record<string, string> = Object.assign({}, headers);
+  copy[HEADER.timeout] = String(Math.ceil(timeoutMs));
+  return copy;
 }
 
 /** The final error. After a timeout it includes the last explicit error, which is more informative. */
@@ -318,26 +315,23 @@ class WriteAttempts {
     return this.attempts.mayBeApplied;
   }
 
-  /** Sends one attempt. Resolves to its reply if that is valid for the whole request, and rejects otherwise. */
+  /** Adds a stamp to `headers` and sends one attempt. Resolves only to a reply that is valid for the whole request. */
   async send(
     bus: Pick<Bus, 'request'>,
     subject: string,
     data: Uint8Array,
-    headers: Headers,
+    headers: Record<string, string>,
     timeoutMs: number,
   ): Promise<Message> {
     const isRetry = this.attempts.begin();
     const mustStore = isRetry || this.turn?.isPipelined === true;
-    const stamp = {
-      [HEADER.session]: stampHeader({
-        ...this.numbered.stamp(this.sinceRevision, mustStore),
-        hasKey: this.hasKey,
-        after: this.turn?.predecessor(),
-      }),
-    };
+    const stamp = this.numbered.stamp(this.sinceRevision, mustStore);
+    headers[HEADER.session] = stampHeader(
+      Object.assign(stamp, { hasKey: this.hasKey, after: this.turn?.predecessor() }),
+    );
     let reply: Message;
     try {
-      reply = await bus.request(subject, data, { timeoutMs, headers: Object.assign({}, headers, stamp) });
+      reply = await bus.request(subject, data, { timeoutMs, headers });
     } catch (error) {
       this.attempts.failed(asTroupeError(error));
       throw error;

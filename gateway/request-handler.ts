@@ -11,7 +11,7 @@ import { auditResponse } from './audit.ts';
 import { type GatewayFlowControl, RequestLimiter } from './flow-control.ts';
 import type { GatewayLimits } from './limits.ts';
 import { type AuthorizedCaller, authorizeRequest } from './permission.ts';
-import { createGatewayRequest, splitUrl } from './request.ts';
+import { GatewayRequest, splitUrl } from './request.ts';
 import { statusResponse, writeResponse } from './responses.ts';
 import type { Routes } from './routes.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
@@ -53,7 +53,7 @@ export async function handleHttpRequest(
       limiter = new RequestLimiter(world.flowControl, user, signal);
       await limiter.start(request.socket, flow, request);
     }
-    const apiRequest = createGatewayRequest({
+    const apiRequest = new GatewayRequest({
       request,
       user,
       client,

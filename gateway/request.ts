@@ -9,7 +9,7 @@ import { decodeChecked } from './bodies/field-validation.ts';
 import type { RequestLimiter } from './flow-control.ts';
 import type { IncomingMessage } from './server.ts';
 
-export interface GatewayRequest {
+export class GatewayRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
@@ -20,16 +20,47 @@ export interface GatewayRequest {
   readonly client: Client;
   /** Undefined only for public paths. */
   readonly limiter: RequestLimiter | undefined;
-  /** Aborted when the client disconnects or the gateway shuts down. */
-  readonly signal: AbortSignal;
   readonly clock: Clock;
+  /** Warnings about the body, once it has been read. */
+  warnings: readonly string[] = [];
+  private readonly init: GatewayRequestInit;
+
+  constructor(init: GatewayRequestInit) {
+    const { path, query } = splitUrl(init.request);
+    this.init = init;
+    this.method = init.request.method ?? 'GET';
+    this.path = path;
+    this.query = query;
+    this.headers = init.request.headers;
+    this.user = init.user;
+    this.client = init.client;
+    this.limiter = init.limiter;
+    this.clock = init.clock;
+  }
+
+  /** Aborted when the client disconnects or the gateway shuts down. */
+  get signal(): AbortSignal {
+    return this.init.signal();
+  }
+
   /**
    * Resolves to undefined if there is no body. Can be read only once. Errors: `BAD_REQUEST`, `TOO_LARGE`,
    * `UNSUPPORTED_MEDIA`.
    */
-  body(): Promise<unknown>;
-  /** Warnings about the body, once it has been read. */
-  readonly warnings: readonly string[];
+  async body(): Promise<unknown> {
+    const { method, headers, query, limiter } = this;
+    const { request, bodyBytes } = this.init;
+    const declared = Number(headers['content-length'] ?? 0);
+    if (declared <= bodyBytes) await limiter?.beforeBody(declared);
+    const bytes = await readBody(request, bodyBytes);
+    if (bytes.length === 0) return undefined;
+    const options = { method, type: headers['content-type'], fieldValidation: query.get('fieldValidation') };
+    const decode = () => decodeChecked(bytes, options);
+    const decoded = await (limiter?.decode(bytes.length, decode) ?? decode());
+    this.warnings = decoded.warnings;
+    auditOf(request)?.requestBody(decoded.value);
+    return decoded.value;
+  }
 }
 
 export interface GatewayRequestInit {
@@ -42,47 +73,6 @@ export interface GatewayRequestInit {
   readonly clock: Clock;
   /** The maximum size of the body. */
   readonly bodyBytes: number;
-}
-
-export function createGatewayRequest({
-  request,
-  user,
-  client,
-  limiter,
-  signal,
-  clock,
-  bodyBytes,
-}: GatewayRequestInit): GatewayRequest {
-  const { method = 'GET', headers } = request;
-  const { path, query } = splitUrl(request);
-  const warnings: string[] = [];
-  const body = async () => {
-    const declared = Number(headers['content-length'] ?? 0);
-    if (declared <= bodyBytes) await limiter?.beforeBody(declared);
-    const bytes = await readBody(request, bodyBytes);
-    if (bytes.length === 0) return undefined;
-    const options = { method, type: headers['content-type'], fieldValidation: query.get('fieldValidation') };
-    const decode = () => decodeChecked(bytes, options);
-    const decoded = await (limiter?.decode(bytes.length, decode) ?? decode());
-    warnings.push(...decoded.warnings);
-    auditOf(request)?.requestBody(decoded.value);
-    return decoded.value;
-  };
-  return {
-    method,
-    path,
-    query,
-    headers,
-    user,
-    client,
-    limiter,
-    clock,
-    body,
-    warnings,
-    get signal() {
-      return signal();
-    },
-  };
 }
 
 export function splitUrl({ url = '/' }: IncomingMessage): { path: string; query: URLSearchParams } {

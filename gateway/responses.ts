@@ -97,19 +97,20 @@ export async function writeResponse(result: GatewayResponse, context: WriteConte
 }
 
 async function writeJson(result: JsonResponse, context: WriteContext): Promise<void> {
-  const { status = 200, value, type, warnings, headers = {} } = result;
+  const { status = 200, value, type, warnings, headers } = result;
   const { response, acceptEncoding, limits, limiter } = context;
   const json = result.json ?? [Buffer.from(JSON.stringify(value))];
   const isCompressed = sizeOf(json) >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
   const body = isCompressed ? await compressed(json) : json;
   const bytes = sizeOf(body);
-  response.setHeader('Content-Type', type ?? 'application/json');
-  response.setHeader('Cache-Control', 'no-cache, private');
-  response.setHeader('Content-Length', bytes);
-  for (const [name, text] of Object.entries(headers)) response.setHeader(name, text);
-  if (isCompressed) response.setHeader('Content-Encoding', 'gzip');
-  if (warnings && warnings.length > 0) response.setHeader('Warning', warnings.map(warningOf));
-  response.writeHead(status);
+  const fields: Record<string, string | number | string[]> = {
+    'Content-Type': type ?? 'application/json',
+    'Cache-Control': 'no-cache, private',
+    'Content-Length': bytes,
+  };
+  if (isCompressed) fields['Content-Encoding'] = 'gzip';
+  if (warnings && warnings.length > 0) fields.Warning = warnings.map(warningOf);
+  response.writeHead(status, Object.assign(fields, headers));
   if (bytes <= SMALL_BYTES) return void response.end(body.length === 1 ? body[0] : Buffer.concat(body));
   limiter?.setUnread(bytes);
   const { send } = responseStream(context);

@@ -3,7 +3,7 @@
 
 import { TroupeError } from '../schemas/errors.ts';
 import { Findings } from '../schemas/findings.ts';
-import { fields, must, ofType, type Rule, refuse } from '../schemas/options.ts';
+import { must, ofType, type Rule, refuse } from '../schemas/options.ts';
 import { parsePoint } from './history.ts';
 
 export type Options = Readonly<Record<string, unknown>>;
@@ -64,7 +64,6 @@ const WHOLE = must(
   (value) => typeof value !== 'object' && /^\d{0,16}$/.test(String(value)),
 );
 const POINT = must('a revision or an RFC 3339 time', (value) => parsePoint(value) !== undefined);
-const UNCHECKED: Rule = (value) => value;
 /** An empty string selects the default, as in a Kubernetes query. */
 const emptyOr = (...allowed: string[]): Rule =>
   must(`one of "${allowed.join('", "')}"`, (value) => value === '' || allowed.includes(value as string));
@@ -120,17 +119,24 @@ export function checkedOptions(what: string, given: unknown, known: readonly str
   if (typeof given !== 'object' || Array.isArray(given)) {
     throw new TroupeError('BAD_REQUEST', `${what}: the options must be an object`);
   }
-  const set = Object.entries(given).filter(([, value]) => value !== undefined && value !== null);
-  const options = Object.fromEntries(set);
-  if (set.length === 0) return options;
-  const rules = known.map((name) => [name, Object.hasOwn(RULES, name) ? RULES[name] : UNCHECKED]);
-  fields(Object.fromEntries(rules))(options, '', new VerbFindings(what));
+  const options: Record<string, unknown> = {};
+  const findings = new VerbFindings(what);
+  for (const name of Object.keys(given)) {
+    const value = (given as Options)[name];
+    if (value === undefined || value === null) continue;
+    if (!known.includes(name)) findings.unsupportedField('', name, known);
+    if (name !== '__proto__') options[name] = value;
+  }
+  for (const name of known)
+    if (options[name] !== undefined && Object.hasOwn(RULES, name))
+      RULES[name]!(options[name], name, findings);
   return options;
 }
 
 /** True for a dry run. Errors: `BAD_REQUEST` for an unknown value, because the client may have intended a dry run. */
 export function isDryRun(options: { readonly dryRun?: unknown } | undefined): boolean {
-  const values = [options?.dryRun ?? []].flat();
+  if (options?.dryRun === undefined) return false;
+  const values = [options.dryRun ?? []].flat();
   if (values.every((value) => value === false || value === '')) return false;
   if (values.every((value) => value === true || value === 'All')) return true;
   throw new TroupeError(

@@ -26,14 +26,11 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
 export const MAX_DEPTH = 64;
 
 /** Limits the nesting depth. Codecs keep unknown fields, and a deeper object could not be serialized as JSON again. */
-export function isTooDeep(object: unknown): boolean {
-  const waiting: [unknown, number][] = [[object, 0]];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const [value, depth] = next;
-    if (typeof value !== 'object' || value === null) continue;
-    if (depth > MAX_DEPTH) return true;
-    for (const inner of Object.values(value)) waiting.push([inner, depth + 1]);
-  }
+export function isTooDeep(value: unknown, depth = 0): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (depth > MAX_DEPTH) return true;
+  for (const inner of Array.isArray(value) ? value : Object.values(value))
+    if (typeof inner === 'object' && isTooDeep(inner, depth + 1)) return true;
   return false;
 }
 

@@ -39,7 +39,13 @@ export interface VerbOutcome extends Omit<ObjectWrite, 'headers'> {
 export const PROPAGATION = { Orphan: 'orphan', Foreground: 'foregroundDeletion' } as const;
 
 /** Fields of metadata that only Troupe writes. */
-const SERVER_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
+const SERVER_METADATA = [
+  'uid',
+  'creationTimestamp',
+  'generation',
+  'deletionTimestamp',
+  'deletionGracePeriodSeconds',
+] as const;
 
 /**
  * Yields the object exactly once, for mutating admission, and continues with the object that it receives. In an update,
@@ -243,8 +249,6 @@ function existing(context: VerbContext): { object: KubeObject; revision: number 
   throw notFound(context.id);
 }
 
-/** The NOT_FOUND error, with Kubernetes' message. */
-
 /** Rejects deeply nested documents, which bounds recursion over them. */
 export function checkDepth(body: unknown): void {
   if (!isTooDeep(body)) return;
@@ -277,20 +281,26 @@ function documentOf(body: unknown, context: VerbContext): KubeObject {
 }
 
 function stripServerMetadata(object: KubeObject): KubeObject {
-  const metadata = { ...object.metadata };
-  for (const field of SERVER_METADATA) delete metadata[field];
-  delete metadata.resourceVersion;
-  delete metadata.deletionGracePeriodSeconds;
+  // Not `delete`, which makes every later use of an object slow.
+  const {
+    uid: _uid,
+    creationTimestamp: _created,
+    generation: _generation,
+    deletionTimestamp: _deleted,
+    deletionGracePeriodSeconds: _grace,
+    resourceVersion: _version,
+    ...metadata
+  } = object.metadata ?? {};
   return { ...object, metadata };
 }
 
 function keepServerMetadata(object: KubeObject, before: KubeObject): KubeObject {
-  const metadata = { ...stripServerMetadata(object).metadata };
-  for (const field of [...SERVER_METADATA, 'deletionGracePeriodSeconds'] as const) {
+  const kept = stripServerMetadata(object);
+  for (const field of SERVER_METADATA) {
     if (before.metadata[field] !== undefined)
-      (metadata as Record<string, unknown>)[field] = before.metadata[field];
+      (kept.metadata as unknown as Record<string, unknown>)[field] = before.metadata[field];
   }
-  return { ...object, metadata };
+  return kept;
 }
 
 /** A write to the object keeps its status, unless the kind has no status subresource. */

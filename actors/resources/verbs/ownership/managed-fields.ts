@@ -54,8 +54,8 @@ export function toManagedFields(owners: readonly FieldOwner[]): ManagedFields {
 
 export function withManagedFields(object: KubeObject, managedFields: ManagedFields): KubeObject {
   if (object.metadata.managedFields === managedFields) return object;
-  const metadata = Object.assign({}, object.metadata, { managedFields });
-  if (!managedFields) delete metadata.managedFields;
+  if (managedFields) return { ...object, metadata: Object.assign({}, object.metadata, { managedFields }) };
+  const { managedFields: _removed, ...metadata } = object.metadata;
   return Object.assign({}, object, { metadata });
 }
 
