@@ -4,6 +4,7 @@
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { bundleLibrary, LIBRARY_ENTRIES } from './bundle-library.mjs';
+import { withoutLeadingSpreads } from './bundle-spreads.mjs';
 import { bundledValidators } from './bundle-vendor.mjs';
 
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
@@ -50,6 +51,9 @@ export async function bundle(root) {
   const bundles = [bundleCommand, bundleLibrary, bundlePage, bundleBrowser];
   const [command, library] = await Promise.all(bundles.map((make) => make(root, build)));
   await Promise.all(library.files.map((file) => minify(file, transform)));
+  const files = [...library.files, ...Object.keys(command.outputs).map((path) => join(root, path))];
+  const rewrite = async (file) => writeFileSync(file, await withoutLeadingSpreads(readFileSync(file, 'utf8')));
+  await Promise.all(files.map(rewrite));
   await stop();
   copyDeclarations(root);
   writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [command, ...library.metafiles]));
