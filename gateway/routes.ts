@@ -5,6 +5,7 @@ import type { Discovery } from '../client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
+import { componentStatuses } from './component-statuses.ts';
 import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { CONFIGURATION_PATH, KEYS_PATH, openidConfiguration, openidKeys } from './discovery/openid.ts';
 import { resourcesFor } from './discovery/resources.ts';
@@ -56,6 +57,8 @@ export function createRoutes(
     const health: Route = async ({ query }, { check }) => healthResponse(name, await probe(), query, check);
     for (const path of [`/${name}`, `/${name}/:check`]) on(['GET'], path, health);
   }
+  for (const path of ['/api/v1/componentstatuses', '/api/v1/componentstatuses/:name'])
+    only('GET', path, async (request, { name }) => componentStatuses(await probes.readyz(), request, name));
   on(['GET'], '/version', () => ({ value: versionDocument() }));
   on(['GET'], CONFIGURATION_PATH, () => openidConfiguration(world.client));
   on(['GET'], KEYS_PATH, () => openidKeys(world.client));

@@ -1,5 +1,5 @@
 // The table of API resources from which all discovery documents are built: the cluster's kinds, their subresources, and
-// the reviews and metrics, which have no stored objects.
+// the reviews, metrics and component statuses, which have no stored objects.
 
 import { sha256 } from '../../messaging/system/digest.ts';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
@@ -7,6 +7,7 @@ import { byPriority } from '../../schemas/custom/custom-kind.ts';
 import { groupOf, hasStatusSubresource, resourceOf, versionOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
+import { COMPONENT_STATUSES } from '../component-statuses.ts';
 import { hasDeleteCollection } from '../objects/target.ts';
 
 /** As in Kubernetes' `APIResourceList`. */
@@ -97,6 +98,7 @@ export function resourcesFor(kinds: readonly Kind[]): Resources {
   const found = new Map<string, readonly Resource[]>();
   for (const kind of kinds)
     found.set(kind.apiVersion, [...(found.get(kind.apiVersion) ?? []), ...resourcesOf(kind)]);
+  found.set('v1', [...(found.get('v1') ?? []), COMPONENT_STATUSES]);
   const all = [...new Map([...found, ...VIRTUAL_RESOURCES])].map(([apiVersion, resources]) => ({
     apiVersion,
     resources,

@@ -46,7 +46,7 @@ test('formats health checks like kube-apiserver, and omits passing checks from a
   expect(() => answer('', 'constructor')).toThrow('could not find');
 });
 
-test('over HTTPS, a deposed leader fails reads and /readyz, but not /livez', async () => {
+test('over HTTPS, a deposed leader fails reads, /readyz and a ComponentStatus, but not /livez', async () => {
   const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
   const network = memoryNetwork(ports);
   const world = { ...ports, bus: network.bus('h1'), store: network.store('h1') };
@@ -65,7 +65,19 @@ test('over HTTPS, a deposed leader fails reads and /readyz, but not /livez', asy
     expect((await healthy.request('GET', '/readyz?verbose', { as: null })).text).toBe(
       '[+]ping ok\n[+]nats ok\n[+]host ok\n[+]quorum ok\n[+]view ok\nreadyz check passed\n',
     );
+    const components = async (rest: string) =>
+      JSON.parse((await healthy.request('GET', `/api/v1/componentstatuses${rest}`)).text);
+    expect((await components('?fieldSelector=metadata.name=quorum')).items).toEqual([
+      {
+        apiVersion: 'v1',
+        kind: 'ComponentStatus',
+        metadata: { name: 'quorum' },
+        conditions: [{ type: 'Healthy', status: 'True', message: 'ok' }],
+      },
+    ]);
+    expect([(await components('/etcd-0')).code, (await components('?watch=1')).code]).toEqual([404, 405]);
     network.faults = { onRead: () => 'before' };
+    expect((await components('/quorum')).conditions).toMatchObject([{ status: 'False' }]);
     for (const path of [MAPS, `${MAPS}/a`, `${MAPS}?watch=1`, `${MAPS}?watch=1&resourceVersion=`])
       expect(`${path} ${await statusOf(path)}`).toMatch(/ 50[34]$/);
     expect([await statusOf('/readyz', null), await statusOf('/livez', null)]).toEqual([500, 200]);
