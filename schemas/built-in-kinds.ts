@@ -34,6 +34,7 @@ import { ingressClassKind } from './service/ingress-class.ts';
 import { serviceKind } from './service/kind.ts';
 import { ipAddressKind, serviceCidrKind } from './service/service-cidr.ts';
 import { serviceAccountKind } from './service-account.ts';
+import { attributesClassKind } from './volume/attributes-class.ts';
 import { claimKind } from './volume/claim.ts';
 import { csiDriverKind } from './volume/csi-driver.ts';
 import { csiNodeKind } from './volume/csi-node.ts';
@@ -101,6 +102,7 @@ export const KINDS: readonly Kind[] = [
   csiDriverKind,
   csiNodeKind,
   storageCapacityKind,
+  attributesClassKind,
   volumeAttachmentKind,
   snapshotKind,
   snapshotContentKind,

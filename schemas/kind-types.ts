@@ -31,6 +31,7 @@ import type { IngressClass } from './service/ingress-class.ts';
 import type { Service } from './service/kind.ts';
 import type { IPAddress, ServiceCIDR } from './service/service-cidr.ts';
 import type { ServiceAccount } from './service-account.ts';
+import type { AttributesClass } from './volume/attributes-class.ts';
 import type { VolumeClaim } from './volume/claim.ts';
 import type { CsiDriverObject } from './volume/csi-driver.ts';
 import type { CsiNode } from './volume/csi-node.ts';
@@ -60,6 +61,7 @@ export interface Kinds {
   csidrivers: CsiDriverObject;
   csinodes: CsiNode;
   csistoragecapacities: StorageCapacity;
+  volumeattributesclasses: AttributesClass;
   customresourcedefinitions: CustomResourceDefinition;
   daemonsets: DaemonSet;
   deadletters: DeadLetter;

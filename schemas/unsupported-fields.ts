@@ -24,6 +24,7 @@ export function onlyStored(what: string, consequence: string): string {
 /** The node rejects pods with these fields: see actors/node/agent/container/unsupported.ts. */
 const blocks = (isUsed?: Unsupported['isUsed']) => unsupported('containers will not start', isUsed);
 const IGNORED = unsupported('the field has no effect');
+const NEEDS_SIDECARS = unsupported("the field has no effect unless a CSI driver's sidecars apply it");
 
 const IN_TREE_DRIVERS = Object.fromEntries(
   `awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker gcePersistentDisk gitRepo glusterfs
@@ -57,11 +58,11 @@ export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string,
   Volume: { ...IN_TREE_DRIVERS, image: blocks(always) },
   EmptyDirVolumeSource: { medium: blocks((medium) => medium !== '' && medium !== 'Memory') },
   VolumeProjection: { clusterTrustBundle: blocks(), podCertificate: blocks() },
-  PersistentVolumeClaimSpec: { volumeAttributesClassName: IGNORED },
+  PersistentVolumeClaimSpec: { volumeAttributesClassName: NEEDS_SIDECARS },
   PersistentVolumeSpec: {
     ...IN_TREE_DRIVERS,
     persistentVolumeReclaimPolicy: unsupported('Recycle is treated as Retain', is('Recycle')),
-    volumeAttributesClassName: IGNORED,
+    volumeAttributesClassName: NEEDS_SIDECARS,
   },
   CSIDriverSpec: { nodeAllocatableUpdatePeriodSeconds: IGNORED, seLinuxMount: IGNORED },
   ServicePort: { protocol: unsupported('SCTP is not proxied', is('SCTP')) },

@@ -1,4 +1,5 @@
 // The actors of the kinds that CSI drivers and their sidecars share with Troupe. They only store their objects.
+import { attributesClassKind } from '../../schemas/volume/attributes-class.ts';
 import { csiDriverKind } from '../../schemas/volume/csi-driver.ts';
 import { csiNodeKind } from '../../schemas/volume/csi-node.ts';
 import { storageCapacityKind } from '../../schemas/volume/storage-capacity.ts';
@@ -10,6 +11,7 @@ export const CSI_DEFINITIONS: readonly ActorDefinition[] = [
   passiveActor(csiDriverKind),
   passiveActor(csiNodeKind),
   passiveActor(storageCapacityKind),
+  passiveActor(attributesClassKind),
   {
     ...passiveActor(volumeAttachmentKind),
     status: ({ context }: State<{ object: VolumeAttachment }>) => ({

@@ -34,6 +34,11 @@ export const claimStatus = struct(
     capacity: meta(quantities, 'Actual capacity of the volume; may exceed the request.'),
     conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
     currentVolumeAttributesClassName: text,
+    modifyVolumeStatus: struct(
+      'ModifyVolumeStatus',
+      { status: choice('Pending', 'InProgress', 'Infeasible') },
+      { targetVolumeAttributesClassName: text },
+    ),
     phase: meta(choice('Pending', 'Bound', 'Lost'), 'Whether the claim is bound.'),
   },
 );

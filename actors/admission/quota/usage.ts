@@ -26,10 +26,10 @@ const PER_CLASS = '.storageclass.storage.k8s.io/';
 export interface Usage {
   readonly amounts: Amounts;
   /**
-   * The scopes that apply to the object's kind, each with the object's value: a class name, or whether the scope
+   * The scopes that apply to the object's kind, each with the object's value: its class names, or whether the scope
    * matches.
    */
-  readonly scopes?: Readonly<Record<string, string | boolean>>;
+  readonly scopes?: Readonly<Record<string, string | readonly string[] | boolean>>;
   /** When a pod that is stuck terminating, as on a lost node, stops being charged. Epoch milliseconds. */
   readonly chargedUntil?: number;
 }
@@ -101,12 +101,18 @@ function crossesNamespaces({ affinity }: PodSpec): boolean {
     );
 }
 
-function claimUsage({ spec }: VolumeClaim, amounts: Record<string, string>): Usage {
+function claimUsage({ spec, status }: VolumeClaim, amounts: Record<string, string>): Usage {
   for (const prefix of spec?.storageClassName ? ['', `${spec.storageClassName}${PER_CLASS}`] : ['']) {
     amounts[`${prefix}persistentvolumeclaims`] = '1';
     amounts[`${prefix}requests.storage`] = spec?.resources?.requests?.storage ?? '0';
   }
-  return { amounts, scopes: { VolumeAttributesClass: spec?.volumeAttributesClassName ?? '' } };
+  // A modification can fail, so until it ends the claim is charged to every class that its volume may have.
+  const classes = [
+    spec?.volumeAttributesClassName ?? '',
+    status?.currentVolumeAttributesClassName ?? '',
+    status?.modifyVolumeStatus?.targetVolumeAttributesClassName ?? '',
+  ].filter(Boolean);
+  return { amounts, scopes: { VolumeAttributesClass: classes.length > 0 ? classes : '' } };
 }
 
 function serviceAmounts({ spec }: Service): Amounts {
@@ -122,7 +128,7 @@ export function isInScope({ scopes: own = {} }: Usage, { scopes = [], scopeSelec
     const value = own[scopeName];
     if (value === undefined) return false;
     if (operator === 'In' || operator === 'NotIn')
-      return values.includes(String(value)) === (operator === 'In');
+      return [value].flat().some((one) => values.includes(String(one)) === (operator === 'In'));
     return Boolean(value) === (operator === 'Exists');
   };
   return scopes.every((scope) => own[scope]) && (scopeSelector?.matchExpressions ?? []).every(isMatch);

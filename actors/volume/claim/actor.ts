@@ -20,7 +20,7 @@ export const PersistentVolumeClaim = defineKind({
   effects: claimEffects,
   status: claimStatus,
   statusOwnership: {
-    clientFields: ['allocatedResources'],
+    clientFields: ['allocatedResources', 'modifyVolumeStatus'],
     ownConditions: ['Resizing', 'FileSystemResizePending'],
   },
   admission: { mutate: admitDefaultStorageClass, validate: admitClaimResize },

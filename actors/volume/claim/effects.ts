@@ -26,7 +26,14 @@ const bind: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }, 
   if (!answer) return undefined;
   if (answer.granted) {
     const { capacity, accessModes } = answer;
-    return { type: 'claim.bound', volume, capacity, accessModes };
+    const attributesClass = storageTableOf(scope.view).volume(volume)?.object.spec?.volumeAttributesClassName;
+    return {
+      type: 'claim.bound',
+      volume,
+      capacity,
+      accessModes,
+      ...(attributesClass && { attributesClass }),
+    };
   }
   // Catch up, so that the next match does not pick the volume that just refused.
   await catchUp(scope);

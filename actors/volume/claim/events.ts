@@ -72,13 +72,16 @@ export const ClaimClassAssigned = t.type(
 );
 
 /** The volume is bound to the claim. */
-export const ClaimBound = t.type(
-  {
-    type: t.literal('claim.bound'),
-    volume: t.string,
-    capacity: quantities,
-    accessModes: t.array(t.string),
-  },
+export const ClaimBound = t.intersection(
+  [
+    t.type({
+      type: t.literal('claim.bound'),
+      volume: t.string,
+      capacity: quantities,
+      accessModes: t.array(t.string),
+    }),
+    t.partial({ attributesClass: t.string }),
+  ],
   'ClaimBound',
 );
 

@@ -52,6 +52,7 @@ export const claimMachine = claimSetup.createMachine({
   on: {
     // Removing the finalizer forces the deletion, even if pods use the claim.
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
+    'object.statusChanged': { actions: 'storeAttributesClass' },
     'object.created': { actions: 'protect' },
     'object.deleted': '.terminating',
   },
@@ -174,7 +175,11 @@ export const claimMachine = claimSetup.createMachine({
       },
       after: { again: { target: 'expanding', reenter: true, actions: 'countRetry' } },
       on: {
-        'object.statusChanged': { target: 'expanding', reenter: true, actions: 'storeResizerStatus' },
+        'object.statusChanged': {
+          target: 'expanding',
+          reenter: true,
+          actions: ['storeResizerStatus', 'storeAttributesClass'],
+        },
         'claim.expanded': {
           target: 'bound',
           actions: [

@@ -39,6 +39,8 @@ export interface ClaimContext {
     readonly capacity: Readonly<Record<string, string>>;
     readonly accessModes: readonly string[];
   };
+  /** The VolumeAttributesClass in effect: the volume's at binding, then the one that the resizer reports. */
+  readonly attributesClass?: string;
   /** Time since which a file system resize has been waiting for pods to release the volume, in epoch milliseconds. */
   readonly resizePendingSince?: number;
   /** The claim was annotated for an external provisioner, with this selected node. */
@@ -109,8 +111,11 @@ export const claimSetup = setup({
       attempts: attempts + 1,
     })),
     storeResizerStatus: assign({ resizer: ({ context }) => resizerStatusOf(context.object), retries: 0 }),
+    storeAttributesClass: assign({
+      attributesClass: ({ context }) => context.object.status?.currentVolumeAttributesClassName,
+    }),
     storeBinding: assign(({ context, event }) => {
-      const { volume, capacity, accessModes } = eventOf(event, 'claim.bound');
+      const { volume, capacity, accessModes, attributesClass } = eventOf(event, 'claim.bound');
       const object = withBoundVolume(context.object, volume);
       const done = {
         selectedVolume: undefined,
@@ -118,7 +123,14 @@ export const claimSetup = setup({
         failedOn: undefined,
         isLost: undefined,
       };
-      return { object, boundVolume: { capacity, accessModes }, ...done, attempts: 0, retries: 0 };
+      return {
+        object,
+        boundVolume: { capacity, accessModes },
+        attributesClass,
+        ...done,
+        attempts: 0,
+        retries: 0,
+      };
     }),
     storeCapacity: assign(({ context, event }) => {
       const { storage } = eventOf(event, 'claim.expanded');

@@ -4,7 +4,7 @@ import type { State } from '../../machines/index.ts';
 import type { ClaimContext } from './machine.ts';
 
 export function claimStatus({ value, context }: State<ClaimContext>): Record<string, unknown> {
-  const { boundVolume, isLost, resizePendingSince: since, resizer } = context;
+  const { boundVolume, isLost, resizePendingSince: since, resizer, attributesClass } = context;
   if (!boundVolume) return { phase: 'Pending' };
   const conditions = [
     since === undefined ? { type: 'Resizing', status: 'True' } : resizePendingCondition(since),
@@ -12,6 +12,7 @@ export function claimStatus({ value, context }: State<ClaimContext>): Record<str
   return {
     phase: isLost ? 'Lost' : 'Bound',
     ...boundVolume,
+    ...(attributesClass && { currentVolumeAttributesClassName: attributesClass }),
     ...(value === 'expanding' && (resizer ?? { conditions })),
   };
 }

@@ -20,4 +20,5 @@ VolumeAttachmentStatus: attached=1:bool~ attachmentMetadata=2:string{} attachErr
 VolumeError: time=1:Time message=2 errorCode=3:int32!
 CSIStorageCapacity: metadata=1:ObjectMeta nodeTopology=2:LabelSelector! storageClassName=3~
   capacity=4:Quantity! maximumVolumeSize=5:Quantity!
+VolumeAttributesClass: metadata=1:ObjectMeta driverName=2~ parameters=3:string{}
 `;

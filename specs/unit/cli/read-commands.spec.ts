@@ -255,6 +255,7 @@ test('api-resources lists the kinds as a table, as names and as JSON', async () 
     'validatingadmissionpolicybindings.admissionregistration.k8s.io',
     'validatingwebhookconfigurations.admissionregistration.k8s.io',
     'volumeattachments.storage.k8s.io',
+    'volumeattributesclasses.storage.k8s.io',
     'volumesnapshotclasses.snapshot.storage.k8s.io',
     'volumesnapshotcontents.snapshot.storage.k8s.io',
     '',

@@ -103,6 +103,9 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     csinodes: {} as storage.CSINode,
     csistoragecapacities: {} as storage.CSIStorageCapacity,
     volumeattachments: {} as storage.VolumeAttachment,
+    volumeattributesclasses: {} as Pick<storage.StorageClass, 'metadata' | 'parameters'> & {
+      driverName: string;
+    },
     volumesnapshotclasses: {},
     volumesnapshotcontents: {},
     volumesnapshots: {},

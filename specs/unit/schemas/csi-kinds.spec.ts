@@ -1,4 +1,4 @@
-// The defaults and validation of CSIDriver, CSINode, VolumeAttachment and CSIStorageCapacity.
+// The defaults and validation of CSIDriver, CSINode, VolumeAttachment, VolumeAttributesClass and CSIStorageCapacity.
 import { Findings } from '../../../schemas/findings.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -39,6 +39,8 @@ test.each<[string, string, object]>([
   ['VolumeAttachment', 'inlineVolumeSpec.csi: Required', attachment({ inlineVolumeSpec: {} })],
   ['CSIStorageCapacity', 'storageClassName: Invalid', {}],
   ['CSIStorageCapacity', 'capacity: Invalid', { storageClassName: 'a', capacity: '-1' }],
+  ['VolumeAttributesClass', 'parameters: Required', { driverName: 'a' }],
+  ['VolumeAttributesClass', 'driverName: Invalid', { driverName: 'a b', parameters: { iops: '1' } }],
 ])('an invalid %s is rejected with %s', (kind, message, given) => {
   expect(() => stored(kind, given)).toThrow(message);
 });
@@ -54,6 +56,12 @@ test.each<[string, string[], object, object]>([
     attachment({ persistentVolumeName: 'v' }, 'n2'),
   ],
   ['CSIStorageCapacity', ['storageClassName'], { storageClassName: 'a' }, { storageClassName: 'b' }],
+  [
+    'VolumeAttributesClass',
+    ['parameters'],
+    { driverName: 'a', parameters: { iops: '1' } },
+    { driverName: 'a', parameters: { iops: '2' } },
+  ],
 ])('an update of a %s reports the immutable fields %j', (kind, fields, before, after) => {
   const findings = new Findings();
   findKind(kind)!.updateRules!(stored(kind, before), stored(kind, after), findings);

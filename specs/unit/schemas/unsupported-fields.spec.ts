@@ -25,7 +25,7 @@ const READERS = [
 
 /** Types and fields that Kubernetes, too, only stores for clients and third-party controllers. */
 const DATA = ['Event', 'Ingress', 'IngressClass', 'Lease', 'ObjectMeta.selfLink', 'NodeSpec.providerID'];
-const CSI_DATA = ['VolumeAttachmentSource.inlineVolumeSpec'];
+const CSI_DATA = ['VolumeAttachmentSource.inlineVolumeSpec', 'VolumeAttributesClass'];
 /** Fields that validation itself applies, warns about or rejects. */
 const VALIDATED = [
   'IPAddress',

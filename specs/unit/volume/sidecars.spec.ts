@@ -235,3 +235,34 @@ test("a snapshot takes the snapshotter's status, and asks it to delete the snaps
   await world.patch('volumesnapshotcontents', content, { metadata: { finalizers: null } });
   expect(await world.read('volumesnapshots', 'first')).toBeUndefined();
 });
+
+test('a claim is charged to its former VolumeAttributesClass until the resizer reports the new one', async () => {
+  const classes = ['gold', 'silver'];
+  for (const name of classes) {
+    await storageObject('VolumeAttributesClass', name, { driverName: DRIVER, parameters: { tier: name } });
+    const matchExpressions = [{ scopeName: 'VolumeAttributesClass', operator: 'In', values: [name] }];
+    const spec = { hard: { persistentvolumeclaims: '1' }, scopeSelector: { matchExpressions } };
+    await world.create({ apiVersion: 'v1', kind: 'ResourceQuota', metadata: { name }, spec });
+  }
+  const charged = async () => {
+    await world.clock.advance(2_000);
+    const used: string[] = [];
+    for (const name of classes)
+      used.push((await world.read('resourcequotas', name)).status.used.persistentvolumeclaims);
+    return used;
+  };
+  const gold = { storageClassName: 'disks', volumeAttributesClassName: 'gold' };
+  await world.create(volume('pv', '1Gi', gold));
+  await world.create(claim('web', '1Gi', gold));
+  expect(await charged()).toEqual(['1', '0']);
+  await world.patch('persistentvolumeclaims', 'web', { spec: { volumeAttributesClassName: 'silver' } });
+  const modifyVolumeStatus = { status: 'InProgress', targetVolumeAttributesClassName: 'silver' };
+  await writeStatus('persistentvolumeclaims', 'web', { modifyVolumeStatus });
+  expect(await charged()).toEqual(['1', '1']);
+  expect((await world.claim('web')).status).toMatchObject({ modifyVolumeStatus });
+  await writeStatus('persistentvolumeclaims', 'web', {
+    currentVolumeAttributesClassName: 'silver',
+    modifyVolumeStatus: null,
+  });
+  expect(await charged()).toEqual(['0', '1']);
+});
