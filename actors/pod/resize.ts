@@ -65,13 +65,14 @@ function checkOrder(pod: Pod, wanted: Pod): void {
   for (const field of ['containers', 'initContainers'] as const) {
     const names = (pod.spec![field] ?? []).map(({ name }) => name);
     const given = [wanted.spec?.[field] ?? []].flat().map((container) => container?.name);
-    if (
-      !sameJson(
-        given,
-        names.filter((name) => given.includes(name)),
-      )
-    )
-      findings.forbidden(`spec.${field}`, `${field} may not be renamed or reordered on resize`);
+    const ordered = names.filter((name) => given.includes(name));
+    for (const [index, name] of given.entries()) {
+      if (index >= ordered.length || name !== ordered[index])
+        findings.forbidden(
+          `spec.${field}[${index}].name`,
+          `${field} may not be renamed or reordered on resize`,
+        );
+    }
   }
   if (!findings.clean) throw invalid(podKind, pod.metadata.name, findings.causes);
 }

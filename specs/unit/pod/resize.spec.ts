@@ -29,7 +29,10 @@ test("a bound pod's resize follows Kubernetes' rules", async () => {
     initContainers: [sized('init', '1m')],
   });
   const refusals: [object, string][] = [
-    [{ containers: [containers[1], containers[0]] }, 'containers may not be renamed or reordered on resize'],
+    [
+      { containers: [containers[1], containers[0]] },
+      'spec.containers[1].name: Forbidden: containers may not be renamed or reordered on resize',
+    ],
     [
       { containers: [{ name: 'a', resources: { requests: { memory: '1Mi' } } }] },
       'resource requests cannot be removed',

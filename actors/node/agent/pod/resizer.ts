@@ -191,7 +191,7 @@ export class PodResizer {
       const { memoryWorkingSetBytes: used } = await runtime.call((one) => one.containerStats(id));
       if (used >= limit)
         throw new Error(
-          `cannot decrease the memory limit of container "${unit.name}" (${limit}) below current usage (${used})`,
+          `container "${unit.name}": cannot set the memory limit (${limit}) below current usage (${used})`,
         );
     }
     const resources = containerCgroupLimits(spec, oomScoreAdjustOf(pod.spec!, spec, capacity.memoryBytes));

@@ -74,7 +74,7 @@ test('a memory limit below the usage is not applied, also after a restart of the
       {
         type: 'PodResizeInProgress',
         reason: 'Error',
-        message: expect.stringContaining('below current usage'),
+        message: expect.stringMatching(/memory limit \(\d+\) below current usage/),
       },
     ],
   };
