@@ -6,7 +6,7 @@ import { effect } from '../../machines/index.ts';
 import { kernelEffects, machineTypes } from '../../resources/index.ts';
 import { derivedStates, pendingWrites, recordRefusal, setDeadline } from '../toolkit.ts';
 import type { CronEvent } from './events.ts';
-import { type CronContext, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';
+import { type CronContext, endedJobEvents, needsCronUpdate, nextScheduleTime, planCronJob } from './plan.ts';
 
 function hasPendingWrites({ jobToCreate, jobsToDelete }: CronContext): boolean {
   return jobToCreate !== undefined || Object.keys(jobsToDelete).length > 0;
@@ -56,6 +56,7 @@ export const cronJobMachine = setup({
         const after = planCronJob(context, event, event.at);
         enqueue.assign({ jobToCreate: undefined, refusal: undefined, ...after });
         enqueue('setTimer');
+        for (const params of endedJobEvents(context, event)) enqueue({ type: 'note', params });
         const { spec } = context.object;
         if (after.generation !== context.generation && neverFires(spec!.schedule)) {
           const message = `schedule "${spec!.schedule}" matches no date, so no Job will be created`;

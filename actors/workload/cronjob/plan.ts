@@ -6,6 +6,7 @@
 
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
+import type { EventDetails } from '../../machines/index.ts';
 import { type CreateBackoff, retryAt, sameJson } from '../toolkit.ts';
 import type { CronJobsObserved, ObservedCronRun } from './events.ts';
 
@@ -69,6 +70,27 @@ export function planCronJob(before: CronContext, observed: CronJobsObserved, at:
     viewRevision: observed.revision,
     generation: observed.generation,
   };
+}
+
+/** The Events for active Jobs that have finished, or that someone other than the CronJob has deleted. */
+export function endedJobEvents(
+  { active, jobsToDelete }: CronContext,
+  { jobs }: CronJobsObserved,
+): EventDetails[] {
+  const byUid = new Map(jobs.map((job) => [job.uid, job]));
+  return active.flatMap(({ name, uid }): EventDetails[] => {
+    const { end, isTerminating = true } = byUid.get(uid) ?? {};
+    if (end)
+      return [
+        {
+          type: 'Normal',
+          reason: 'SawCompletedJob',
+          message: `Saw completed job: ${name}, condition: ${end}`,
+        },
+      ];
+    if (!isTerminating || jobsToDelete[name] === uid) return [];
+    return [{ type: 'Normal', reason: 'MissingJob', message: `Active job went missing: ${name}` }];
+  });
 }
 
 /** A refused Job is retried after the backoff or a spec change, but not past its starting deadline. */

@@ -62,6 +62,9 @@ test('creates one Job per scheduled time, named by the minute, and applies the h
   expect(await minutes()).toEqual(['2 done', '3 done', '4']);
   expect((await get()).status.lastSuccessfulTime).toMatch(/^2026-01-01T00:03:0/);
   expect(await world.events('SuccessfulCreate')).toContain(`Created job tick-${START_MINUTE + 4}`);
+  expect(await world.events('SawCompletedJob')).toContain(
+    `Saw completed job: tick-${START_MINUTE + 3}, condition: Complete`,
+  );
 });
 
 test.each([
@@ -77,6 +80,7 @@ test.each([
   const caughtUp =
     concurrencyPolicy === 'Forbid' ? ['1 done', '3'] : running.map((minute) => `${minute} done`);
   expect(await minutes()).toEqual(caughtUp);
+  expect(await world.events('MissingJob')).toEqual([]);
 });
 
 test('runs one Job for the times missed while suspended, unless startingDeadlineSeconds has passed', async () => {
@@ -106,6 +110,7 @@ test('does not recreate a deleted Job, and applies a new schedule immediately', 
   expect(await minutes()).toEqual([]);
   await world.advanceSeconds(MINUTE);
   expect(await minutes()).toEqual(['5']);
+  expect(await world.events('MissingJob')).toEqual([`Active job went missing: tick-${START_MINUTE + 1}`]);
 });
 
 test('creates exactly one Job per scheduled time across host partitions', async () => {
