@@ -22,6 +22,7 @@ const FIELDS = [
   'scale',
   'printerColumns',
   'revision',
+  'storageVersion',
   'isSelectableByState',
 ] as const;
 

@@ -54,6 +54,8 @@ export interface Kind<Plural extends string = string, Own = any> {
   /** For a custom kind: its schema, and the revision of its definition. */
   readonly jsonSchema?: JsonSchema;
   readonly revision?: number;
+  /** For a custom kind: the `apiVersion` in which its objects are stored. */
+  readonly storageVersion?: string;
   /** Returned with every write of a kind that is only stored, and with writes and reads of a deprecated version. */
   readonly warning?: string;
   /** Fields of `--field-selector`, besides metadata.name and metadata.namespace. */

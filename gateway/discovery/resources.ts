@@ -113,6 +113,7 @@ export function resourcesFor(kinds: readonly Kind[]): Resources {
 
 function resourcesOf(served: Kind): Resource[] {
   const { plural, singular, namespaced, kind, shortNames, categories, scale } = served;
+  const storageVersion = served.resource ? served.storageVersion : served.apiVersion;
   const mainResource: Resource = {
     name: resourceOf(served),
     singularName: singular,
@@ -121,7 +122,7 @@ function resourcesOf(served: Kind): Resource[] {
     verbs: ALL_VERBS.filter((verb) => verb !== 'deletecollection' || hasDeleteCollection(served)),
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
-    ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),
+    ...(storageVersion && { storageVersionHash: storageVersionHash(storageVersion, kind) }),
   };
   const status: Subresource = {
     kind,
@@ -136,7 +137,7 @@ function resourcesOf(served: Kind): Resource[] {
 }
 
 /** The same value as in Kubernetes: a digest of the group, version and kind in which objects are stored. */
-function storageVersionHash({ apiVersion, kind }: Kind): string {
+function storageVersionHash(apiVersion: string, kind: string): string {
   const name = `${apiVersion.includes('/') ? '' : '/'}${apiVersion}/${kind}`;
   return Buffer.from(sha256(name), 'hex').toString('base64', 0, 8);
 }

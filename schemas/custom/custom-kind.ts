@@ -68,7 +68,7 @@ export function storagePlural(name: string): string {
 }
 
 function versionKind({ metadata, spec }: CustomResourceDefinition, version: CustomVersion): Kind {
-  const { group, names, scope } = spec!;
+  const { group, names, scope, versions } = spec!;
   const { subresources = {}, deprecated, deprecationWarning } = version;
   const apiVersion = `${group}/${version.name}`;
   const schema: JsonSchema = { ...version.schema.openAPIV3Schema, [EMBEDDED]: true };
@@ -77,6 +77,7 @@ function versionKind({ metadata, spec }: CustomResourceDefinition, version: Cust
   return {
     kind: names.kind,
     apiVersion,
+    storageVersion: `${group}/${versions.find(({ storage }) => storage)!.name}`,
     plural: storagePlural(metadata.name),
     resource: names.plural,
     singular: names.singular ?? names.kind.toLowerCase(),

@@ -1,4 +1,5 @@
 // Field managers, status writes, dry runs and resource versions, over HTTPS and through the library.
+import { createHash } from 'node:crypto';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 
 let gateway: ClusterGateway;
@@ -243,4 +244,21 @@ test('a pod for another OS is rejected, and the deletion of a pod increments its
     .pod('windows')
     .until(({ status }) => status?.phase === 'Failed' && status.reason === 'PodOSNotSupported');
   expect((await send('DELETE', `${CORE}/pods/windows`)).metadata.generation).toBe(2);
+});
+
+test('every version of a custom resource has the hash of its storage version', async () => {
+  const schema = { openAPIV3Schema: { type: 'object' } };
+  const versions = ['v1', 'v2'].map((name) => ({ name, served: true, storage: name === 'v2', schema }));
+  await send('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: 'carts.hash.dev' },
+    spec: { group: 'hash.dev', scope: 'Cluster', names: { plural: 'carts', kind: 'Cart' }, versions },
+  });
+  const storageVersionHash = createHash('sha256')
+    .update('hash.dev/v2/Cart')
+    .digest()
+    .toString('base64', 0, 8);
+  for (const { name } of versions)
+    expect((await send('GET', `/apis/hash.dev/${name}`)).resources).toMatchObject([{ storageVersionHash }]);
 });
