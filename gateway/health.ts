@@ -4,6 +4,8 @@
 import type { Client } from '../client/index.ts';
 import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.ts';
 import { decodeReply } from '../messaging/envelope.ts';
+import { render } from '../messaging/telemetry/exposition.ts';
+import { METRICS_TYPE } from '../messaging/telemetry/metrics.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { resourceNotFound } from './objects/target.ts';
 import type { TextResponse } from './responses.ts';
@@ -67,4 +69,16 @@ export function healthResponse(
     '\n',
   );
   return { status: hasFailed ? 500 : 200, text };
+}
+
+/** `/metrics/slis`: the checks of each health endpoint, as Kubernetes' gauge. */
+export function healthMetrics(endpoints: Readonly<Record<string, Checks>>): TextResponse {
+  const values = Object.entries(endpoints).flatMap(([type, checks]) =>
+    Object.entries(checks).map(([name, isOk]) => ({ labels: { name, type }, value: Number(isOk) })),
+  );
+  const help = 'Whether a health check passes.';
+  return {
+    text: render([{ name: 'kubernetes_healthcheck', type: 'gauge', help, values }]),
+    type: METRICS_TYPE,
+  };
 }

@@ -9,7 +9,7 @@ import { componentStatuses } from './component-statuses.ts';
 import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { CONFIGURATION_PATH, KEYS_PATH, openidConfiguration, openidKeys } from './discovery/openid.ts';
 import { resourcesFor } from './discovery/resources.ts';
-import { healthResponse, LIVE, readinessProbe } from './health.ts';
+import { healthMetrics, healthResponse, LIVE, readinessProbe } from './health.ts';
 import { handleNodeProxy } from './kubelet/routes.ts';
 import { handleObjectRequest } from './objects/dispatch.ts';
 import { handleMetrics } from './objects/metrics.ts';
@@ -59,6 +59,9 @@ export function createRoutes(
   }
   for (const path of ['/api/v1/componentstatuses', '/api/v1/componentstatuses/:name'])
     only('GET', path, async (request, { name }) => componentStatuses(await probes.readyz(), request, name));
+  on(['GET'], '/metrics/slis', async () =>
+    healthMetrics({ healthz: LIVE, livez: LIVE, readyz: await probes.readyz() }),
+  );
   on(['GET'], '/version', () => ({ value: versionDocument() }));
   on(['GET'], CONFIGURATION_PATH, () => openidConfiguration(world.client));
   on(['GET'], KEYS_PATH, () => openidKeys(world.client));
@@ -96,8 +99,15 @@ export function createRoutes(
   return withProxies(world, aggregation, async (request) => {
     const route = router.find(request.method as (typeof METHODS)[number], request.path);
     if (!route) throw resourceNotFound();
+    checkTimeout(request.query.get('timeout'));
     return (route.store as Route)(request, route.params);
   });
+}
+
+/** The parameter is a Go duration, or seconds. It is only validated, because a client enforces its own timeout. */
+function checkTimeout(timeout: string | null): void {
+  if (timeout && !/^[-+]?(\d+|((\d+(\.\d*)?|\.\d+)([nuµμm]?s|m|h))+)$/.test(timeout))
+    throw new TroupeError('BAD_REQUEST', 'invalid timeout specified in the request URL');
 }
 
 function addDiscoveryRoutes(

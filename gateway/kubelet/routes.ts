@@ -41,6 +41,7 @@ const ENDPOINTS: Readonly<Record<string, Endpoint>> = {
   'metrics/resource': async (client, node) =>
     metrics(render(resourceFamilies(await countersOf(client, node)))),
   pods: listPods,
+  runningpods: listRunningPods,
   'stats/summary': async (client, node) => ({ value: summaryOf(node, await countersOf(client, node)) }),
 };
 
@@ -97,4 +98,13 @@ async function listPods(
     limiter,
   );
   return { value: { kind: 'PodList', apiVersion: 'v1', metadata: {}, items: list.items } };
+}
+
+/** The pods that have a running container, as the agent reports them. It reveals no more than the metrics do. */
+async function listRunningPods(client: Client, node: Node): Promise<GatewayResponse> {
+  const items = (await countersOf(client, node)).pods.map(({ name, namespace, uid, containers }) => ({
+    metadata: { name, namespace, uid },
+    spec: { containers: containers.map((one) => ({ name: one.name, image: one.image })) },
+  }));
+  return { value: { kind: 'PodList', apiVersion: 'v1', metadata: {}, items } };
 }

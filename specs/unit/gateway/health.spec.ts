@@ -77,7 +77,13 @@ test('over HTTPS, a deposed leader fails reads, /readyz and a ComponentStatus, b
     ]);
     expect([(await components('/etcd-0')).code, (await components('?watch=1')).code]).toEqual([404, 405]);
     network.faults = { onRead: () => 'before' };
-    expect((await components('/quorum')).conditions).toMatchObject([{ status: 'False' }]);
+    const [quorum, slis] = await Promise.all([
+      components('/quorum'),
+      healthy.request('GET', '/metrics/slis'),
+    ]);
+    expect(quorum.conditions).toMatchObject([{ status: 'False' }]);
+    expect(slis.text).toContain('kubernetes_healthcheck{name="quorum",type="readyz"} 0');
+    expect(slis.text).toContain('kubernetes_healthcheck{name="nats",type="readyz"} 1');
     for (const path of [MAPS, `${MAPS}/a`, `${MAPS}?watch=1`, `${MAPS}?watch=1&resourceVersion=`])
       expect(`${path} ${await statusOf(path)}`).toMatch(/ 50[34]$/);
     expect([await statusOf('/readyz', null), await statusOf('/livez', null)]).toEqual([500, 200]);

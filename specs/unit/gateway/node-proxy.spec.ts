@@ -44,6 +44,12 @@ test('the summary has the usage of the node, its pods and their containers', asy
   });
 });
 
+test('runningpods lists the running containers of the node', async () => {
+  expect((await get('runningpods/')).value.items).toMatchObject([
+    { metadata: { name: 'web' }, spec: { containers: [{ name: 'main' }, { name: 'side' }] } },
+  ]);
+});
+
 test('resource and cAdvisor metrics have a series for each container of the node', async () => {
   const [resource, cadvisor] = [(await get('metrics/resource')).text, (await get('metrics/cadvisor')).text];
   for (const text of [resource, cadvisor]) {

@@ -262,3 +262,8 @@ test('every version of a custom resource has the hash of its storage version', a
   for (const { name } of versions)
     expect((await send('GET', `/apis/hash.dev/${name}`)).resources).toMatchObject([{ storageVersionHash }]);
 });
+
+test('a timeout that is not a duration is rejected', async () => {
+  for (const [timeout, status] of Object.entries({ '1m0.5s': 200, '0s': 200, 30: 200, soon: 400, '5d': 400 }))
+    expect((await gateway.request('GET', `/version?timeout=${timeout}`)).status).toBe(status);
+});
