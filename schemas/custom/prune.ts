@@ -1,8 +1,12 @@
 // Reads a value by a structural schema: drops unknown fields and nulls, and fills in defaults. It returns a copy.
+import { describe } from '../describe.ts';
 import { child, type Findings } from '../findings.ts';
 import { isPlainObject } from '../json.ts';
+import { objectMeta } from '../object.ts';
 import { charge, VALUE_COST } from './budget.ts';
 import { EMBEDDED, fieldSchema, type JsonSchema, PRESERVE, RESOURCE_FIELDS } from './json-schema.ts';
+
+const METADATA_FIELDS = new Set(Object.keys(describe(objectMeta).fields ?? {}));
 
 export function prune(value: unknown, schema: JsonSchema, path: string, findings: Findings): unknown {
   charge(VALUE_COST);
@@ -11,6 +15,8 @@ export function prune(value: unknown, schema: JsonSchema, path: string, findings
   if (Array.isArray(value) && items)
     return value.map((item, at) => prune(item, items, `${path}[${at}]`, findings));
   if (!isPlainObject(value) || (schema.type ?? 'object') !== 'object') return value;
+  if (schema[EMBEDDED] && path !== '')
+    reportUnknownMetadata(value.metadata, child(path, 'metadata'), findings);
   const fields = new Map<string, unknown>();
   for (const [name, given] of Object.entries(value)) {
     if (given === undefined) continue;
@@ -28,6 +34,15 @@ export function prune(value: unknown, schema: JsonSchema, path: string, findings
     fields.set(name, defaultOf(field, child(path, name), findings));
   }
   return Object.fromEntries(fields);
+}
+
+/** The unknown fields of an embedded object's metadata are kept, like those of the root's, which its codec reports. */
+function reportUnknownMetadata(metadata: unknown, path: string, findings: Findings): void {
+  if (!isPlainObject(metadata)) return;
+  for (const name of Object.keys(metadata)) {
+    charge(VALUE_COST);
+    if (!METADATA_FIELDS.has(name)) findings.unknownField(child(path, name));
+  }
 }
 
 const defaultedBySchema = new WeakMap<JsonSchema, [string, JsonSchema][]>();

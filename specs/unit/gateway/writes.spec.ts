@@ -267,3 +267,27 @@ test('a timeout that is not a duration is rejected', async () => {
   for (const [timeout, status] of Object.entries({ '1m0.5s': 200, '0s': 200, 30: 200, soon: 400, '5d': 400 }))
     expect((await gateway.request('GET', `/version?timeout=${timeout}`)).status).toBe(status);
 });
+
+test('strict validation rejects an unknown field in the metadata of an embedded object', async () => {
+  const template = {
+    type: 'object',
+    'x-kubernetes-embedded-resource': true,
+    'x-kubernetes-preserve-unknown-fields': true,
+  };
+  const schema = { openAPIV3Schema: { type: 'object', properties: { template } } };
+  const versions = [{ name: 'v1', served: true, storage: true, schema }];
+  await send('POST', '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    metadata: { name: 'boxes.embed.dev' },
+    spec: { group: 'embed.dev', scope: 'Cluster', names: { plural: 'boxes', kind: 'Box' }, versions },
+  });
+  const create = (metadata: object) =>
+    send(
+      'POST',
+      '/apis/embed.dev/v1/boxes?fieldValidation=Strict',
+      object('Box', 'a', { apiVersion: 'embed.dev/v1', template: object('Pod', '', { metadata }) }),
+    );
+  expect((await create({ lables: {} })).message).toContain('unknown field "template.metadata.lables"');
+  expect((await create({ namespace: 'b' })).template.metadata).toEqual({ namespace: 'b' });
+});
