@@ -32,7 +32,11 @@ function claimPatches(set: StatefulSet, pod: ObservedPod, view: View): Write[] {
     const entry = view.get(claimKey(metadata.namespace, metadata.name));
     const { ownerReferences: before = [], deletionTimestamp } = entry?.record.object.metadata ?? {};
     const others = before.filter(({ kind, uid }) => uid !== set.metadata.uid && kind !== 'Pod');
-    const ownerReferences = owner ? [...others, owner] : others;
+    // An object has one controller, so the retention policy does not apply to a claim that has another.
+    const isOwned = owner && !others.some(({ controller }) => controller);
+    const ownerReferences = isOwned
+      ? [...others, { ...owner, controller: true, blockOwnerDeletion: true }]
+      : others;
     if (!entry || deletionTimestamp !== undefined || sameJson(ownerReferences, before)) return [];
     return [patchMetadata(entry, { ownerReferences })];
   });

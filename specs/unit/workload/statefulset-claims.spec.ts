@@ -81,3 +81,19 @@ test('whenDeleted Delete removes the claims with the StatefulSet, even if it is 
   await world.advanceSeconds(8);
   expect(await names()).toEqual([]);
 });
+
+test('a StatefulSet controls the claims that it will delete, unless they have another controller', async () => {
+  const { world } = await setup(2);
+  const type = { apiVersion: 'v1', kind: 'ConfigMap' };
+  const { uid } = (await world.create({ ...type, metadata: { name: 'keeper' } })).metadata;
+  const ownerReferences = [{ ...type, name: 'keeper', uid, controller: true }];
+  await world.patch('pvc', 'data-web-1', { metadata: { ownerReferences } });
+  await world.patch('sts', 'web', {
+    spec: { persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' } },
+  });
+  await world.advanceSeconds(2);
+  expect((await world.claim('data-web-0')).metadata.ownerReferences).toMatchObject([
+    { kind: 'StatefulSet', controller: true, blockOwnerDeletion: true },
+  ]);
+  expect((await world.claim('data-web-1')).metadata.ownerReferences).toEqual(ownerReferences);
+});
