@@ -251,6 +251,7 @@ test.each<[string, Spec, object?]>([
   ['headless', { clusterIP: 'None' }],
   ['ExternalName', { type: 'ExternalName', externalName: 'x.example' }],
   ['handled by another proxy', {}, { labels: { 'service.kubernetes.io/service-proxy-name': 'other' } }],
+  ['labeled as headless', {}, { labels: { 'service.kubernetes.io/headless': '' } }],
   ['invalidly named', {}, { name: 'web { }' }],
 ])('a Service that is %s has no routes', (_what, spec, more = {}) => {
   expect(compileServiceRoutes(service(spec, more), [slice([{ ip: '10.244.1.2' }])], 'n1')).toEqual({

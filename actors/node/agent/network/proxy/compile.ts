@@ -12,8 +12,8 @@ import type { ServicePort, ServiceSpec } from '../../../../../schemas/service/sp
 import type { PortRoute, Target } from '../../../ports/proxy.ts';
 import { type Hinted, preferByHints } from './topology-hints.ts';
 
-/** A Service with this label is handled by another proxy. */
-const PROXY_NAME_LABEL = 'service.kubernetes.io/service-proxy-name';
+/** A Service with one of these labels is handled by another proxy, or by none. */
+const UNPROXIED_LABELS = ['service.kubernetes.io/service-proxy-name', 'service.kubernetes.io/headless'];
 const NAME = /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/;
 const AFFINITY_SECONDS = 10_800;
 
@@ -35,7 +35,8 @@ export function compileServiceRoutes(
 ): CompiledService {
   const { metadata, spec } = service;
   const { namespace = 'default', name, labels = {} } = metadata;
-  if (!spec || !hasAddress(spec) || labels[PROXY_NAME_LABEL] !== undefined) return NO_SERVICE_ROUTES;
+  if (!spec || !hasAddress(spec) || UNPROXIED_LABELS.some((label) => label in labels))
+    return NO_SERVICE_ROUTES;
   if (!NAME.test(namespace) || !NAME.test(name)) return NO_SERVICE_ROUTES;
   const problems: string[] = [];
   const shared = sharedRouteSettings(service, spec);
