@@ -104,6 +104,8 @@ class RunningAgent implements Agent {
     this.services = new ServiceInformer({ world, subjects: client.subjects, node, files, limits, signal });
     const onFailure = (failure: string | undefined) => this.registration.setRuntimeFailure(failure);
     const own = { node, clock, files, limits, signal, trace: trace.with({ node }) };
+    const { levels, evictionHard = DEFAULT_EVICTION_HARD, reserved } = options;
+    const allocatable = allocatableOf(capacity, levels ? evictionHard : [], reserved);
     const scope = {
       ...own,
       cluster,
@@ -122,11 +124,10 @@ class RunningAgent implements Agent {
       cgroupRoot: options.cgroupRoot ?? '/troupe',
       cgroups: options.cgroups ?? new MemoryCgroups(),
       capacity,
+      allocatable,
       resolver: resolverWith(options.resolver ?? {}, () => this.networking.servers),
       announce: createFactPublisher({ client, clock, cluster, node, incarnation: this.incarnation }),
     };
-    const { levels, evictionHard = DEFAULT_EVICTION_HARD, reserved } = options;
-    const allocatable = allocatableOf(capacity, levels ? evictionHard : [], reserved);
     this.images = new NodeImages(scope, options.disk, options.imageThresholds, (images) =>
       this.registration.setImages(images),
     );

@@ -84,6 +84,7 @@ export interface NodeScope {
   readonly cgroupRoot: string;
   readonly cgroups: Cgroups;
   readonly capacity: NodeCapacity;
+  readonly allocatable: NodeCapacity;
   readonly resolver: Resolver;
   /** Aborted when the agent stops. */
   readonly signal: AbortSignal;

@@ -81,7 +81,7 @@ async function variableText(
   if (secretKeyRef) return reader.one('secrets', secretKeyRef);
   if (resourceFieldRef) {
     try {
-      return resourceText(resourceFieldRef, pod, container, downwardContext.capacity);
+      return resourceText(resourceFieldRef, pod, container, downwardContext.allocatable);
     } catch (error) {
       throw new ConfigProblem((error as Error).message);
     }

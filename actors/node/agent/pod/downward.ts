@@ -10,16 +10,16 @@ export interface DownwardContext {
   readonly node: string;
   readonly hostIP: string;
   readonly podIPs: readonly string[];
-  readonly capacity: NodeCapacity;
+  readonly allocatable: NodeCapacity;
 }
 
 /** A pod on the host network has the node's address. */
 export function downwardContextOf(
-  { node, hostIP, capacity }: Omit<DownwardContext, 'podIPs'>,
+  { node, hostIP, allocatable }: Omit<DownwardContext, 'podIPs'>,
   pod: Pod,
   ips: readonly string[],
 ): DownwardContext {
-  return { node, hostIP, capacity, podIPs: pod.spec?.hostNetwork ? [hostIP] : ips };
+  return { node, hostIP, allocatable, podIPs: pod.spec?.hostNetwork ? [hostIP] : ips };
 }
 
 export interface ResourceSelector {
@@ -69,13 +69,13 @@ function formatPairs(map: Readonly<Record<string, string>> = {}): string {
 
 /**
  * A container's resource amount in units of the divisor, rounded up. An unset limit defaults to the pod's limit, and
- * then to the node's capacity. Throws a RangeError for an unknown container or resource.
+ * then to the node's allocatable resources. Throws a RangeError for an unknown container or resource.
  */
 export function resourceText(
   { resource, containerName, divisor }: ResourceSelector,
   pod: Pod,
   own: Container | undefined,
-  capacity: NodeCapacity,
+  allocatable: NodeCapacity,
 ): string {
   const { containers = [], initContainers = [] } = pod.spec ?? {};
   const container = containerName
@@ -87,13 +87,13 @@ export function resourceText(
     throw new RangeError(`unsupported container resource : ${resource}`);
   const given = container.resources?.[list]?.[name];
   const defaults =
-    list === 'limits' ? [pod.spec?.resources?.limits?.[name], nodeCapacityOf(name, capacity)] : [];
+    list === 'limits' ? [pod.spec?.resources?.limits?.[name], nodeAmountOf(name, allocatable)] : [];
   const amount = [given, ...defaults].find((one) => one !== undefined && nanosOf(one) > 0n) ?? '0';
   const unit = divisor !== undefined && nanosOf(divisor) > 0n ? nanosOf(divisor) : nanosOf('1');
   return String((nanosOf(amount) + unit - 1n) / unit);
 }
 
-function nodeCapacityOf(name: string, { cpuMillis, memoryBytes }: NodeCapacity): string | undefined {
+function nodeAmountOf(name: string, { cpuMillis, memoryBytes }: NodeCapacity): string | undefined {
   if (name === 'cpu') return `${cpuMillis}m`;
   return name === 'memory' ? formatBytes(memoryBytes) : undefined;
 }

@@ -76,7 +76,7 @@ function downwardText({ fieldRef, resourceFieldRef }: DownwardFile, view: Payloa
   const { pod, downwardContext } = view;
   if (resourceFieldRef) {
     try {
-      return resourceText(resourceFieldRef, pod, undefined, downwardContext.capacity);
+      return resourceText(resourceFieldRef, pod, undefined, downwardContext.allocatable);
     } catch (error) {
       throw new VolumeProblem((error as RangeError).message);
     }

@@ -53,6 +53,17 @@ test('reports MemoryPressure, and keeps it for five minutes after memory recover
   await agent.stop({ leavePods: true });
 });
 
+test('the downward API defaults a limit to what is allocatable', async () => {
+  const run = jest.fn((_config: { env?: unknown }) => ({}));
+  const { fixture, agent } = await setup({ app: { run } });
+  const resourceFieldRef = { resource: 'limits.memory', divisor: '1Mi' };
+  const env = [{ name: 'MEMORY', valueFrom: { resourceFieldRef } }];
+  await fixture.clock.until(fixture.host.run(aPod('web', { image: 'app', env })));
+  await fixture.clock.advance(1_000);
+  expect(run.mock.calls[0]![0].env).toContainEqual({ name: 'MEMORY', value: '8092' });
+  await agent.stop({ leavePods: true });
+});
+
 test('subtracts the eviction threshold from allocatable', async () => {
   const { fixture, agent } = await setup();
   const { capacity, allocatable } = fixture.host.nodeReports.at(-1).status;
