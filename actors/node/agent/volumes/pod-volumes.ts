@@ -37,6 +37,8 @@ import { mountTerminationLog } from './termination.ts';
 import { PodTokens, withSimulatedRootCa } from './tokens.ts';
 
 const DIRECTORY_MODE = 0o777;
+/** kubelet keeps the default mode of a tmpfs, which has the sticky bit. */
+const MEMORY_MODE = 0o1777;
 const HOSTS = '/etc/hosts';
 const HOSTS_MODE = 0o644;
 /** Immediate setup attempts if referenced objects change during setup. */
@@ -222,7 +224,7 @@ export class PodVolumes {
     if (emptyDir?.medium === 'Memory') {
       await node.volumes.mountMemory(
         folder,
-        owner,
+        { ...owner, mode: MEMORY_MODE },
         memorySizeBytes(this.pod, volume, node.capacity.memoryBytes),
       );
       return;

@@ -28,6 +28,13 @@ test('containers share an emptyDir, which is deleted with the pod', async () => 
   await agent.stop({ leavePods: true });
 });
 
+test('a memory emptyDir has the sticky bit', async () => {
+  const { run, volumes, agent } = await volumeFixture();
+  await run(aPod('web', mounted('m', '/m'), { volumes: [{ name: 'm', emptyDir: { medium: 'Memory' } }] }));
+  expect(volumes.tree.stat(volumes.absolute('pods/uid-web/volumes/m'))).toMatchObject({ mode: 0o1777 });
+  await agent.stop({ leavePods: true });
+});
+
 test("a memory emptyDir is capped by the smallest of sizeLimit, the pod's limit and the node's memory", async () => {
   const { run, write, agent } = await volumeFixture();
   const memory = (name: string, emptyDir: object, resources: object) =>
