@@ -72,6 +72,8 @@ export const NodeCounters = t.type(
     cpuNanos: t.number,
     cpuNanoCores: t.number,
     workingSetBytes: t.number,
+    usageBytes: t.number,
+    rssBytes: t.number,
     pods: t.array(PodCounters),
   },
   'NodeCounters',

@@ -26,7 +26,7 @@ const main = { namespace: 'default', pod: 'web', container: 'main' };
 
 test('the summary has the usage of the node, its pods and their containers', async () => {
   expect((await get('stats/summary?only_cpu_and_memory=true')).value).toMatchObject({
-    node: { nodeName: 'n1', memory: { workingSetBytes: 2 * MIB } },
+    node: { nodeName: 'n1', memory: { workingSetBytes: 2 * MIB, usageBytes: 2 * MIB, rssBytes: 2 * MIB } },
     pods: [
       {
         podRef: { name: 'web', namespace: 'default' },

@@ -58,7 +58,13 @@ export function parseComputerUse(stat: string, memory: string): ComputerUse | un
   const available = kibibytes(memory, 'MemAvailable');
   const ticks = [user, nice, system, irq, softirq, steal].reduce<number>((sum, part) => sum + (part ?? 0), 0);
   if (user === undefined || total === undefined || available === undefined) return undefined;
-  return { cpuNanos: (ticks / TICKS) * 1e9, memoryBytes: (total - available) * 1_024 };
+  const [free, anonymous] = [kibibytes(memory, 'MemFree'), kibibytes(memory, 'AnonPages')];
+  return {
+    cpuNanos: (ticks / TICKS) * 1e9,
+    memoryBytes: (total - available) * 1_024,
+    ...(free !== undefined && { usageBytes: (total - free) * 1_024 }),
+    ...(anonymous !== undefined && { rssBytes: anonymous * 1_024 }),
+  };
 }
 
 function kibibytes(text: string, name: string): number | undefined {

@@ -15,6 +15,9 @@ export interface ComputerUse {
   readonly cpuNanos: number;
   /** Memory that is in use and cannot be reclaimed. */
   readonly memoryBytes: number;
+  /** All memory in use, including the page cache. */
+  readonly usageBytes?: number;
+  readonly rssBytes?: number;
 }
 
 interface Sample {
@@ -70,7 +73,17 @@ export class UsageSampler {
     });
     const cpuNanos =
       computer?.cpuNanos ?? [...containers.values()].reduce((sum, stats) => sum + stats.cpuNanos, 0);
-    return { at: use.at, cpuNanos, cpuNanoCores: use.cpuNanoCores, workingSetBytes: use.memoryBytes, pods };
+    const total = (field: 'usageBytes' | 'rssBytes') =>
+      computer?.[field] ?? pods.flatMap((pod) => pod.containers).reduce((sum, one) => sum + one[field], 0);
+    return {
+      at: use.at,
+      cpuNanos,
+      cpuNanoCores: use.cpuNanoCores,
+      workingSetBytes: use.memoryBytes,
+      usageBytes: total('usageBytes'),
+      rssBytes: total('rssBytes'),
+      pods,
+    };
   }
 
   private async measure(): Promise<NodeUse> {

@@ -53,7 +53,13 @@ test("reports node usage from the machine's own counters", async () => {
 
 test('parses /proc/stat and /proc/meminfo', () => {
   const stat = 'cpu  100 10 50 9000 20 1 2 3 0 0\ncpu0 1 2 3\n';
-  const memory = 'MemTotal:        1000 kB\nMemFree:          100 kB\nMemAvailable:     400 kB\n';
-  expect(parseComputerUse(stat, memory)).toEqual({ cpuNanos: 1.66e9, memoryBytes: 600 * 1_024 });
+  const memory =
+    'MemTotal:        1000 kB\nMemFree:          100 kB\nMemAvailable:     400 kB\nAnonPages: 300 kB\n';
+  expect(parseComputerUse(stat, memory)).toEqual({
+    cpuNanos: 1.66e9,
+    memoryBytes: 600 * 1_024,
+    usageBytes: 900 * 1_024,
+    rssBytes: 300 * 1_024,
+  });
   expect(parseComputerUse('', '')).toBeUndefined();
 });
