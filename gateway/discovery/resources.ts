@@ -1,5 +1,5 @@
 // The table of API resources from which all discovery documents are built: the cluster's kinds, their subresources, and
-// the reviews and metrics, which have no stored objects.
+// the reviews, metrics and component statuses, which have no stored objects.
 
 import { sha256 } from '../../messaging/system/digest.ts';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
@@ -7,6 +7,7 @@ import { byPriority } from '../../schemas/custom/custom-kind.ts';
 import { groupOf, hasStatusSubresource, resourceOf, versionOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
+import { COMPONENT_STATUSES } from '../component-statuses.ts';
 import { hasDeleteCollection } from '../objects/target.ts';
 
 /** As in Kubernetes' `APIResourceList`. */
@@ -97,6 +98,7 @@ export function resourcesFor(kinds: readonly Kind[]): Resources {
   const found = new Map<string, readonly Resource[]>();
   for (const kind of kinds)
     found.set(kind.apiVersion, [...(found.get(kind.apiVersion) ?? []), ...resourcesOf(kind)]);
+  found.set('v1', [...(found.get('v1') ?? []), COMPONENT_STATUSES]);
   const all = [...new Map([...found, ...VIRTUAL_RESOURCES])].map(([apiVersion, resources]) => ({
     apiVersion,
     resources,
@@ -111,6 +113,7 @@ export function resourcesFor(kinds: readonly Kind[]): Resources {
 
 function resourcesOf(served: Kind): Resource[] {
   const { plural, singular, namespaced, kind, shortNames, categories, scale } = served;
+  const storageVersion = served.resource ? served.storageVersion : served.apiVersion;
   const mainResource: Resource = {
     name: resourceOf(served),
     singularName: singular,
@@ -119,7 +122,7 @@ function resourcesOf(served: Kind): Resource[] {
     verbs: ALL_VERBS.filter((verb) => verb !== 'deletecollection' || hasDeleteCollection(served)),
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
-    ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),
+    ...(storageVersion && { storageVersionHash: storageVersionHash(storageVersion, kind) }),
   };
   const status: Subresource = {
     kind,
@@ -134,7 +137,7 @@ function resourcesOf(served: Kind): Resource[] {
 }
 
 /** The same value as in Kubernetes: a digest of the group, version and kind in which objects are stored. */
-function storageVersionHash({ apiVersion, kind }: Kind): string {
+function storageVersionHash(apiVersion: string, kind: string): string {
   const name = `${apiVersion.includes('/') ? '' : '/'}${apiVersion}/${kind}`;
   return Buffer.from(sha256(name), 'hex').toString('base64', 0, 8);
 }
