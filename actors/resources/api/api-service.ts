@@ -72,7 +72,10 @@ export class ApiService {
     this.gate = new RequestGate(options.host);
     this.reads = new ReadHandler(options.host, options.events);
     this.pastReads = new PastReads(options.host);
-    this.kindVerbs = new Set(options.host.registry.all.flatMap((one) => [...verbsOf(one).keys()]));
+    // A kind that is defined later can have `scale`, even if no built-in kind of this host has it.
+    this.kindVerbs = new Set(options.host.registry.all.flatMap((one) => [...verbsOf(one).keys()])).add(
+      'scale',
+    );
     this.verbs = [...VERBS, ...READS, ...STREAM_VERBS, ...this.kindVerbs, ...EVENT_VERBS, ...ACTOR_VERBS];
     this.telemetry = new ApiTelemetry(options.host, this.verbs);
   }
