@@ -19,8 +19,8 @@ import { parseAcknowledgement, unacknowledged } from './write-outcome.ts';
 
 /** Batches exist from 2.12 on, but this is the first version that is known not to sync each of their messages. */
 const SYNCS_ONCE = '2.15.1';
-/** A batch costs the server four syncs and a temporary store. */
-const MIN_WRITES = 12;
+/** A batch costs the server four syncs and a temporary store, which on ext4 take as long as about 20 single writes. */
+const MIN_WRITES = 24;
 const CHECK_INTERVAL_MS = 10_000;
 /** A server that runs out of quota stores only a part of a batch. */
 const MIN_FREE_BYTES = 256 * 2 ** 20;

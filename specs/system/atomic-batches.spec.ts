@@ -154,7 +154,7 @@ test('200 callers get one outcome each while the server stalls and is killed dur
     });
     await until(
       'a batch is in flight',
-      async () => (await Promise.allSettled(KEYS.map(create))) && faulting && true,
+      async () => (await Promise.allSettled(Array.from({ length: 200 }, create))) && faulting && true,
       90_000,
     );
     trigger.unsubscribe();
