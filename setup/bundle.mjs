@@ -52,7 +52,8 @@ export async function bundle(root) {
   const [command, library] = await Promise.all(bundles.map((make) => make(root, build)));
   await Promise.all(library.files.map((file) => minify(file, transform)));
   const files = [...library.files, ...Object.keys(command.outputs).map((path) => join(root, path))];
-  const rewrite = async (file) => writeFileSync(file, await withoutLeadingSpreads(readFileSync(file, 'utf8')));
+  const rewrite = async (file) =>
+    writeFileSync(file, await withoutLeadingSpreads(readFileSync(file, 'utf8')));
   await Promise.all(files.map(rewrite));
   await stop();
   copyDeclarations(root);

@@ -34,6 +34,6 @@ export const WORKLOAD_KINDS: readonly string[] = [
 export const STORAGE_KINDS: readonly string[] = [
   ...WORKLOAD_KINDS,
   ...['persistentvolumes', 'persistentvolumeclaims', 'storageclasses', 'volumeattachments'],
-  ...['csidrivers', 'csinodes', 'csistoragecapacities'],
+  ...['csidrivers', 'csinodes', 'csistoragecapacities', 'volumeattributesclasses'],
   ...['volumesnapshots', 'volumesnapshotcontents', 'volumesnapshotclasses'],
 ];

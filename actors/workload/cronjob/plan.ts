@@ -6,7 +6,6 @@
 
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
-import type { EventDetails } from '../../machines/index.ts';
 import { type CreateBackoff, retryAt, sameJson } from '../toolkit.ts';
 import type { CronJobsObserved, ObservedCronRun } from './events.ts';
 
@@ -72,13 +71,15 @@ export function planCronJob(before: CronContext, observed: CronJobsObserved, at:
   };
 }
 
+type JobEvent = { readonly type: 'Normal'; readonly reason: string; readonly message: string };
+
 /** The Events for active Jobs that have finished, or that someone other than the CronJob has deleted. */
 export function endedJobEvents(
   { active, jobsToDelete }: CronContext,
   { jobs }: CronJobsObserved,
-): EventDetails[] {
+): JobEvent[] {
   const byUid = new Map(jobs.map((job) => [job.uid, job]));
-  return active.flatMap(({ name, uid }): EventDetails[] => {
+  return active.flatMap(({ name, uid }): JobEvent[] => {
     const { end, isTerminating = true } = byUid.get(uid) ?? {};
     if (end)
       return [
