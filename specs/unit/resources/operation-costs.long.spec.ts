@@ -6,11 +6,11 @@ import { build } from 'esbuild';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const BUDGETS = {
-  event: { calls: 910, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
-  configMap: { calls: 1_050, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
-  pod: { calls: 6_250, writes: 3, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
-  patch: { calls: 2_630, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
-  watchedPatch: { calls: 9_400, writes: 1, writtenBytes: 5_100, reads: 0.1, messages: 1 },
+  event: { calls: 700, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
+  configMap: { calls: 1_030, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
+  pod: { calls: 5_500, writes: 3, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
+  patch: { calls: 2_100, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
+  watchedPatch: { calls: 3_400, writes: 1, writtenBytes: 5_100, reads: 0.1, messages: 1 },
 };
 
 let costs: Record<string, Record<string, number>>;
