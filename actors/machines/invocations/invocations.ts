@@ -10,7 +10,7 @@ import type { EffectScope, MachineDefinition, MachineHost } from '../definition/
 import type { EffectRunner } from '../effects/effect-runner.ts';
 import { messageOf, type Ref, stateOf, wantedInvocations } from '../record/stored-machine.ts';
 import type { ActorReader, Report, StepRuntime } from '../xstate/protocol.ts';
-import { LiveActor } from './live-actor.ts';
+import { ASKING_LOGIC, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
 import { Starts } from './starts.ts';
 
@@ -141,7 +141,17 @@ export class Invocations implements StepRuntime {
     const ended = new AbortController();
     const run: Run = { id: stored.id, actor, abort, ended, earlyEvents: [], hasResult: false };
     this.runs.set(ref, run);
-    this.starts.request({ ref, isRestart, ended: ended.signal, run: () => this.launch(run) });
+    const isHarmless = isRestart && this.isAsk(ref);
+    this.starts.request({ ref, isRestart, isHarmless, ended: ended.signal, run: () => this.launch(run) });
+  }
+
+  /** False also if the machine cannot be restored, which the invocation's start reports. */
+  private isAsk(ref: Ref): boolean {
+    try {
+      return ASKING_LOGIC.has(this.read().logicOf(ref));
+    } catch {
+      return false;
+    }
   }
 
   private launch(run: Run): void {

@@ -35,6 +35,8 @@ export interface Start {
   readonly ref: Ref;
   /** False if a commit of this activation has created the invocation. */
   readonly isRestart: boolean;
+  /** It runs none of the user's code, so it cannot have killed a process. */
+  readonly isHarmless: boolean;
   /** Aborted when the invocation has a result or is stopped. */
   readonly ended: AbortSignal;
   run(): void;
@@ -75,7 +77,7 @@ export class Starts {
       start.run();
     };
     const work = { ...start, key: retry ? parent : ref, name: retry?.src ?? src, run };
-    const isCounted = definition.invocations!.crashLimit !== Infinity;
+    const isCounted = !start.isHarmless && definition.invocations!.crashLimit !== Infinity;
     if (isCounted && isRestart && host.mustResumeEffects(actor.id)) this.interrupted.add(work.key);
     const isSuspect = isCounted && !!this.restartsOf(work).suspicion;
     if (this.interrupted.has(work.key)) {

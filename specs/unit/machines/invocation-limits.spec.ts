@@ -1,6 +1,6 @@
 // An invocation that kills its process fails, and the number of invocations that run at once can be limited.
 import { assign, createMachine, fromCallback, fromPromise, sendTo } from 'xstate';
-import { defineKind, withRetry } from '../../../index.ts';
+import { askActor, defineKind, withRetry } from '../../../index.ts';
 import { startKinds } from '../../support/user-kinds.ts';
 
 function jobKind(actors: object, options: object = {}) {
@@ -59,6 +59,24 @@ describe('an invocation that kills its process', () => {
     }
     return { crashes, failed: await failed(), running };
   }
+
+  test('is never an askActor, which only waits', async () => {
+    const Absent = jobKind({});
+    const input = { id: 'a', event: { type: 'work' }, timeoutMs: null };
+    const states = { asking: { invoke: { src: askActor(Absent), input, onError: 'failed' } }, failed: {} };
+    const Asker = defineKind({ kind: 'Asker', machine: createMachine({ initial: 'asking', states } as any) });
+    const { world, run, api, serve, service } = await startKinds(Absent);
+    await run(service.stop());
+    let replica = await serve('asker', [Asker]);
+    await run(api.actor(Asker, 'a').send({ type: 'start' }));
+    for (let crashes = 0; crashes < 4; crashes += 1) {
+      replica.crash();
+      replica = await serve('asker', [Asker]);
+      await world.clock.advance(2_000);
+    }
+    const { value, machine } = replica.hosts[0]!.view.get('askers_actors_troupe_dev.default.a')!.record.actor;
+    expect([value, machine?.restarts]).toEqual(['asking', undefined]);
+  });
 
   test('fails through onError, and withRetry does not repeat it', async () => {
     const { crashes, failed } = await crashLoop(100, 0, (logic) => withRetry(logic, { attempts: Infinity }));
