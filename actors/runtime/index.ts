@@ -60,7 +60,7 @@ export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { Compactor } from './store/compaction.ts';
 export { readCompactedAt, readMark } from './store/compaction-mark.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
-export type { IdleSummaryJson } from './store/idle-kind.ts';
+export type { IdleSummaryJson } from './store/idle-totals.ts';
 export {
   deletePlainRecord,
   listPlainRecords,

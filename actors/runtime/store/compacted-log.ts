@@ -7,7 +7,7 @@
 import type { Bucket, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type CompactionMark, readMark } from './compaction-mark.ts';
-import type { IdleSummaryJson } from './idle-kind.ts';
+import type { IdleSummaryJson } from './idle-totals.ts';
 
 /** Between a `gap` and the next `current`, the entries do not form a consistent state of the bucket. */
 export type LogEvent =

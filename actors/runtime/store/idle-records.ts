@@ -13,7 +13,7 @@ import type { Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type Freshness, succeedsWithin } from './freshness.ts';
-import { IdleKind, type IdleSummary, type IdleSummaryJson } from './idle-kind.ts';
+import { IdleKind, type IdleSummary, type IdleSummaryJson } from './idle-totals.ts';
 import type { ActorRecord, ActorState } from './record.ts';
 import { pluralOf, type ViewEntry } from './view-entry.ts';
 
