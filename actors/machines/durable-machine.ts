@@ -40,8 +40,10 @@ import { waitsForResult } from './failures/finished-attempts.ts';
 import { isMark, StuckTracker } from './failures/stuck.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
+import { withAsks } from './outbox/ask-commits.ts';
 import { callsOf } from './outbox/calls.ts';
 import { Outbox } from './outbox/outbox.ts';
+import { maxRecordBytesOn } from './outbox/progress.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { outboxOf, outboxPosition, stateOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
@@ -205,23 +207,26 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
 
   /** Adds the outbox, the `Stuck` condition and the declared reply. */
   complete(decided: Decision, message: ActorMessage): Decision {
-    const { current, span } = this.actor;
+    const { current } = this.actor;
     const maySend = decided.effects.length > 0 || outboxOf(current?.record) !== undefined;
-    const sent = maySend
-      ? withSentMessages(
-          decided,
-          message,
-          current,
-          this.contextAt(this.host.world.clock.now()),
-          span?.traceparent,
-        )
-      : decided;
+    const sent = maySend ? this.withMessages(decided, message) : decided;
     const versioned = sent === decided ? sent : { ...sent, record: this.actor.versioned(sent.record!) };
     const mayBeStuck = this.tracker !== undefined || current?.record.actor.stuck !== undefined;
     const decision = mayBeStuck ? this.stuck.complete(versioned, message) : versioned;
     const after = decision.record ?? current?.record;
     const value = after && replyTo(this.definition, message, after);
     return value ? { ...decision, object: undefined, value } : decision;
+  }
+
+  private withMessages(decided: Decision, message: ActorMessage): Decision {
+    const { definition, actor, host } = this;
+    const traceparent = actor.span?.traceparent;
+    const context = this.contextAt(host.world.clock.now());
+    const sent = withSentMessages(decided, message, actor.current, context, traceparent);
+    // An upgrade can give an invocation that has run before a new ref.
+    if (message.event.type === UPGRADE) return sent;
+    const maxRecordBytes = maxRecordBytesOn(host.world.bus);
+    return withAsks(sent, actor.current?.record, { id: actor.id, definition, maxRecordBytes, traceparent });
   }
 
   onFailed(message: ActorMessage, error: TroupeError): void {

@@ -111,8 +111,8 @@ export function decideDurable(
   if (event.type === FORGET || (origin.type === 'actor' && hasOption(message, CREATE_ONLY)))
     return noChange();
   if (event.type === PROGRESS)
-    return decideProgress(message, loaded, context, (failure) =>
-      decideWithLifecycle(failure, loaded, context),
+    return decideProgress(message, loaded, context, (outcome) =>
+      decideWithLifecycle(outcome, loaded, context),
     );
   if (origin.type === 'timer' && origin.deadline === OUTBOX_DUE && loaded)
     return noChange({ accepted: true });

@@ -17,12 +17,14 @@ import {
   UPGRADE,
 } from '../../runtime/index.ts';
 import type { OutboxFailed } from '../definition/outbox-protocol.ts';
+import { resultOfAsk } from '../outbox/ask-commits.ts';
 import { applyProgress, type Progress } from '../outbox/progress.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
 import { outboxOf, stateOf, withOutbox } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
+  bytesOf,
   callOf,
   checkMessagesFit,
   fits,
@@ -40,6 +42,9 @@ import { type DecideContext, noChange } from './decide.ts';
 
 /** The event by which a machine learns that a message of `sendTo` or `publish` was refused or is undeliverable. */
 const OUTBOX_FAILED = 'outbox.failed';
+
+/** A larger step gets a commit of its own, so that a size limit cannot keep the outbox from storing the reply. */
+const MAX_SHARED_BYTES = 256 * 1024;
 
 /** An event that would create the next actor is retried, unless two deleted actors could wait for each other. */
 export function deletedError(
@@ -135,20 +140,32 @@ function retained(decision: Decision, nowMs: number): Decision {
   };
 }
 
-/** `decide` passes a failure on to the machine. */
+/** `decide` passes a failure, or the reply to an `askActor`, on to the machine. */
 export function decideProgress(
   message: ActorMessage,
   loaded: LoadedRecord | undefined,
   context: DecideContext,
-  decide: (failure: ActorMessage) => Decision,
+  decide: (outcome: ActorMessage) => Decision,
 ): Decision {
   const progress = message.event.progress as Progress;
   const before = loaded?.record.object.metadata.uid === progress.uid ? loaded?.record : undefined;
-  const { outbox, verdicts, failed } = applyProgress(before, progress);
+  const { outbox, verdicts, answered, failed } = applyProgress(before, progress);
   if (!before || outbox === outboxOf(before)) return { ...noChange(), value: verdicts };
   const actor = { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
   const record: ActorRecord = { object: before.object, actor };
-  if (failed && !callOf(failed.message) && !outbox?.isDeleted && !progress.isMinimal) {
+  const mayStep = !outbox?.isDeleted && !progress.isMinimal;
+  const result =
+    answered && !failed && mayStep && resultOfAsk(before, answered, context.definition, message.id);
+  if (result) {
+    try {
+      const step = decide({ ...message, event: result, origin: { type: 'report', uid: progress.uid } });
+      if (step.record && bytesOf(step.record) <= Math.min(progress.maxRecordBytes, MAX_SHARED_BYTES))
+        return withSends({ ...step, object: undefined, value: verdicts }, outbox, ACTOR_HEADROOM, context);
+    } catch {
+      // The invocation reports its result after this commit, and the error then recurs.
+    }
+  }
+  if (failed && !callOf(failed.message) && mayStep) {
     try {
       const event = failureEvent(failed.message, failed.refusal);
       const step = decide({ ...message, event, origin: { type: 'result', uid: progress.uid } });

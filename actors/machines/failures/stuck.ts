@@ -20,7 +20,7 @@ import {
 } from '../../runtime/index.ts';
 import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
-import { messageOf, outboxOf, stateOf } from '../record/stored-machine.ts';
+import { messageOf, outboxOf, ROOT, stateOf } from '../record/stored-machine.ts';
 import { type StuckCause, type StuckSource, withStuck } from '../record/stored-stuck.ts';
 import { isOutdated } from '../xstate/declarations.ts';
 import { NotJsonError } from '../xstate/json.ts';
@@ -142,7 +142,7 @@ export class StuckTracker {
     const { definition } = this;
     try {
       if (isOutdated(record, definition)) upgradeStep(record, definition, this.host.world.clock.now());
-      else definition.stepper!.read(stateOf(record, definition));
+      else definition.stepper!.read(stateOf(record, definition)).snapshotOf(ROOT);
       return undefined;
     } catch (error) {
       return error;

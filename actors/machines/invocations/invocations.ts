@@ -4,11 +4,12 @@
 // stopped and the missing ones are started, also after a crash or a move. starts.ts can hold a start back.
 
 import type { AnyEventObject } from 'xstate';
+import { ABORTED } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, LoadedRecord } from '../../runtime/index.ts';
 import type { EffectScope, MachineDefinition, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
-import { messageOf, type Ref, stateOf, wantedInvocations } from '../record/stored-machine.ts';
+import { messageOf, type Ref, ROOT, stateOf, wantedInvocations } from '../record/stored-machine.ts';
 import type { ActorReader, Report, StepRuntime } from '../xstate/protocol.ts';
 import { ASKING_LOGIC, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
@@ -110,13 +111,13 @@ export class Invocations implements StepRuntime {
   /** The signal for the entry effects of a state. */
   signalOf(state: string): AbortSignal {
     const controller = this.states.get(state) ?? new AbortController();
-    if (this.isClosed) controller.abort();
+    if (this.isClosed) controller.abort(ABORTED);
     else this.states.set(state, controller);
     return controller.signal;
   }
 
   exit(state: string): void {
-    this.states.get(state)?.abort();
+    this.states.get(state)?.abort(ABORTED);
     this.states.delete(state);
   }
 
@@ -142,10 +143,16 @@ export class Invocations implements StepRuntime {
     const run: Run = { id: stored.id, actor, abort, ended, earlyEvents: [], hasResult: false };
     this.runs.set(ref, run);
     const isHarmless = isRestart && this.isAsk(ref);
-    this.starts.request({ ref, isRestart, isHarmless, ended: ended.signal, run: () => this.launch(run) });
+    this.starts.request({
+      ref,
+      isRestart,
+      isHarmless,
+      ended: ended.signal,
+      run: () => this.launch(run, isRestart),
+    });
   }
 
-  /** False also if the machine cannot be restored, which the invocation's start reports. */
+  /** False also if the machine no longer has the logic, which the invocation's start reports. */
   private isAsk(ref: Ref): boolean {
     try {
       return ASKING_LOGIC.has(this.read().logicOf(ref));
@@ -154,14 +161,16 @@ export class Invocations implements StepRuntime {
     }
   }
 
-  private launch(run: Run): void {
+  private launch(run: Run, isRestart: boolean): void {
     const events = run.earlyEvents!;
     run.earlyEvents = undefined;
     run.allowHandover = this.delayHandover();
     try {
+      // No step has produced a record that was loaded, and work must not start if its result could not be applied.
+      if (isRestart) this.read().snapshotOf(ROOT);
       run.actor.start();
     } catch (error) {
-      run.ended.abort();
+      run.ended.abort(ABORTED);
       this.warn('InvocationFailed', `${run.id} cannot start: ${messageOf(error)}`);
     }
     for (const event of events) run.actor.send(event);
@@ -172,8 +181,8 @@ export class Invocations implements StepRuntime {
     if (!run) return;
     this.runs.delete(ref);
     run.actor.stop();
-    run.abort.abort();
-    run.ended.abort();
+    run.abort.abort(ABORTED);
+    run.ended.abort(ABORTED);
     run.allowHandover?.();
   }
 
@@ -206,7 +215,7 @@ export class Invocations implements StepRuntime {
     if (from !== undefined && (!run || run.hasResult)) return;
     if (run && (report.type === 'done' || report.type === 'error')) {
       run.hasResult = true;
-      run.ended.abort();
+      run.ended.abort(ABORTED);
     }
     if (this.reports.push(eventTypeOf(report, run?.id), report)) return;
     const value = new TroupeError('TOO_MANY_REQUESTS', 'events are sent faster than they can be stored');

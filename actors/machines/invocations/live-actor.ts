@@ -1,10 +1,17 @@
 // Runs one promise, callback or observable as an xstate actor of its own. Its parent, and every other actor that it can
 // reach, is a handle that sends events through the object's mailbox and reads the last committed state.
 
-import { type AnyActorLogic, type AnyEventObject, createActor, fromPromise } from 'xstate';
+import {
+  type AnyActorLogic,
+  type AnyEventObject,
+  type AnyStateMachine,
+  createActor,
+  fromPromise,
+} from 'xstate';
 import type { InvocationResult } from '../../../messaging/simulated-invocation.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { EffectScope } from '../definition/definition.ts';
+import type { Target } from '../definition/outbox-protocol.ts';
 import type { Ref, StoredMachine } from '../record/stored-machine.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
@@ -22,8 +29,11 @@ export interface LiveActorHost {
 
 const scopes = new WeakMap<object, EffectScope>();
 
-/** The logic of `askActor`. It does no outside work, and the outbox applies its event once. */
-export const ASKING_LOGIC = new WeakSet<object>();
+/**
+ * The logic of `askActor`, with the function that checks its input. It does no outside work, and the outbox applies its
+ * event once.
+ */
+export const ASKING_LOGIC = new WeakMap<object, (input: unknown) => { to: Target; event: AnyEventObject }>();
 
 /** The kernel's services for the `self` of an invocation. Undefined outside Troupe. */
 export function scopeOfInvocation(self: object): EffectScope | undefined {
@@ -50,7 +60,7 @@ export class LiveActor {
     const actor = createActor(logic, options) as unknown as XActor;
     this.actor = actor;
     // All attempts of `withRetry` share one idempotency key.
-    const isAttempt = reader.snapshotOf(parent).machine?.id === RETRY_MACHINE;
+    const isAttempt = (reader.logicOf(parent) as AnyStateMachine).id === RETRY_MACHINE;
     actor.sessionId = this.sessionIdOf(isAttempt ? parent : from);
     actor[REF] = from;
     actor._parent = this.handle(parent) as XActor;

@@ -1,5 +1,5 @@
 // The actor logic with which a machine asks another actor and waits for its reply.
-import { type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
+import { type AnyEventObject, type EventObject, fromPromise, type PromiseActorLogic } from 'xstate';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -40,24 +40,28 @@ export function askActor<
 > {
   type Reply = ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>;
   targetOf(kind, '');
+  const check = (input: unknown) => {
+    const {
+      id,
+      event,
+      timeoutMs = DEFAULT_TIMEOUT_MS,
+      ...unknown
+    } = (input ?? {}) as AskInput<AnyEventObject>;
+    const refuse = (text: string) => new TroupeError('BAD_REQUEST', `askActor: ${text}`);
+    const [field] = Object.keys(unknown);
+    if (field) throw refuse(`unknown field "${field}"; the input has id, event and timeoutMs`);
+    if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
+    if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
+      throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
+    return { to: targetOf(kind, id), event, timeoutMs };
+  };
   const logic = fromPromise<Reply, AskInput<Event & { readonly type: Type }>>(
     async ({ input, self, signal }) => {
       const scope = scopeOfInvocation(self);
       if (!scope?.callActor)
         throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
-      const { id, event, timeoutMs = DEFAULT_TIMEOUT_MS, ...unknown } = input ?? {};
-      const refuse = (text: string) => new TroupeError('BAD_REQUEST', `askActor: ${text}`);
-      const [field] = Object.keys(unknown);
-      if (field) throw refuse(`unknown field "${field}"; the input has id, event and timeoutMs`);
-      if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
-      if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
-        throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
-      const reply = scope.callActor(
-        targetOf(kind, id),
-        event,
-        'reply',
-        runOfInvocation(self.sessionId),
-      ) as Promise<Reply>;
+      const { to, event, timeoutMs } = check(input);
+      const reply = scope.callActor(to, event, 'reply', runOfInvocation(self.sessionId)) as Promise<Reply>;
       if (timeoutMs === null) return reply;
       return new Promise((resolve, reject) => {
         const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;
@@ -67,6 +71,6 @@ export function askActor<
       });
     },
   );
-  ASKING_LOGIC.add(logic);
+  ASKING_LOGIC.set(logic, check);
   return logic;
 }

@@ -5,11 +5,16 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import { withValues } from '../../../schemas/custom/tagged-values.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
 import type { ActorOutbox, CallActor } from '../definition/outbox-protocol.ts';
-import { checkMessagesFit } from '../record/stored-outbox.ts';
+import { checkMessagesFit, type EventMessage } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 import { runOfEffect } from './runs.ts';
 import { eventMessage } from './targets.ts';
+
+/** See `Call.name`. */
+export function callName({ to, event }: EventMessage): string {
+  return digestOf(`${to} ${event.type}`);
+}
 
 /** `newId` names a run that is never repeated. */
 export function callsOf(
@@ -26,7 +31,7 @@ export function callsOf(
   return async (to, event, wants, invocation) => {
     run ??= { id: invocation ?? newId(), isResumed: invocation !== undefined };
     const given = eventMessage(to, event, id);
-    const name = digestOf(`${given.to} ${event.type}`);
+    const name = callName(given);
     const index = counts.get(name) ?? 0;
     const message = { ...given, wants, traceparent, call: { run: run.id, name, index } };
     checkMessagesFit([message]);

@@ -15,12 +15,10 @@ import {
 } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
 import { type Call, callId, callLogOf, callOf, type StoredOutbox } from '../record/stored-outbox.ts';
-import { MAX_CALL_BYTES, type Progress, type Update, type Verdict } from './progress.ts';
+import { MAX_CALL_BYTES, maxRecordBytesOn, type Progress, type Update, type Verdict } from './progress.ts';
 import type { Receipt, Transport } from './transport.ts';
 
 const MAX_BATCH = 100;
-/** Room in a NATS message for headers and for the smallest outcome table. */
-const RESERVE_BYTES = 64 * 1024;
 const FIRST_RETRY_MS = 20;
 const MAX_RETRY_MS = 2_000;
 
@@ -104,7 +102,7 @@ export class ProgressWriter {
       const updates = leading(this.updates, (one, at) => one.uid === uid && !isRefusal(this.updates[at - 1]));
       const callers = leading(this.unstored, (one) => one.uid === uid);
       const calls = callers.map(({ message, isResumed }) => ({ message, isResumed }));
-      const maxRecordBytes = this.host.world.bus.maxPayloadBytes - RESERVE_BYTES;
+      const maxRecordBytes = maxRecordBytesOn(this.host.world.bus);
       const verdicts = await this.commit({
         uid,
         updates: updates.map(({ update }) => update),

@@ -1,6 +1,7 @@
 // Applies a batch of progress to an outbox: the outcomes of deliveries, receivers that forgot the sender, and new calls
 // from effects. Pure. Applying a batch again changes nothing, so one whose commit has an unknown outcome can be
 // repeated.
+import type { Bus } from '../../../messaging/ports.ts';
 import type { Status } from '../../../schemas/errors.ts';
 import type { ActorRecord, DeliveryResult } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
@@ -24,6 +25,14 @@ import { isRunActive } from './runs.ts';
 
 /** The limit of the calls and replies that an actor remembers for its running effects. */
 export const MAX_CALL_BYTES = 128 * 1024;
+
+/** Room in a NATS message for headers and for the smallest outcome table. */
+const RESERVE_BYTES = 64 * 1024;
+
+/** See {@link Progress.maxRecordBytes}. */
+export function maxRecordBytesOn({ maxPayloadBytes }: Pick<Bus, 'maxPayloadBytes'>): number {
+  return maxPayloadBytes - RESERVE_BYTES;
+}
 
 export type Update =
   | {
@@ -56,12 +65,14 @@ export interface Applied {
   readonly outbox: StoredOutbox | undefined;
   /** One for each call, up to the first that does not fit in the outbox. */
   readonly verdicts: readonly Verdict[];
+  /** The first call whose reply the batch has stored. */
+  readonly answered?: { readonly call: Call; readonly value: unknown };
   readonly failed?: { readonly message: OutboxMessage; readonly refusal: Status };
 }
 
 export function applyProgress(
   record: ActorRecord | undefined,
-  { updates, calls, maxRecordBytes }: Progress,
+  { updates, calls, maxRecordBytes }: Omit<Progress, 'uid'>,
 ): Applied {
   if (!record)
     return {
@@ -70,6 +81,7 @@ export function applyProgress(
     };
   let outbox = outboxOf(record);
   let failed: Applied['failed'];
+  let answered: Applied['answered'];
   for (const update of updates) {
     if ('forgotten' in update) {
       outbox &&= withoutReceiver(outbox, update.to, update.forgotten);
@@ -77,18 +89,21 @@ export function applyProgress(
     }
     const message = outbox?.messages?.find(({ sequence }) => sequence === update.delivered);
     if (!message) continue;
-    outbox = withResult(withoutMessage(outbox!, message, update.isHeld), callOf(message), update.result);
+    const call = callOf(message);
+    outbox = withResult(withoutMessage(outbox!, message, update.isHeld), call, update.result);
     if (update.result?.refusal) failed = { message, refusal: update.result.refusal };
+    else if (call && update.result) answered ??= { call, value: update.result.value };
   }
   const verdicts: Verdict[] = [];
-  const room = calls.length > 0 ? maxRecordBytes - bytesOf(record) + bytesOf(outboxOf(record)) : 0;
+  let roomBytes: number | undefined;
+  const room = () => (roomBytes ??= maxRecordBytes - bytesOf(record) + bytesOf(outboxOf(record)));
   for (const call of calls) {
     const added = withCall(outbox, call, isRunActive(record, call.message.call.run), room);
     if (!added) break;
     verdicts.push(typeof added === 'string' ? added : 'stored');
     if (typeof added !== 'string') outbox = added;
   }
-  return { outbox, verdicts, failed };
+  return { outbox, verdicts, answered, failed };
 }
 
 function withResult(
@@ -106,12 +121,12 @@ function withResult(
   return withCallLog(outbox, call, { ...log, results: { ...log.results, [call.index]: result } });
 }
 
-/** Undefined if the outbox is full. `room` is the number of bytes that the record has for it. */
+/** Undefined if the outbox is full. `room` returns the number of bytes that the record has for it. */
 function withCall(
   outbox: StoredOutbox | undefined,
   { message, isResumed }: NewCall,
   isActive: boolean,
-  room: number,
+  room: () => number,
 ): StoredOutbox | Verdict | undefined {
   const { call } = message;
   const log = callLogOf(outbox, call);
@@ -124,7 +139,7 @@ function withCall(
   if (isActive && bytesOf(outbox?.calls) > MAX_CALL_BYTES) return 'tooMany';
   const added = withMessages(outbox, [message]);
   if (!fits(added, ACTOR_HEADROOM)) return undefined;
-  if (bytesOf(added) > room) return outbox?.messages ? undefined : 'tooLarge';
+  if (bytesOf(added) > room()) return outbox?.messages ? undefined : 'tooLarge';
   const gap = call.index > count && { skipped: [...skipped, [count, call.index] as const] };
   return isActive ? withCallLog(added, call, { ...log, ...gap, count: call.index + 1 }) : added;
 }

@@ -4,7 +4,7 @@
 // An entry effect has a slot, which names its state and its place there. The record maps each slot of an active state
 // to the commit that entered it, and the two together are the effect's run. The run of an invocation is its ref.
 import type { ActorRecord } from '../../runtime/index.ts';
-import { outboxOf } from '../record/stored-machine.ts';
+import { outboxOf, type Ref } from '../record/stored-machine.ts';
 import type { StoredOutbox } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
@@ -68,9 +68,15 @@ export function runOfInvocation(sessionId: string): string {
   return INVOCATION + sessionId.slice(sessionId.lastIndexOf('.') + 1);
 }
 
+/** Undefined for the run of an entry effect. */
+export function invocationOfRun(run: string): Ref | undefined {
+  return run.startsWith(INVOCATION) ? Number(run.slice(INVOCATION.length)) : undefined;
+}
+
 export function isRunActive(record: ActorRecord, run: string): boolean {
-  if (run.startsWith(INVOCATION)) {
-    const child = record.actor.machine?.actors?.[Number(run.slice(INVOCATION.length))];
+  const ref = invocationOfRun(run);
+  if (ref !== undefined) {
+    const child = record.actor.machine?.actors?.[ref];
     return child !== undefined && child.status === undefined;
   }
   const at = run.lastIndexOf('@');

@@ -7,10 +7,27 @@ import type { MachineDefinition } from '../definition/definition.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import { activeNodes, isFinalState } from '../xstate/declarations.ts';
 
+/** Parallel states can have very many values. */
+const MAX_CACHED = 256;
+/** By the JSON of a state value. */
+const cachedByRoot = new WeakMap<AnyStateNode, Map<string, ReadonlySet<string>>>();
+
 /** The paths of the active states and of those that can follow. Throws `UpgradeNeeded`. */
-export function reachableStates({ machine }: MachineDefinition, { actor }: ActorRecord): Set<string> {
-  const reachable = new Set(activeNodes(machine.root, actor.value));
-  const isOver = actor.machine?.status !== undefined || isFinalState(machine.root, actor.value);
+export function reachableStates(
+  { machine: { root } }: MachineDefinition,
+  { actor }: ActorRecord,
+): ReadonlySet<string> {
+  if (actor.machine?.status !== undefined) return reachableFrom(root, actor.value, true);
+  const cached = cachedByRoot.get(root) ?? new Map<string, ReadonlySet<string>>();
+  cachedByRoot.set(root, cached);
+  const key = JSON.stringify(actor.value);
+  if (cached.size >= MAX_CACHED) cached.clear();
+  if (!cached.has(key)) cached.set(key, reachableFrom(root, actor.value, isFinalState(root, actor.value)));
+  return cached.get(key)!;
+}
+
+function reachableFrom(root: AnyStateNode, value: unknown, isOver: boolean): Set<string> {
+  const reachable = new Set(activeNodes(root, value));
   // The set grows during the iteration.
   for (const source of isOver ? [] : reachable) {
     for (const { target = [], reenter } of [...source.transitions.values(), source.always ?? []].flat())

@@ -9,6 +9,7 @@ import {
   type UnknownAction,
   type UnknownMachineConfig,
 } from 'xstate';
+import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
 import { type ActionInternals, type Implementations, isMachine } from './internals.ts';
 
 /** The maximum number of transitions for one event. A machine that exceeds it is assumed to loop. */
@@ -68,6 +69,16 @@ export class Charts {
     this.byGiven.set(given, chart);
     for (const logic of chart.sources.values()) if (isMachine(logic)) this.of(logic);
     return chart;
+  }
+
+  /** The logic of a stored actor. Undefined if the machine no longer has it. */
+  logicOf(stored: StoredMachine | undefined, ref: Ref): AnyActorLogic | undefined {
+    if (ref === ROOT) return this.root.machine;
+    const child = stored?.actors?.[ref];
+    if (!child) return undefined;
+    if (child.parent === ROOT) return this.root.sources.get(child.src);
+    const parent = this.logicOf(stored, child.parent);
+    return isMachine(parent) ? this.of(parent).sources.get(child.src) : undefined;
   }
 
   /** Returns true if the state has entry effects. */

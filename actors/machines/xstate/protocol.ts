@@ -47,6 +47,7 @@ export interface ReportEvent extends AnyEventObject {
 export interface ActorReader {
   /** The logic of a running child. */
   logicOf(ref: Ref): AnyActorLogic;
+  /** Restores the machine, and throws if that fails. */
   snapshotOf(ref: Ref): ReturnType<AnyActorRef['getSnapshot']>;
 }
 

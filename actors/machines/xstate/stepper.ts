@@ -125,11 +125,16 @@ export class MachineStepper implements MachineSteps {
 
   /** Gives the code that runs after the commit access to the actors of a state. */
   read(state: State): ActorReader {
-    const system = this.restore(state);
-    system.seal();
+    let system: System | undefined;
+    const restored = () => {
+      system ??= this.restore(state);
+      system.seal();
+      return system;
+    };
     return {
-      logicOf: (ref) => system.members.get(ref)!.logic!,
-      snapshotOf: (ref) => system.actorOf(ref)?.getSnapshot() ?? { status: 'stopped' },
+      // If the machine no longer has the logic, the restore throws the error that names it.
+      logicOf: (ref) => this.charts.logicOf(state.machine, ref) ?? restored().members.get(ref)!.logic!,
+      snapshotOf: (ref) => restored().actorOf(ref)?.getSnapshot() ?? { status: 'stopped' },
     };
   }
 

@@ -74,6 +74,77 @@ test('askActor gets the reply or the refusal', async () => {
   expect(await items()).toEqual(['x', 'x']);
 });
 
+test('askActor stores its event with the step that starts it, and its reply with the next', async () => {
+  const { world, run, api } = await started(Asker);
+  let writes = 0;
+  world.network.faults = {
+    onWrite: (_client, _bucket, key) => {
+      if (key.startsWith('askers')) writes += 1;
+      return 'ok';
+    },
+  };
+  await run(api.actor(Asker, 'a').send({ type: 'add' }));
+  await world.clock.advance(5_000);
+  expect((await run(api.actor(Asker, 'a').get())).status.context).toEqual({ position: 1 });
+  // The third records that the receiver has forgotten the sender.
+  expect(writes).toBe(3);
+});
+
+test('askActor does not overtake the call of an entry effect of its state', async () => {
+  const Both = defineKind({
+    kind: 'Both',
+    machine: setup({ actors: { add: askActor(Ledger, 'add') }, actions: { first: effect() } }).createMachine({
+      initial: 'idle',
+      states: {
+        idle: { on: { go: 'calling' } },
+        calling: { entry: 'first', invoke: { src: 'add', input: { id: 'main', event: add('second') } } },
+      },
+    }),
+    effects: { first: async (_params, { send }) => void (await send(Ledger, 'main', add('first'))) },
+  });
+  const { world, run, api, items } = await started(Both);
+  await run(api.actor(Both, 'a').send({ type: 'go' }));
+  await world.clock.advance(1_000);
+  expect(await items()).toEqual(['first', 'second']);
+});
+
+test('a machine that throws on the reply of askActor is stuck, and its outbox goes on', async () => {
+  let isBroken = true;
+  const position = ({ event }: { event: { output: { position: number } } }) => {
+    if (isBroken) throw new Error('not yet');
+    return event.output.position;
+  };
+  const Fragile = defineKind({
+    kind: 'Fragile',
+    machine: setup({ actors: { add: askActor(Ledger, 'add') } }).createMachine({
+      context: { position: 0 },
+      initial: 'idle',
+      states: {
+        idle: { on: { go: 'calling' } },
+        calling: {
+          invoke: {
+            src: 'add',
+            input: { id: 'main', event: add('x') },
+            onDone: { target: 'idle', actions: assign({ position }) },
+          },
+        },
+      },
+    }),
+  });
+  const { world, run, api, items } = await started(Fragile);
+  const actor = api.actor(Fragile, 'a');
+  await run(actor.send({ type: 'go' }));
+  await world.clock.advance(5_000);
+  expect((await run(actor.get())).status.conditions).toMatchObject([{ type: 'Stuck', reason: 'StepFailed' }]);
+  expect((await recordAt(world, 'fragiles_actors_troupe_dev.default.a'))!.actor.outgoing).not.toHaveProperty(
+    'messages',
+  );
+  isBroken = false;
+  await world.clock.advance(30_000);
+  expect((await run(actor.get())).status.context).toEqual({ position: 1 });
+  expect(await items()).toEqual(['x']);
+});
+
 test('askActor times out while the receiver is down, and its event is still applied', async () => {
   const { world, run, api, serve, ledgers, items } = await started(Asker);
   await run(ledgers.stop());
