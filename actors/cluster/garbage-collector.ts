@@ -63,7 +63,7 @@ class GarbageCollector {
     this.syncKinds();
     for (const entry of host.view.everything()) this.read(entry);
     this.unsubscribe = [
-      host.view.onChange(({ key, now, isQuiet }) => isQuiet || this.update(key, now?.record.object.metadata)),
+      host.view.onWork(({ key, now }) => this.update(key, now?.record.object.metadata)),
       host.registry.onChange(() => this.syncKinds()),
       host.view.onGap((isReload) => isReload && this.forgetOmittedOwners()),
     ];

@@ -117,9 +117,8 @@ async function wholeView(options: KindHostOptions): Promise<View> {
  * unsettled actors that only a later change reveals.
  */
 function wakeLateArrivals(host: Host): void {
-  const unsubscribe = host.view.onChange(
-    ({ key, now, isQuiet }) => {
-      if (isQuiet) return;
+  const unsubscribe = host.view.onWork(
+    ({ key, now }) => {
       const id = idOfKey(key);
       if (!now || host.catalog.find(key) || !host.accepts(id) || !host.mustResumeEffects(id)) return;
       const { settled, quarantine } = now.record.actor;

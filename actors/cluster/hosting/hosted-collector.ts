@@ -36,7 +36,7 @@ export class HostedCollector {
     const checkKind = (plural: string) => {
       if (registry.get(plural)?.isHosted) for (const { key } of view.all(plural)) check(key);
     };
-    view.afterChange(({ key, isQuiet }) => isQuiet || check(key));
+    view.afterChange(({ key }) => check(key));
     registry.onChange(checkKind);
     for (const { kind } of registry.all) checkKind(kind.plural);
   }

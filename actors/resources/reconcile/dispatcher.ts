@@ -64,6 +64,7 @@ export class Dispatcher {
       this.register(plural);
       for (const { key } of view.all(plural)) this.enqueue(key);
     });
+    // The view keeps the kinds that actors own or watch, so none of their changes is quiet.
     view.afterChange((change) => this.dispatch(change));
   }
 
@@ -127,7 +128,7 @@ export class Dispatcher {
     const { view, world } = this.host;
     const { key } = change;
     if (!change.now) this.queue.forget(key);
-    else if (!change.isQuiet) this.enqueue(key);
+    else this.enqueue(key);
     for (const [relation, plural] of this.relations.get(key.slice(0, key.indexOf('.'))) ?? []) {
       if (view.count(plural) === 0) continue;
       try {

@@ -9,6 +9,7 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { RUNTIME_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
+import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent } from './compacted-log.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
@@ -47,9 +48,9 @@ export class View {
   readonly backlog: Backlog;
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, ViewEntry>>();
-  private readonly listeners = new ChangeListeners();
+  private readonly listeners: ChangeListeners;
   /** The listeners of `onEach`, which also get the records that are loaded later. */
-  private readonly replays = new ChangeListeners();
+  private readonly replays: ChangeListeners;
   private readonly waiters: RevisionWaiters;
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<(isReload: boolean) => void>();
@@ -62,6 +63,8 @@ export class View {
 
   constructor(options: ViewOptions) {
     this.options = options;
+    this.listeners = new ChangeListeners(options.trace);
+    this.replays = new ChangeListeners(options.trace);
     this.freshness = new Freshness({
       clock: options.clock,
       lastRevision: () => options.bucket.lastRevision(),
@@ -157,7 +160,12 @@ export class View {
     return this.listeners.add(listener as ChangeListener, plurals);
   }
 
-  /** Like `onChange`, but called after those listeners, when every index is up to date. */
+  /** Like `onChange`, but without the quiet changes, which give no host any work. */
+  onWork(listener: (change: Change) => void, plurals?: readonly string[]): () => void {
+    return this.listeners.add(listener, plurals, false);
+  }
+
+  /** Like `onWork`, but called after all those listeners, when every index is up to date. */
   afterChange(listener: (change: Change) => void): void {
     this.listeners.addLast(listener);
   }
@@ -281,7 +289,7 @@ export class View {
     now.idleTag = before.idleTag;
     this.kinds.get(plural)!.set(now.key, now);
     this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
-    this.notify(this.listeners, change);
+    this.listeners.notify(change, plural);
     evict(before);
     now.compact();
     this.idle.touched(plural, now);
@@ -307,7 +315,7 @@ export class View {
   private addLoaded(now: ViewEntry): void {
     const { key, revision } = now;
     this.put(now);
-    this.notify(this.replays, { key, revision, now, before: undefined });
+    this.replays.notify({ key, revision, now, before: undefined });
     now.compact();
   }
 
@@ -332,22 +340,13 @@ export class View {
     const plural = pluralOf(key);
     if (this.synced)
       this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
-    this.notify(this.listeners, change);
+    this.listeners.notify(change, plural);
     if (before) evict(before);
     if (now) {
       now.isCached = true;
       this.decoded.set(key, now, now.sizeBytes);
     }
     this.idle.applied(key, now);
-  }
-
-  private notify(listeners: ChangeListeners, change: Change): void {
-    listeners.notify(change, (error) => {
-      this.options.trace.log('error', 'failed to process a change', {
-        key: change.key,
-        message: String(error),
-      });
-    });
   }
 
   /** After a reload, removes the keys that the new watch did not deliver. */
@@ -372,58 +371,6 @@ export class View {
 function evict(entry: ViewEntry): void {
   entry.isCached = false;
   entry.compact();
-}
-
-type ChangeListener = (change: Change) => void;
-
-/** The maximum number of kinds with a cached list, since custom kinds can be added and removed. */
-const MAX_KINDS = 1_024;
-
-/** The listeners of a view, indexed by kind, so that a change costs nothing for those that watch other kinds. */
-class ChangeListeners {
-  private readonly all = new Map<ChangeListener, readonly string[] | undefined>();
-  private readonly last: ChangeListener[] = [];
-  private readonly byKind = new Map<string, readonly ChangeListener[]>();
-
-  /** Without `plurals` it listens to every kind. Returns the function that removes it. */
-  add(listener: ChangeListener, plurals?: readonly string[]): () => void {
-    this.all.set(listener, plurals);
-    this.byKind.clear();
-    return () => {
-      this.all.delete(listener);
-      this.byKind.clear();
-    };
-  }
-
-  /** Adds a listener for every kind that runs after those of `add`. */
-  addLast(listener: ChangeListener): void {
-    this.last.push(listener);
-    this.byKind.clear();
-  }
-
-  /** A failing listener does not keep the change from the others. */
-  notify(change: Change, onError: (error: unknown) => void): void {
-    for (const listener of this.of(pluralOf(change.key))) {
-      try {
-        listener(change);
-      } catch (error) {
-        onError(error);
-      }
-    }
-  }
-
-  /** The listeners of a kind, in order of registration. Later registrations do not change the returned list. */
-  of(plural: string): readonly ChangeListener[] {
-    const cached = this.byKind.get(plural);
-    if (cached) return cached;
-    const listeners: ChangeListener[] = [];
-    for (const [listener, plurals] of this.all)
-      if (plurals?.includes(plural) ?? true) listeners.push(listener);
-    listeners.push(...this.last);
-    if (this.byKind.size >= MAX_KINDS) this.byKind.clear();
-    this.byKind.set(plural, listeners);
-    return listeners;
-  }
 }
 
 interface Waiter {
