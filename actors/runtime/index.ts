@@ -49,10 +49,10 @@ export {
 export { Runtime } from './runtime.ts';
 export type { ActorResponse } from './sharding/actor-requester.ts';
 export { HostMembership } from './sharding/host-membership.ts';
+export { preferredHost } from './sharding/owners.ts';
 export { Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export type { NodeAuthorizer } from './sharding/shard-ownership.ts';
-export { preferredHost } from './sharding/shards.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';

@@ -124,6 +124,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.shards = new Shards({
       ...{ ...shared, hosts, leases: this.leases },
       capableHosts: (serving) => this.newerRecords.capableHosts(serving),
+      hasEvenShares: () => this.releases.areAllAnnounced,
       movedOwners: (capable) => this.releases.owners(capable),
       onAcquire: (shard, finished) => this.ownership.begin(shard, finished),
       onHandover: (shard) => this.ownership.drain(shard),
@@ -157,7 +158,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.releases.own = shardGroup && this.catalog.behavior(shardGroup)?.release?.id?.();
     if (this.ownsView) stopped.addEventListener('abort', () => view.stop());
     else observeStoredVersions(view, shardGroup!, this.versions);
-    view.onChange((change) => this.onViewChange(change));
+    view.onChange((change) => this.onViewChange(change), shardGroup ? [shardGroup] : undefined);
     const loaded = this.ownsView ? view.start() : undefined;
     await Promise.all([loaded, untilNameIsFree({ ...world, subjects, host, limits })]);
     this.onViewLoaded();

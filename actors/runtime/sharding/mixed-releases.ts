@@ -6,7 +6,7 @@
 import type { Clock } from '../../../messaging/ports.ts';
 import type { HostHeartbeat, ShardMoves } from './heartbeat.ts';
 import type { HostMembership } from './host-membership.ts';
-import { preferredHost } from './shards.ts';
+import { preferredHost } from './owners.ts';
 
 /** A shard stays this long after a move, so that the senders of what it was moved for can retry. */
 const MIN_STAY_MS = 8_000;
@@ -40,6 +40,12 @@ export class MixedReleases {
   /** False while {@link running} may still lack a release. */
   get isComplete(): boolean {
     return this.hosts.hasHeardAll;
+  }
+
+  // COMPAT(0.3.0): its hosts announce no release, and do not compute even shares.
+  /** True if this host and all serving ones have announced their release. */
+  get areAllAnnounced(): boolean {
+    return this.own !== undefined && this.hosts.servingPeers().every(({ release }) => release !== undefined);
   }
 
   get announcement(): Pick<HostHeartbeat, 'release' | 'moves'> {

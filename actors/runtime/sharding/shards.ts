@@ -1,4 +1,4 @@
-// Balances the shards that this host holds. Rendezvous hashing over the serving hosts gives each shard's desired owner,
+// Balances the shards that this host holds. The names of the serving hosts give each shard's desired owner (owners.ts),
 // and its lease gives the actual one. A host acquires a desired shard once no running host holds it. To hand over a
 // shard, it stops accepting new work, drains the work in flight and only then gives up the lease, so the next owner
 // finds nothing half done.
@@ -6,11 +6,11 @@
 // A host whose heartbeat was late pauses its shards, because another host may have taken them. It keeps their
 // activations, mailboxes and running work. When its heartbeats return, it writes each lease again with a
 // compare-and-set. A shard resumes if that write succeeds, and is dropped only if the lease names another host.
-import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import type { HostMembership } from './host-membership.ts';
 import type { Leases, ShardLease } from './leases.ts';
+import { evenOwners, preferredHost } from './owners.ts';
 
 export interface ShardsOptions {
   readonly hosts: HostMembership;
@@ -21,6 +21,8 @@ export interface ShardsOptions {
   readonly limits: RuntimeLimits;
   /** Filters the serving hosts to those that can read all stored records. */
   readonly capableHosts: (serving: readonly string[]) => readonly string[];
+  /** True if all serving hosts compute owners with even shares. */
+  readonly hasEvenShares?: () => boolean;
   /** The owners, among these hosts, that take the place of those from rendezvous hashing. */
   readonly movedOwners?: (hosts: readonly string[]) => ReadonlyMap<number, string | undefined> | undefined;
   /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */
@@ -154,13 +156,14 @@ export class Shards {
 
   /** The desired owner of each shard. It is recomputed when the membership changes, not on each heartbeat. */
   private preferencesOf(serving: readonly string[]): readonly (string | undefined)[] {
-    const names = serving.join();
+    const isEven = this.options.hasEvenShares?.() === true;
+    const names = `${isEven} ${serving.join()}`;
     if (this.preferences?.names !== names) {
       const length = this.options.limits.shards;
-      this.preferences = {
-        names,
-        hosts: Array.from({ length }, (_, shard) => preferredHost(shard, serving)),
-      };
+      const hosts = isEven
+        ? evenOwners(length, serving)
+        : Array.from({ length }, (_, shard) => preferredHost(shard, serving));
+      this.preferences = { names, hosts };
     }
     return this.preferences.hosts;
   }
@@ -304,22 +307,4 @@ export class Shards {
 /** True if the store has no lease, or it was deleted. A lease that was given up still names an incarnation. */
 function isMissing(lease: ShardLease | undefined): boolean {
   return lease === undefined || lease.incarnation === '';
-}
-
-/** Rendezvous hashing: all hosts with the same membership compute the same owner. */
-export function preferredHost(shard: number, hostNames: readonly string[]): string | undefined {
-  let best: string | undefined;
-  let bestScore = -1;
-  for (const host of hostNames) {
-    const score = mix(hashOf(`${host}/${shard}`));
-    if (score > bestScore || (score === bestScore && host < best!)) [best, bestScore] = [host, score];
-  }
-  return best;
-}
-
-/** Spreads the entropy of a hash over all its bits. */
-function mix(hash: number): number {
-  const first = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35);
-  return (second ^ (second >>> 16)) >>> 0;
 }

@@ -1,5 +1,5 @@
 // Shard ownership with several hosts: when a host joins, leaves, crashes or is partitioned.
-import { preferredHost } from '../../../actors/runtime/sharding/shards.ts';
+import { preferredHost } from '../../../actors/runtime/sharding/owners.ts';
 import { idOf, RuntimeWorld } from '../../support/runtime-world.ts';
 
 const SHARDS = 64;
