@@ -3,8 +3,9 @@
 // restores what Jest and specs change in the global scope, so that the next file does not see it.
 const { ModuleMocker } = require('jest-mock');
 const { keepSpecs, LONG_SUFFIX } = require('./long-specs.cjs');
+const { startSteadyTime } = require('./steady-clock.cjs');
 
-/** Specs in these folders wait for the CPU and little else, so their timeout only has to catch a hang. */
+/** Specs in these folders wait for the CPU and little else, so they get a steady clock and a long timeout. */
 const CPU_BOUND = /[\\/]specs[\\/](unit|sim)[\\/]/;
 const HANG_MS = 300_000;
 
@@ -23,6 +24,7 @@ module.exports = class WorkerEnvironment {
   moduleMocker = new ModuleMocker(globalThis);
   #before = { console, exit: process.exit, env: { ...process.env } };
   #path;
+  #stopSteadyTime;
 
   constructor(_config, { testPath }) {
     this.#path = testPath;
@@ -55,9 +57,11 @@ module.exports = class WorkerEnvironment {
     const { env } = process;
     if (env.NODE_EXTRA_CA_CERTS) env.TROUPE_SPEC_CA_CERTS = env.NODE_EXTRA_CA_CERTS;
     delete env.NODE_EXTRA_CA_CERTS;
+    if (CPU_BOUND.test(this.#path)) this.#stopSteadyTime = startSteadyTime();
   }
 
   async teardown() {
+    this.#stopSteadyTime?.();
     const { console, exit, env } = this.#before;
     globalThis.console = console;
     process.exit = exit;

@@ -6,6 +6,7 @@ const { createRequire } = require('node:module');
 const { join, sep } = require('node:path');
 const { Script } = require('node:vm');
 const { default: Runtime } = require('jest-runtime');
+const { steady } = require('./steady-clock.cjs');
 
 const { XSTATE } = process.env;
 
@@ -37,9 +38,11 @@ class WorkerRuntime extends Runtime {
     transformCache.sourceMaps = sourceMaps;
   }
 
-  /** `XSTATE=xstate-oldest` runs specs on the version of xstate that is installed under that name. */
   requireModuleOrMock(from, name) {
-    return super.requireModuleOrMock(from, XSTATE ? name.replace(/^xstate(?=\/|$)/, XSTATE) : name);
+    // `XSTATE=xstate-oldest` runs specs on the version of xstate that is installed under that name.
+    const exports = super.requireModuleOrMock(from, XSTATE ? name.replace(/^xstate(?=\/|$)/, XSTATE) : name);
+    if (!name.endsWith('/clock.ts') || !exports.systemClock) return exports;
+    return { ...exports, systemClock: (options) => steady(exports.systemClock(options)) };
   }
 }
 

@@ -1,6 +1,11 @@
 // The system clock in background mode, in which its timers must not keep the process alive.
 import { performance } from 'node:perf_hooks';
-import { systemClock } from '../../../messaging/system/index.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+
+// An import would return the steady clock, whose ticks wake the event loop.
+const { systemClock } = jest.requireActual<{ systemClock(options: object): Clock }>(
+  '../../../messaging/system/clock.ts',
+);
 
 test('a background timer with no delay fires without waiting for another event', async () => {
   const clock = systemClock({ background: true });
