@@ -2,10 +2,13 @@ import { COMMANDS } from '../../../cli/table.ts';
 import { Rig } from './rig.ts';
 
 let rig: Rig;
-beforeEach(async () => {
+beforeAll(async () => {
   rig = await Rig.start();
 });
-afterEach(() => rig.stop());
+beforeEach(() => {
+  rig.contexts.length = 0;
+});
+afterAll(() => rig.stop());
 
 test('the context is chosen by options and environment', async () => {
   await rig.run('get ns --server nats://a:1 --user u', { env: { TROUPE_PASSWORD: 'p' } });
@@ -37,8 +40,9 @@ test('reports a cluster with no context file and no --server', async () => {
 });
 
 test('Ctrl-C cancels a request in flight', async () => {
-  await rig.host.stop();
-  const waiting = rig.spawn('get pods --request-timeout 60s', { tty: true });
+  const stopped = await Rig.start();
+  await stopped.stop();
+  const waiting = stopped.spawn('get pods --request-timeout 60s', { tty: true });
   const notice = 'Waiting for the cluster "dev" to respond; press Ctrl-C to cancel\n';
   expect(await waiting.printed(/Waiting/)).toBe(notice);
   waiting.stop();
