@@ -94,7 +94,7 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
     const env = await buildEnvironment({
       pod: await withCurrentMetadata(scope),
       container,
-      downwardContext,
+      downwardContext: downwardContext(),
       read,
       services,
     });

@@ -158,8 +158,7 @@ export const containerMachine = containerSetup.createMachine({
     running: {
       tags: 'settled',
       entry: [
-        'applyProbeDefaults',
-        'clearWaiting',
+        'setRunning',
         {
           type: 'watch',
           params: ({ context: { current, isStarted, isReady, isAdopted } }) => ({

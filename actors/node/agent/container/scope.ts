@@ -16,7 +16,7 @@ export interface ContainerScope {
   readonly fence: number;
   readonly sandboxId: string;
   readonly sandbox: SandboxConfig;
-  readonly downwardContext: DownwardContext;
+  readonly downwardContext: () => DownwardContext;
   readonly references: CachedReferences;
   recordEvent(type: 'Normal' | 'Warning', reason: string, message: string): void;
   /** Records the ID that the runtime assigned to this container. */

@@ -33,6 +33,7 @@ const CLEARED_TERMINATION = {
   isUnhealthy: false,
   isOutdated: undefined,
 } as const;
+const NOT_WAITING = { waiting: undefined, inspections: 0, exitEventReceived: false } as const;
 const stopOf = (event: ContainerEvent) => eventOf(event, 'container.stop');
 
 export interface CreateContainerParams {
@@ -117,7 +118,7 @@ export const containerSetup = setup({
       containerGuards.isStartFailure(args) ? {} : { waiting: crashWaiting(args.context) },
     ),
     showCrashBackOff: assign(({ context }) => ({ waiting: crashWaiting(context) })),
-    clearWaiting: assign({ waiting: undefined, inspections: 0, exitEventReceived: false }),
+    clearWaiting: assign(NOT_WAITING),
     prepareRestart: assign(({ context }) => ({
       ...NEW_RUN_FLAGS,
       ...CLEARED_TERMINATION,
@@ -167,7 +168,8 @@ export const containerSetup = setup({
     }),
     setStarted: assign({ isStarted: true }),
     setReady: assign({ isReady: ({ event }) => eventOf(event, 'probe.changed').ok }),
-    applyProbeDefaults: assign(({ context: { settings, isStarted, isReady } }) => ({
+    setRunning: assign(({ context: { settings, isStarted, isReady } }) => ({
+      ...NOT_WAITING,
       isPostStartDone: true,
       isStarted: isStarted || !settings.hasStartupProbe,
       isReady: isReady || !settings.hasReadinessProbe,

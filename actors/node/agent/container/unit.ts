@@ -128,7 +128,8 @@ export class ContainerUnit {
    */
   private checkOutdated(): void {
     const { runSpec, spec } = this;
-    if (this.cell && (runSpec.image !== spec.image || needsRestart(runSpec, spec))) {
+    if (!this.cell || runSpec === spec) return;
+    if (runSpec.image !== spec.image || needsRestart(runSpec, spec)) {
       this.send({ type: 'container.outdated', at: this.options.node.clock.now() });
     }
   }

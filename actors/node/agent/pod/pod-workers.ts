@@ -37,6 +37,8 @@ export class PodWorkers {
   private readonly client: AgentClient;
   /** Pods that their actors no longer assign to this node. */
   private readonly unassigned = new WeakSet<PodWorker>();
+  /** The pods that have not ended, and that this node believes to be assigned to it. */
+  private readonly active = new Set<PodWorker>();
   private readonly reservations: Reservations;
   private readonly entries = new Map<string, Entry>();
   private readonly fences = new Map<string, FenceRecord>();
@@ -56,12 +58,8 @@ export class PodWorkers {
     return this.entries.size;
   }
 
-  /** The pods that have not ended, and that this node believes to be assigned to it. */
   get activeCount(): number {
-    let count = 0;
-    for (const { worker } of this.entries.values())
-      if (!worker.checkpoint.ended && !worker.isGone && !this.unassigned.has(worker)) count += 1;
-    return count;
+    return this.active.size;
   }
 
   *workers(): Iterable<PodWorker> {
@@ -220,7 +218,8 @@ export class PodWorkers {
     const worker: PodWorker = new PodWorker(node, checkpoint, {
       changed: (settled) => reporter.changed(settled),
       released: () => this.reservations.release(uid),
-      gone: () => this.onGone(uid),
+      ended: () => void this.active.delete(worker),
+      gone: () => this.onGone(worker),
       reserve: (pod) => this.reservations.resize(uid, podRequestsOf(pod)),
       containerId: (id) => this.owners.set(id, worker),
       sandboxId: (id) => this.owners.set(id, worker),
@@ -240,6 +239,7 @@ export class PodWorkers {
     });
     const entry: Entry = { worker, reporter, saved: Promise.resolve() };
     this.entries.set(uid, entry);
+    if (!checkpoint.ended) this.active.add(worker);
     return entry;
   }
 
@@ -249,6 +249,7 @@ export class PodWorkers {
     // Acts only once, although every later report of the terminating pod gets the same reply.
     if (this.unassigned.has(worker)) return;
     this.unassigned.add(worker);
+    this.active.delete(worker);
     const { terminationGracePeriodSeconds: own = 30 } = worker.pod.spec ?? {};
     const graceSeconds = entry.mayBeForced ? Math.min(own, FORCED_GRACE_SECONDS) : own;
     // The checkpoint lets a restarted agent finish the termination. The pod terminates even if the write fails.
@@ -256,7 +257,9 @@ export class PodWorkers {
     worker.stop(graceSeconds);
   }
 
-  private onGone(uid: string): void {
+  private onGone(worker: PodWorker): void {
+    const { uid } = worker;
+    this.active.delete(worker);
     this.reservations.release(uid);
     if (this.isRemovingAll) void this.finish(uid);
   }
@@ -281,6 +284,7 @@ export class PodWorkers {
     const entry = this.entries.get(uid);
     if (!entry) return;
     this.entries.delete(uid);
+    this.active.delete(entry.worker);
     entry.worker.detach();
     entry.reporter.stop();
     this.reservations.release(uid);

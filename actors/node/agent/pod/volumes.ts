@@ -1,6 +1,4 @@
 // Connects a pod's volumes to its worker: gives them the pod, and forwards their events to the pod machine.
-import type { Container } from '../../../../schemas/pod/container.ts';
-import type { Mount } from '../../ports/runtime.ts';
 import { PodVolumes } from '../volumes/pod-volumes.ts';
 import { evict } from './eviction.ts';
 import type { PodScope } from './scope.ts';
@@ -14,15 +12,4 @@ export function createPodVolumes(worker: PodScope): PodVolumes {
     onChange: () => worker.send({ type: 'volumes.changed' }),
     onExceeded: (message) => evict(worker, message),
   });
-}
-
-/** Returns a function that resolves the volume mounts for a run of the container. */
-export function mountsFor(worker: PodScope, container: Container) {
-  return (attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]> =>
-    worker.volumes.mountsOf({
-      container,
-      attempt,
-      env,
-      ips: worker.state.context.sandbox?.ips ?? [],
-    });
 }

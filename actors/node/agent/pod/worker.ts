@@ -25,13 +25,15 @@ import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
 import { type ContainerOwner, PodUnits } from './units.ts';
-import { createPodVolumes, mountsFor } from './volumes.ts';
+import { createPodVolumes } from './volumes.ts';
 
 export interface WorkerEvents {
   /** `settled` is true if no transition is in progress, so the status can be reported immediately. */
   changed(settled: boolean): void;
   /** All containers have terminated permanently, so the pod's reservation can be released. */
   released(): void;
+  /** The checkpoint now says that the pod has terminated. */
+  ended(): void;
   gone(): void;
   reserve: Reserve;
   /** The runtime has assigned `id` to a container of this pod. */
@@ -254,7 +256,10 @@ export class PodWorker implements ContainerOwner, PodScope {
   }
 
   updateCheckpoint(change: Partial<PodCheckpoint>): Promise<void> {
-    return this.file.change(() => change);
+    const written = this.file.change(() => change);
+    // The caller handles a failed write.
+    if (change.ended) written.then(this.events.ended, () => {});
+    return written;
   }
 
   /** Removes the pod's checkpoint, so that a restarted agent does not adopt it. */
@@ -318,7 +323,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       fence: this.checkpoint.fence,
       sandboxId: sandbox?.id ?? '',
       sandbox: this.sandboxConfig(attempt),
-      downwardContext: downwardContextOf(node, pod, sandbox?.ips ?? []),
+      downwardContext: () => downwardContextOf(node, pod, sandbox?.ips ?? []),
       references: this.references,
       runningId: (other: string) => this.runningContainerId(other),
       address: (pod.spec?.hostNetwork ? undefined : sandbox?.ips[0]) ?? node.hostIP,
@@ -328,7 +333,13 @@ export class PodWorker implements ContainerOwner, PodScope {
       awaitNetworkPolicies: () => node.enforcePolicies?.(this),
       ensureFolder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
       natsVariables: () => this.volumes.natsIdentity.variables(),
-      mounts: mountsFor(this, containerOf(pod, name)),
+      mounts: (run, env) =>
+        this.volumes.mountsOf({
+          container: containerOf(pod, name),
+          attempt: run,
+          env,
+          ips: this.state.context.sandbox?.ips ?? [],
+        }),
     };
   }
 

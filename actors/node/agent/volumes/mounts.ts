@@ -59,6 +59,7 @@ async function nestedHostMounts({ hostPaths }: Volumes, mounts: readonly Mount[]
 
 /** Projected volumes are read-only, so runc cannot create the mount points of nested volumes in them. */
 async function createMountPoints(volumes: Volumes, pod: Pod, mounts: readonly Mount[]): Promise<void> {
+  if (mounts.length < 2) return;
   const folders = (pod.spec?.volumes ?? [])
     .filter(isProjectedVolume)
     .map((one) => volumeFolderOf(pod.metadata.uid!, one));
@@ -80,7 +81,9 @@ export function nestedMountPoints({ spec }: Pod, { name }: Volume): string[] {
     mounts
       .filter((outer) => outer.name === name && !outer.subPath && !outer.subPathExpr)
       .flatMap((outer) =>
-        mounts.map((inner) => posix.relative(absolutePath(outer.mountPath), absolutePath(inner.mountPath))),
+        mounts
+          .filter((inner) => inner !== outer)
+          .map((inner) => posix.relative(absolutePath(outer.mountPath), absolutePath(inner.mountPath))),
       )
       .filter(isBelow),
   );

@@ -300,7 +300,7 @@ export class PodVolumes {
     const { node, signal, onExceeded } = this.options;
     const watched = {
       node,
-      signal: signal(),
+      signal,
       isStopped: () => this.isStopped,
       usage: () => this.usage(),
       onExceeded,

@@ -14,8 +14,8 @@ export interface VolumeUsage {
 
 export interface SizeWatch {
   readonly node: Pick<NodeScope, 'clock' | 'limits' | 'trace'>;
-  /** Aborted when the agent detaches from the pod. */
-  readonly signal: AbortSignal;
+  /** Aborted when the agent detaches from the pod. It is created on first use. */
+  readonly signal: () => AbortSignal;
   readonly isStopped: () => boolean;
   readonly usage: () => Promise<readonly VolumeUsage[]>;
   readonly onExceeded: (message: string) => void;
@@ -27,8 +27,8 @@ export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
   const limited = mountedVolumes(pod).filter(isLimited);
   // Not retry(): it is a periodic check, with the same interval after a failure.
   while (limited.length > 0 && !isOver()) {
-    await backgroundOf(node.clock).sleep(node.limits.volumeCheckMs, signal);
-    if (isOver() || signal.aborted) return;
+    await backgroundOf(node.clock).sleep(node.limits.volumeCheckMs, signal());
+    if (isOver() || signal().aborted) return;
     try {
       const exceeded = exceededLimitMessage(limited, await usage());
       if (exceeded === undefined || isOver()) continue;
