@@ -137,12 +137,13 @@ export class NodeTable implements SchedulerSnapshot {
   ): () => void {
     const key = keyOf({ plural: 'pods', ...pod });
     if (this.isSuperseded(key, podInfo, fence)) return () => {};
-    const { uid, namespace, labels, isTerminating, priority, requests, replicaOwner } = podInfo;
+    const { uid, generation, namespace, labels, isTerminating, priority, requests, replicaOwner } = podInfo;
     const affinityRules = this.placed.internRules(podInfo.affinityRules);
     const boundAt = Number.POSITIVE_INFINITY;
     const fields = {
       key,
       uid,
+      generation,
       namespace,
       labels,
       isTerminating,
@@ -271,7 +272,14 @@ export class NodeTable implements SchedulerSnapshot {
     const boundAt = isSame ? Math.min(before.boundAt, revision) : revision;
     const { value } = actor;
     const bindingState = value === 'bound' || value === 'yielding' ? value : 'verified';
-    return Object.assign(toPlacedPod(key, object, node, this.placed), { boundAt, bindingState } as const);
+    // Requests change only with a resize, which increases the generation.
+    const isFirstSize = isSame && before.generation === 1 && object.metadata.generation === 1;
+    const requests = isFirstSize ? before.requests : placedRequestsOf(object);
+    return Object.assign(toPlacedPod(key, object, node, this.placed), {
+      requests,
+      boundAt,
+      bindingState,
+    } as const);
   }
 }
 
@@ -310,8 +318,8 @@ function toPlacedPod(
   pod: Pod,
   node: string,
   placed: PlacedPods,
-): Omit<PlacedPod, 'boundAt' | 'bindingState'> {
-  const { uid = '', namespace = '', labels = NO_LABELS, deletionTimestamp } = pod.metadata;
+): Omit<PlacedPod, 'requests' | 'boundAt' | 'bindingState'> {
+  const { uid = '', generation, namespace = '', labels = NO_LABELS, deletionTimestamp } = pod.metadata;
   const spec = podSpecOf(pod);
   const { startTime = '' } = pod.status ?? {};
   const affinityRules =
@@ -319,6 +327,7 @@ function toPlacedPod(
   return {
     key,
     uid,
+    generation,
     namespace,
     labels,
     node,
@@ -327,6 +336,5 @@ function toPlacedPod(
     affinityRules,
     isTerminating: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,
-    requests: placedRequestsOf(pod),
   };
 }

@@ -52,6 +52,7 @@ class TerminatedPods {
 
   private update(key: string, entry: ViewEntry<Pod> | undefined): void {
     const pod = entry && terminatedOf(entry);
+    if (!pod && !this.pods.has(key)) return;
     if (pod?.uid !== this.pods.get(key)?.uid) this.excess.delete(key);
     if (pod) this.pods.set(key, pod);
     else this.pods.delete(key);

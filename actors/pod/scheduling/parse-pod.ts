@@ -10,7 +10,7 @@ import { compileSpreadConstraints } from './spread.ts';
 
 export function podInfoOf(pod: Pod): PodInfo {
   const spec = podSpecOf(pod);
-  const { uid = '', namespace = '', labels = {}, deletionTimestamp } = pod.metadata;
+  const { uid = '', generation, namespace = '', labels = {}, deletionTimestamp } = pod.metadata;
   const owner = { namespace, labels };
   const { containers = [], initContainers = [], affinity, topologySpreadConstraints } = spec;
   const images = [...containers, ...initContainers].map(({ image }) => fullImageName(image ?? ''));
@@ -19,6 +19,7 @@ export function podInfoOf(pod: Pod): PodInfo {
     namespace,
     labels,
     uid,
+    generation,
     replicaOwner: replicaOwnerOf(pod.metadata),
     isTerminating: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,

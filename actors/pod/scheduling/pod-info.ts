@@ -34,6 +34,7 @@ export interface PodInfoClaim {
 
 export interface PodInfo extends SelectablePod {
   readonly uid: string;
+  readonly generation?: number;
   readonly priority: number;
   readonly nodeName?: string;
   readonly nodeSelector: Readonly<Record<string, string>>;

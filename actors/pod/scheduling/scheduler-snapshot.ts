@@ -47,6 +47,7 @@ export interface Candidate {
 export interface PlacedPod extends SelectablePod {
   readonly key: string;
   readonly uid: string;
+  readonly generation?: number;
   readonly node: string;
   readonly priority: number;
   readonly requests: PodRequests;
