@@ -18,7 +18,8 @@ export function unescapeUrl(text: string): string {
 
 /** Errors: `BAD_REQUEST` for an ambiguous path. */
 export function requestAttributes(method: string, path: string, query: URLSearchParams): Attributes {
-  const segments = path.replace(/\/$/, '').split('/').slice(1).map(unescapeUrl);
+  const escaped = path.replace(/\/$/, '').split('/').slice(1);
+  const segments = path.includes('%') ? escaped.map(unescapeUrl) : escaped;
   const [root, ...rest] = segments;
   const group = root === 'apis' ? rest.shift() : '';
   const resourcePath = root === 'api' || root === 'apis' ? rest.slice(1) : [];

@@ -9,7 +9,7 @@ const EXPONENT = /^[eE]([+-]?\d+)$/;
 /** Kubernetes caps quantities at 2^63-1 whole units. */
 const MAX_NANOS = (2n ** 63n - 1n) * NANOS;
 const MAX_LENGTH = 128;
-const MAX_CACHED_AMOUNTS = 1_000;
+const MAX_CACHED = 1_000;
 
 const WRONG_FORMAT =
   "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
@@ -28,8 +28,27 @@ export interface Quantity {
 
 export type ParsedQuantity = Quantity | { readonly ok: false; readonly message: string };
 
+const parseCached = cached((text) => parse(text, false));
+
 /** Parses a quantity. It never throws. */
 export function parseQuantity(text: string, { keepsLargeDecimals = false } = {}): ParsedQuantity {
+  return keepsLargeDecimals ? parse(text, true) : parseCached(text);
+}
+
+/** A cluster uses few different quantities, and reads them on every change of a pod. */
+function cached<T>(read: (text: string) => T): (text: string) => T {
+  const results = new Map<string, T>();
+  return (text) => {
+    let result = results.get(text);
+    if (result !== undefined) return result;
+    result = read(text);
+    if (results.size >= MAX_CACHED) results.clear();
+    if (text.length <= MAX_LENGTH) results.set(text, result);
+    return result;
+  };
+}
+
+function parse(text: string, keepsLargeDecimals: boolean): ParsedQuantity {
   const parts = text.length > MAX_LENGTH ? null : SYNTAX.exec(text);
   if (parts === null) return { ok: false, message: WRONG_FORMAT };
   const [, sign = '', digits = '', suffix = ''] = parts;
@@ -136,17 +155,8 @@ export const cpuMillis = inUnitsOf(1_000_000n);
 /** Bytes, rounded up. */
 export const bytesOf = inUnitsOf(NANOS);
 
-/** Caches its results, since a cluster uses few different amounts and reads them on every change of a pod. */
 function inUnitsOf(unitNanos: bigint): (text: string) => number {
-  const amounts = new Map<string, number>();
-  return (text) => {
-    let amount = amounts.get(text);
-    if (amount !== undefined) return amount;
-    amount = Number(roundUp(nanosOf(text), unitNanos));
-    if (amounts.size >= MAX_CACHED_AMOUNTS) amounts.clear();
-    amounts.set(text, amount);
-    return amount;
-  };
+  return cached((text) => Number(roundUp(nanosOf(text), unitNanos)));
 }
 
 /** Formats a number of bytes with the largest binary suffix that is exact. */

@@ -6,6 +6,7 @@ import { ScalarShape } from './shape.ts';
 export const text = new ScalarShape<string>({
   name: 'string',
   type: 'string',
+  acceptsAnyString: true,
   zero: '',
   read: (value, path, findings) => {
     if (typeof value === 'string') return value;

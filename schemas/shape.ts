@@ -20,6 +20,8 @@ export class Shape<A> extends t.Type<A, A, unknown> {
   readonly zero: () => A;
   /** Set by {@link orZero}. */
   readonly defaultsToZero?: boolean;
+  /** `read` returns every string as it is, so a struct builds no path for one. Most fields are such strings. */
+  readonly acceptsAnyString?: boolean;
 
   constructor(name: string, read: Read<A>, zero: () => A) {
     super(
@@ -51,7 +53,7 @@ export class Shape<A> extends t.Type<A, A, unknown> {
 /** A shape of any type. `Shape<unknown>` would not match the others, because a codec also takes its type as input. */
 export interface AnyShape
   extends t.Mixed,
-    Pick<Shape<unknown>, '_tag' | 'read' | 'zero' | 'defaultsToZero'> {}
+    Pick<Shape<unknown>, '_tag' | 'read' | 'zero' | 'defaultsToZero' | 'acceptsAnyString'> {}
 
 export type Fields = Readonly<Record<string, AnyShape>>;
 type Flat<T> = { [K in keyof T]: T[K] };
@@ -65,12 +67,14 @@ export class ScalarShape<A> extends Shape<A> {
   readonly type: string;
   readonly format: string | undefined;
   readonly values: readonly string[] | undefined;
+  override readonly acceptsAnyString: boolean | undefined;
 
   constructor(spec: {
     name: string;
     type: string;
     format?: string;
     values?: readonly string[];
+    acceptsAnyString?: boolean;
     zero: A;
     read: Read<A>;
   }) {
@@ -78,6 +82,7 @@ export class ScalarShape<A> extends Shape<A> {
     this.type = spec.type;
     this.format = spec.format;
     this.values = spec.values;
+    this.acceptsAnyString = spec.acceptsAnyString;
   }
 }
 
@@ -194,6 +199,8 @@ function readStruct(
     if (shape === undefined) {
       findings.unknownField(child(path, key));
       if (key !== '__proto__') result[key] = given;
+    } else if (shape.acceptsAnyString && typeof given === 'string') {
+      result[key] = given;
     } else if (given !== null) {
       result[key] = shape.read(given, child(path, key), findings);
     }

@@ -43,14 +43,17 @@ export interface Decoded {
   readonly findings: Findings;
 }
 
-/** The first half of {@link validate}: types and defaults. Mutating admission runs between the halves. */
+/**
+ * The first half of {@link validate}: types and defaults. Mutating admission runs between the halves. `checked` is an
+ * object that is known not to be nested too deeply.
+ */
 export function decodeObject(
   value: unknown,
-  options: { strict: boolean; kind?: Kind },
+  options: { strict: boolean; kind?: Kind; checked?: KubeObject },
 ): E.Either<TroupeError, Decoded> {
   const found = kindFor(value, options.kind);
   if (found instanceof TroupeError) return E.left(found);
-  if (isTooDeep(value)) {
+  if (isTooDeep(value, options.checked)) {
     return E.left(new TroupeError('BAD_REQUEST', `the object is nested more than ${MAX_DEPTH} levels deep`));
   }
   const findings = new Findings(found.confidential);

@@ -3,8 +3,7 @@ import type { Container } from './container.ts';
 import type { Pod } from './kind.ts';
 import type { PodSpec } from './pod-spec.ts';
 import type { HttpGetAction, Probe } from './probe.ts';
-import type { Volume } from './volume.ts';
-import { VOLUME_SOURCES } from './volume.ts';
+import { sourcesOf, type Volume } from './volume.ts';
 
 const FILE_MODE = 0o644;
 const TOKEN_SECONDS = 3600;
@@ -101,7 +100,7 @@ function setHttpGetDefaults(action: HttpGetAction): void {
 
 /** A volume without any source is an emptyDir. */
 function setVolumeDefaults(volume: Volume): void {
-  if (!VOLUME_SOURCES.some((source) => Object.hasOwn(volume, source))) volume.emptyDir = {};
+  if (sourcesOf(volume).length === 0) volume.emptyDir = {};
   if (volume.configMap !== undefined) volume.configMap.defaultMode ??= FILE_MODE;
   if (volume.secret !== undefined) volume.secret.defaultMode ??= FILE_MODE;
   if (volume.downwardAPI !== undefined) volume.downwardAPI.defaultMode ??= FILE_MODE;

@@ -6,7 +6,7 @@ import { checkClaimSpec } from '../volume/claim.ts';
 import type { Container, VolumeMount } from './container.ts';
 import { checkResourceFieldRef } from './env-rules.ts';
 import type { PodSpec } from './pod-spec.ts';
-import { VOLUME_SOURCES, type Volume, type VolumeProjection } from './volume.ts';
+import { sourcesOf, type Volume, type VolumeProjection } from './volume.ts';
 
 const BAD_MODE = 'must be a number between 0 and 0777 (octal), both inclusive';
 const MAX_MODE = 0o777;
@@ -31,7 +31,7 @@ export function checkVolumes(spec: PodSpec, pod: string, findings: Findings): vo
       names.add(volume.name);
       if (volume.ephemeral && pod) checkClaimName(`${pod}-${volume.name}`, volume.name, path, findings);
     }
-    const sources = VOLUME_SOURCES.filter((source) => Object.hasOwn(volume, source));
+    const sources = sourcesOf(volume);
     if (sources.length === 0) findings.required(path, 'must specify a volume type');
     for (const extra of sources.slice(1)) {
       findings.forbidden(child(path, extra), 'may not specify more than 1 volume type');

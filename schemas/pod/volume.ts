@@ -159,10 +159,14 @@ const sources = {
 };
 
 /** The source fields of a volume. Exactly one must be set. */
-export const VOLUME_SOURCES: readonly string[] = [
-  ...Object.keys(sources),
-  ...Object.keys(legacyVolumeSources),
-];
+const VOLUME_SOURCES: readonly string[] = [...Object.keys(sources), ...Object.keys(legacyVolumeSources)];
+
+/** The source fields that a volume has, in a fixed order. */
+export function sourcesOf(volume: object): string[] {
+  return Object.keys(volume)
+    .filter((field) => VOLUME_SOURCES.includes(field))
+    .sort((left, right) => VOLUME_SOURCES.indexOf(left) - VOLUME_SOURCES.indexOf(right));
+}
 
 export const volume = meta(
   struct(

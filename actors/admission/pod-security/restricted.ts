@@ -1,6 +1,6 @@
 // The checks that the restricted Pod Security Standard adds to the baseline. Kubernetes exempts Windows pods from some;
 // every node here runs Linux, so `spec.os` exempts nothing.
-import { VOLUME_SOURCES } from '../../../schemas/pod/volume.ts';
+import { sourcesOf } from '../../../schemas/pod/volume.ts';
 import { addedCapabilities, BASELINE } from './baseline.ts';
 import { type Check, inAllContexts, inContainerContexts, offence, plural, quoted } from './subject.ts';
 
@@ -45,7 +45,7 @@ export const RESTRICTED: readonly RestrictedCheck[] = [
     replaces: BASELINE.volumes,
     check({ spec }) {
       const found = offence('volume', spec.volumes, (volume) =>
-        VOLUME_SOURCES.filter((source) => source in volume && !ALLOWED_VOLUMES.includes(source)),
+        sourcesOf(volume).filter((source) => !ALLOWED_VOLUMES.includes(source)),
       );
       if (!found) return undefined;
       const { subjects, uses, values } = found;

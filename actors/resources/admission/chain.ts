@@ -34,9 +34,9 @@ export function runPhase(
   request: PendingRequest,
   host: AdmissionHost,
 ): Promise<void> | undefined {
-  const accept = (result: unknown) => {
-    if (phase === 'mutate' && result) request.object = decodeMutated(result, request);
-    if (phase === 'reserve' && result)
+  const accept = (result: object) => {
+    if (phase === 'mutate') request.object = decodeMutated(result, request);
+    if (phase === 'reserve')
       request.object = { ...request.object, spec: { ...request.object.spec, ...result } };
   };
   try {
@@ -44,11 +44,11 @@ export function runPhase(
       const result = chain[index]![phase]?.(request, host);
       if (result instanceof Promise) {
         return result.then((value) => {
-          accept(value);
+          if (value) accept(value);
           return runPhase(phase, chain.slice(index + 1), request, host);
         }, fail);
       }
-      accept(result);
+      if (result) accept(result);
     }
     return undefined;
   } catch (error) {

@@ -24,9 +24,12 @@ export function* validateObject(
   kind: Kind,
   stored?: KubeObject,
 ): AdmissionSteps<Validated> {
-  checkLists(object, kind, object.metadata.name, stored);
+  // A create merges nothing into its body, whose depth and lists `performVerb` has checked.
+  const isMerged = request.verb !== 'create';
+  if (isMerged) checkLists(object, kind, object.metadata.name, stored);
+  const checked = isMerged ? stored : object;
   const decoded = orThrow(
-    decodeObject(object, { strict: request.options.fieldValidation === 'Strict', kind }),
+    decodeObject(object, { strict: request.options.fieldValidation === 'Strict', kind, checked }),
   );
   const mutated = yield decoded.object;
   // A plugin that replaced the object may have supplied a required field.

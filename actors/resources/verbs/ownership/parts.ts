@@ -167,7 +167,8 @@ function partsOf(value: unknown, schema: Description | undefined): Part[] | unde
   for (const key of Object.keys(value)) {
     const inner = value[key];
     if (inner === undefined) continue;
-    const field = fieldOf(schema, key);
+    // A scalar is atomic, whatever its schema is.
+    const field = typeof inner === 'object' ? fieldOf(schema, key) : undefined;
     if (inner === null && !keepsNull(field, schema)) continue;
     parts.push({ name: `f:${key}`, value: inner, schema: field, isOwnedAsItem: isMap });
   }
