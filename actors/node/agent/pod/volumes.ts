@@ -1,5 +1,7 @@
 // Connects a pod's volumes to its worker: gives them the pod, and forwards their events to the pod machine.
+import type { Mount } from '../../ports/runtime.ts';
 import { PodVolumes } from '../volumes/pod-volumes.ts';
+import { containerOf } from './containers.ts';
 import { evict } from './eviction.ts';
 import type { PodScope } from './scope.ts';
 
@@ -12,4 +14,15 @@ export function createPodVolumes(worker: PodScope): PodVolumes {
     onChange: () => worker.send({ type: 'volumes.changed' }),
     onExceeded: (message) => evict(worker, message),
   });
+}
+
+/** Returns a function that resolves the volume mounts for a run of the container. */
+export function mountsFor(worker: PodScope, pod: PodScope['pod'], name: string) {
+  return (attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]> =>
+    worker.volumes.mountsOf({
+      container: containerOf(pod, name),
+      attempt,
+      env,
+      ips: worker.state.context.sandbox?.ips ?? [],
+    });
 }

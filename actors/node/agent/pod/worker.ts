@@ -25,7 +25,7 @@ import { logFolderOf, sandboxConfig } from './sandbox.ts';
 import type { PodScope } from './scope.ts';
 import { podStatusOf } from './status.ts';
 import { type ContainerOwner, PodUnits } from './units.ts';
-import { createPodVolumes } from './volumes.ts';
+import { createPodVolumes, mountsFor } from './volumes.ts';
 
 export interface WorkerEvents {
   /** `settled` is true if no transition is in progress, so the status can be reported immediately. */
@@ -333,13 +333,7 @@ export class PodWorker implements ContainerOwner, PodScope {
       awaitNetworkPolicies: () => node.enforcePolicies?.(this),
       ensureFolder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
       natsVariables: () => this.volumes.natsIdentity.variables(),
-      mounts: (run, env) =>
-        this.volumes.mountsOf({
-          container: containerOf(pod, name),
-          attempt: run,
-          env,
-          ips: this.state.context.sandbox?.ips ?? [],
-        }),
+      mounts: mountsFor(this, pod, name),
     };
   }
 
