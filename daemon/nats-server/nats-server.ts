@@ -2,7 +2,7 @@
 // credentials, and listens on loopback, or with TLS on an address that other computers can reach. A server that is
 // already running from the same directory is adopted instead of started again.
 import { type ChildProcess, spawn } from 'node:child_process';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -26,6 +26,7 @@ import {
   serverPaths,
   writeConfiguration,
 } from './configuration.ts';
+import { syncTree } from './durable-file.ts';
 import { storeKeyEnvironment } from './encryption.ts';
 import { stepDown } from './lame-duck.ts';
 import { fetchServerInfo, freePort, hasExited, polling, runningServerPid, sendSignal } from './process.ts';
@@ -190,6 +191,8 @@ class PrivateServer implements NatsServer {
       const reason = await this.#spawn();
       if (reason !== undefined) throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
     });
+    // The server does not sync the account JWTs that it has stored, and the next start fails on an empty one.
+    if (existsSync(this.#paths.accounts)) await syncTree(this.#paths.accounts);
   }
 
   async stop(): Promise<void> {
