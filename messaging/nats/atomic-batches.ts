@@ -3,7 +3,7 @@
 //
 // A bucket starts with single writes. After a burst of them, this checks the server and allows batches on the stream.
 // Any failure of a batch other than a conflict returns it to single writes, which report exact errors, until a later
-// burst succeeds.
+// burst succeeds. So does an edit of the stream that makes batches unsafe.
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Headers } from '../ports.ts';
@@ -12,7 +12,7 @@ import { compareVersions } from './features.ts';
 import { JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { secretToken } from './secret-token.ts';
-import type { StreamApi } from './stream-api.ts';
+import type { StreamApi, StreamConfig } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { toWire } from './wire.ts';
 import { parseAcknowledgement, unacknowledged } from './write-outcome.ts';
@@ -78,6 +78,7 @@ export class AtomicBatches implements BatchSender<BucketWrite> {
   async sendBatch(writes: readonly BucketWrite[]): Promise<number | undefined> {
     const { link, stream, writeTimeoutMs } = this.#input;
     if (!this.#isEnabled || link.status !== 'connected') return undefined;
+    if (link.clock.monotonic() >= this.#nextCheckAt) void this.#checkHistory();
     const id = secretToken();
     const what = `a batch of ${writes.length} writes to ${stream}`;
     let reply: Uint8Array;
@@ -137,8 +138,9 @@ export class AtomicBatches implements BatchSender<BucketWrite> {
     if (!isLocal || link.mayBeReplicated || compareVersions(link.serverVersion, SYNCS_ONCE) < 0) return;
     try {
       if (!(syncAlways ?? (await this.#wasBurstSynced(revision)))) return;
-      const account = await api.account();
       const info = await api.info(stream);
+      if (!keepsPreviousValue(info.config)) return;
+      const account = await api.account();
       if ((usageOf(info, account).freeBytes ?? MIN_FREE_BYTES) < MIN_FREE_BYTES) return;
       if (!info.config.allow_atomic) await api.update({ ...info.config, allow_atomic: true });
       this.#checkedServer = server;
@@ -150,6 +152,14 @@ export class AtomicBatches implements BatchSender<BucketWrite> {
         error: String(error),
       });
     }
+  }
+
+  /** An operator can shorten the history while batches are in use. */
+  async #checkHistory(): Promise<void> {
+    const { link, api, stream } = this.#input;
+    this.#nextCheckAt = link.clock.monotonic() + CHECK_INTERVAL_MS;
+    const info = await api.info(stream).catch(() => undefined);
+    if (info && !keepsPreviousValue(info.config)) this.#disable();
   }
 
   /**
@@ -167,6 +177,14 @@ export class AtomicBatches implements BatchSender<BucketWrite> {
     const times = singles.map((message) => preciseMs(message?.time ?? ''));
     return times.slice(1).every((earlier, index) => times[index]! - earlier >= MIN_SYNC_MS);
   }
+}
+
+/**
+ * The server removes the values that a batch pushes out of the history before it syncs the batch, so a power cut can
+ * lose both. A batch writes each key once, so a history of two keeps the last acknowledged value.
+ */
+function keepsPreviousValue(config: StreamConfig): boolean {
+  return config.max_msgs_per_subject !== 1;
 }
 
 /** Parses an RFC 3339 time with its fraction of a millisecond. */

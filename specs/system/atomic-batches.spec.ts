@@ -17,6 +17,7 @@ import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { until } from '../support/real-cluster.ts';
+import { SkewedClock } from '../support/skewed-clock.ts';
 
 jest.setTimeout(120_000);
 
@@ -29,12 +30,12 @@ afterEach(async () => {
 });
 
 /** The client is told that the server syncs, since the disk of the spec may be too fast for it to notice. */
-async function start(syncAlways: true | undefined) {
+async function start(syncAlways: true | undefined, clock = ports.clock) {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-batches-'));
   closers.push(() => rmSync(directory, { recursive: true }));
   const server = await startNatsServer({ directory, environment: newerServer, syncAlways });
   closers.push(() => server.stop());
-  const options = { ...ports, ...server.credentials, servers: server.url, name: 'spec', syncAlways };
+  const options = { ...ports, clock, ...server.credentials, servers: server.url, name: 'spec', syncAlways };
   const world = await connectNats(options);
   closers.push(() => world.close());
   const api = async (verb: string, body = {}): Promise<any> =>
@@ -116,6 +117,29 @@ test('a server that does not sync each write gets no batches', async () => {
   expect([sent.batches, (await api('INFO')).config.allow_atomic]).toEqual([0, undefined]);
 });
 
+test('a stream with a history of one gets no batches', async () => {
+  const { api, sent, putAll, edit } = await start(true);
+  await edit({ max_msgs_per_subject: 1 });
+  for (let round = 0; round < 5; round += 1) await putAll();
+  expect([sent.batches, (await api('INFO')).config.allow_atomic]).toEqual([0, undefined]);
+});
+
+test('batches end when the history is shortened to one', async () => {
+  const clock = new SkewedClock(ports.clock);
+  const { world, sent, putAll, untilBatched, edit } = await start(true, clock);
+  await untilBatched();
+  await edit({ max_msgs_per_subject: 1 });
+  clock.monotonic = () => ports.clock.monotonic() + 10_000;
+  const countSingles = async () => {
+    sent.singles = 0;
+    await putAll();
+    await world.bus.flush();
+    return sent.singles;
+  };
+  await until('no write is batched', async () => (await countSingles()) === 64 || undefined, 5_000);
+  expect([await countSingles(), await countSingles()]).toEqual([64, 64]);
+});
+
 test('the copy of the stream for a growing cluster needs no feature of NATS 2.12', async () => {
   const [source, target] = [await start(true), await start(undefined)];
   await source.untilBatched();
@@ -170,4 +194,55 @@ test('200 callers get one outcome each while the server stalls and is killed dur
   const history = await workload.finish();
   expect(summarize(checkHistory(history))).toEqual([]);
   expect(history.operations.filter(hasSucceeded).length).toBeGreaterThan(200);
+}, 300_000);
+
+test('200 callers get one outcome each while hosts with and without batches replace each other', async () => {
+  const { options, world, sent } = await start(true);
+  const startOne = async (name: string, syncAlways: boolean) => {
+    // A host that is told that the server does not sync sends single writes and leaves the stream as it is, like 0.3.0.
+    const own = await connectNats({ ...options, name, syncAlways });
+    closers.push(() => own.close());
+    const definitions = [defineCounter()];
+    const host = await startHost({ world: { ...ports, ...own }, cluster: 'spec', name, definitions });
+    closers.push(() => host.crash());
+    return host;
+  };
+  const first = await startOne('old-1', false);
+  await using client = clientOf({ ...ports, bus: world.bus, cluster: 'spec' });
+  const clients = [libraryClient('library', client, ports.random)];
+  const workload = new Workload({ ...ports, clients, namespace: 'default', callers: 200, intervalMs: 1_000 });
+  closers.push(() => workload.stop());
+  let created = 0;
+  const create = () =>
+    client.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: `s${created++}` } });
+  const burst = () => Promise.allSettled(Array.from({ length: 100 }, create));
+  const untilBatch = () => {
+    const before = sent.batches;
+    return until(
+      'a batch is sent',
+      async () => ((await burst()) && sent.batches > before) || undefined,
+      90_000,
+    );
+  };
+  const succeeded = () => workload.history.operations.filter(hasSucceeded).length;
+  const untilServed = () => {
+    const before = succeeded();
+    return until('200 more requests succeed', () => succeeded() >= before + 200 || undefined, 90_000);
+  };
+
+  await workload.start();
+  await untilServed();
+  expect(sent.batches).toBe(0);
+  const second = await startOne('new', true);
+  await untilBatch();
+  await Promise.all([burst(), first.stop()]);
+  await Promise.all([untilBatch(), untilServed()]);
+  await startOne('old-2', false);
+  await Promise.all([burst(), second.stop()]);
+  await world.bus.flush();
+  sent.batches = 0;
+  await Promise.all([burst(), untilServed()]);
+
+  expect(summarize(checkHistory(await workload.finish()))).toEqual([]);
+  expect(sent.batches).toBe(0);
 }, 300_000);
