@@ -44,7 +44,7 @@ const FIRST = [
   'key-rotation',
 ];
 /** These mount loop devices on the machine. A lab that starts meanwhile copies the mounts, and keeps the devices in use. */
-const LAST = ['storage-crash-recovery', 'csi', 'loop-volume-reservation'];
+const LAST = ['storage-crash-recovery', 'csi', 'loop-volume-reservation', 'batch-durability'];
 
 function rankOf({ path, context }) {
   const [, folder, file = ''] = relative(context.config.rootDir, path).split(sep);
