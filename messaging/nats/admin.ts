@@ -4,7 +4,13 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import { type RetryPolicy, retry } from '../retry.ts';
-import { type ApiError, isJetStreamError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import {
+  type ApiError,
+  createDespiteRace,
+  isJetStreamError,
+  JetStreamError,
+  JS_ERROR,
+} from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
@@ -115,7 +121,7 @@ export class NatsAdmin implements AsyncDisposable {
   }
 
   async create(config: StreamConfig): Promise<void> {
-    await this.#api(`STREAM.CREATE.${config.name}`, config);
+    await createDespiteRace(() => this.#api(`STREAM.CREATE.${config.name}`, config));
   }
 
   async update(config: StreamConfig): Promise<void> {

@@ -117,3 +117,17 @@ export function fromJetStreamError(error: unknown, what: string): unknown {
     }
   }
 }
+
+/**
+ * Creates a stream that another client may create at the same time. The server checks the name and the subjects under
+ * separate locks, so the loser can be told that its subjects overlap. A second request gets the true answer.
+ */
+export async function createDespiteRace<T>(create: () => Promise<T>): Promise<T> {
+  try {
+    return await create();
+  } catch (error) {
+    if (![error, (error as Error).cause].some((one) => isJetStreamError(one, JS_ERROR.subjectsOverlap)))
+      throw error;
+    return create();
+  }
+}

@@ -24,6 +24,7 @@ import { sha256 } from '../system/digest.ts';
 import { NatsBus } from './bus.ts';
 import {
   type ApiError,
+  createDespiteRace,
   fromJetStreamError,
   JetStreamError,
   JS_ERROR,
@@ -77,8 +78,10 @@ export class NatsJetStream implements JetStream {
   async manage({ account, verb, body, ...about }: ManageRequest): Promise<object> {
     const { stream, consumer } = about;
     const path = consumer ? `CONSUMER.${verb}.${stream}.${consumer}` : `STREAM.${verb}.${stream}`;
+    const call = () =>
+      this.#call<object>(path, about, body, account === 'Application' ? APPLICATION_API : undefined);
     try {
-      return await this.#call(path, about, body, account === 'Application' ? APPLICATION_API : undefined);
+      return await (verb === 'CREATE' ? createDespiteRace(call) : call());
     } catch (error) {
       const { cause } = error as Error;
       if (!(cause instanceof JetStreamError) || TRANSIENT.test(cause.message)) throw error;
@@ -88,7 +91,9 @@ export class NatsJetStream implements JetStream {
 
   async createStream(stream: string, subjects: readonly string[]): Promise<void> {
     try {
-      await this.#call(`STREAM.CREATE.${stream}`, { stream }, { name: stream, subjects });
+      await createDespiteRace(() =>
+        this.#call(`STREAM.CREATE.${stream}`, { stream }, { name: stream, subjects }),
+      );
     } catch (error) {
       const code = ((error as Error).cause as JetStreamError | undefined)?.apiError?.err_code;
       if (code === JS_ERROR.subjectsOverlap) throw new TroupeError('CONFLICT', (error as Error).message);

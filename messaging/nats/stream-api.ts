@@ -4,7 +4,13 @@ import { checkSize } from '../checks.ts';
 import { decode, encode } from '../envelope.ts';
 import { fromToken } from '../identity.ts';
 import type { Entry } from '../ports.ts';
-import { type ApiError, isJetStreamError, JetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import {
+  type ApiError,
+  createDespiteRace,
+  isJetStreamError,
+  JetStreamError,
+  JS_ERROR,
+} from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 
 export interface StreamConfig {
@@ -94,7 +100,7 @@ export class StreamApi {
   }
 
   async create(config: StreamConfig): Promise<StreamInfo> {
-    return (await this.call(`STREAM.CREATE.${config.name}`, config)) as StreamInfo;
+    return (await createDespiteRace(() => this.call(`STREAM.CREATE.${config.name}`, config))) as StreamInfo;
   }
 
   async update(config: StreamConfig): Promise<void> {

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { isStoreFull } from '../../../messaging/buckets.ts';
+import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { connectNats, type NatsWorld } from '../../../messaging/nats/index.ts';
 import { reconnectPolicy } from '../../../messaging/nats/reconnect.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
@@ -125,6 +126,28 @@ test('a denied request does not fail an earlier one that was delivered', async (
   expect(await later).toBe('FORBIDDEN');
   socket.destroy();
   expect(await earlier).toBe('TIMEOUT');
+});
+
+describe('a stream that another process creates at the same time', () => {
+  const OVERLAP = apiError(400, 10065, 'subjects overlap with an existing stream');
+  const CREATE = '$JS.API.STREAM.CREATE.KV_b';
+  beforeEach(async () => {
+    await open();
+    script['$JS.API.STREAM.INFO.KV_b'] = [apiError(404, 10059, 'stream not found')];
+  });
+
+  test('opens although the server first reports that it overlaps itself', async () => {
+    script[CREATE] = [OVERLAP, STREAM];
+    expect(await codeOf(nats.store.bucket('b'))).toBe('none');
+    script[CREATE] = [OVERLAP, STREAM];
+    expect(await codeOf(jetStreamOf(nats.store).createStream('KV_b', ['b']))).toBe('none');
+  });
+
+  test('is refused if it overlaps another stream', async () => {
+    script[CREATE] = [OVERLAP, OVERLAP];
+    await expect(nats.store.bucket('b')).rejects.toThrow('stream KV_b: subjects overlap');
+    expect(sent(CREATE)).toBe(2);
+  });
 });
 
 test('the client reconnects after the system clock steps back by a day', async () => {
