@@ -29,7 +29,15 @@ import {
 import { syncTree } from './durable-file.ts';
 import { storeKeyEnvironment } from './encryption.ts';
 import { stepDown } from './lame-duck.ts';
-import { fetchServerInfo, freePort, hasExited, polling, runningServerPid, sendSignal } from './process.ts';
+import {
+  fetchServerInfo,
+  freePort,
+  hasExited,
+  loggedFailure,
+  polling,
+  runningServerPid,
+  sendSignal,
+} from './process.ts';
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
@@ -309,7 +317,7 @@ class PrivateServer implements NatsServer {
     child.unref();
     this.pid = child.pid ?? 0;
     if (await this.#isReady()) return undefined;
-    const reason = failure ?? this.#loggedFailure();
+    const reason = failure ?? loggedFailure(this.#paths);
     if (!state.exited) await this.kill();
     return reason;
   }
@@ -337,16 +345,5 @@ class PrivateServer implements NatsServer {
     sendSignal(this.pid, 'SIGKILL');
     if (await poll(polling(this.#clock, KILL_MS), undefined, () => !this.#isAlive())) return;
     throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
-  }
-
-  /** Returns the failure reason from the server's log. */
-  #loggedFailure(): string {
-    try {
-      const lines = readFileSync(this.#paths.log, 'utf8').trim().split('\n');
-      const fatal = lines.findLast((line) => /\[(FTL|ERR)\]/.test(line)) ?? lines.at(-1);
-      return fatal?.replace(/^\[\d+\]\s+\S+\s+\S+\s+/, '') || `see ${this.#paths.log}`;
-    } catch {
-      return 'it left no log';
-    }
   }
 }

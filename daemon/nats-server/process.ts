@@ -119,3 +119,14 @@ function tryListen(host: string, port: number): Promise<NodeJS.ErrnoException | 
     probe.listen(port, host, () => probe.close(() => resolve(undefined)));
   });
 }
+
+/** Returns the failure reason from the server's log. */
+export function loggedFailure({ log }: ServerPaths): string {
+  try {
+    const lines = readFileSync(log, 'utf8').trim().split('\n');
+    const fatal = lines.findLast((line) => /\[(FTL|ERR)\]/.test(line)) ?? lines.at(-1);
+    return fatal?.replace(/^\[\d+\]\s+\S+\s+\S+\s+/, '') || `see ${log}`;
+  } catch {
+    return 'it left no log';
+  }
+}
