@@ -69,12 +69,15 @@ test('a change is quiet only while the actor stays idle and nothing keeps its ki
     );
     return changes;
   });
+  const work: unknown[] = [];
+  views()[0]!.onWork(({ now }) => work.push(now?.record.actor.context.items ?? '-'), [CARTS]);
   await run(send('new', 'add'));
   for (const type of ['add', 'leave', 'add', 'pay', 'add']) await run(send('new', type));
   views()[0]!.idle.keep(CARTS);
   await run(send('new', 'add'));
   await run(api.delete('carts', 'new'));
   expect(seen.map((changes) => changes.join(' '))).toEqual(['1 q2 2 3 3 q4 5 -', '1 q2 2 3 3 q4 q5 -']);
+  expect(work.join(' ')).toBe('1 2 3 3 5 -');
 });
 
 test('a kind below the limit stays whole', async () => {

@@ -135,7 +135,9 @@ test('a machine that throws on the reply of askActor is stuck, and its outbox go
   const actor = api.actor(Fragile, 'a');
   await run(actor.send({ type: 'go' }));
   await world.clock.advance(5_000);
-  expect((await run(actor.get())).status.conditions).toMatchObject([{ type: 'Stuck', reason: 'StepFailed' }]);
+  expect((await run(actor.get())).status).toMatchObject({
+    conditions: [{ type: 'Stuck', reason: 'StepFailed' }],
+  });
   expect((await recordAt(world, 'fragiles_actors_troupe_dev.default.a'))!.actor.outgoing).not.toHaveProperty(
     'messages',
   );
