@@ -33,6 +33,12 @@ const TIMEOUT_FACTOR = 5;
 const INCLUDE_KERNEL_SPECS = '--testPathIgnorePatterns=/node_modules/';
 /** In-memory clusters allocate much that they drop at once, and a larger young generation is collected less often. */
 const IN_MEMORY_FLAGS = ['--max-semi-space-size=64'];
+/** Short specs run much code a few times, so optimizing it costs more than it saves. Only Node.js 20 has the last flag. */
+const SHORT_FLAGS = [
+  '--no-turbo-inlining',
+  '--no-flush-bytecode',
+  ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=400000'] : []),
+];
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
@@ -136,6 +142,7 @@ async function jest(
     // Jest must exit by itself: a handle that a spec leaves open is a leak, and the timeout makes it a failure.
     const all = [
       ...(length ? IN_MEMORY_FLAGS : []),
+      ...(length === 'short' ? SHORT_FLAGS : []),
       TOOLS.jest,
       ...roots,
       '--ci',
