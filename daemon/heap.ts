@@ -2,8 +2,10 @@
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
-const CHECK_MS = 10_000;
+const CHECK_MS = 5_000;
 const IDLE_UTILIZATION = 0.1;
+/** A collection discards optimized code, which makes the next burst much slower. So a short pause does not count. */
+const MIN_IDLE_MS = 20_000;
 const MIN_GROWTH_BYTES = 32 * 2 ** 20;
 /**
  * A forced collection blocks the process for about 0.2 s per 100 MB. A larger heap is left to V8, which shrinks it
@@ -12,28 +14,30 @@ const MIN_GROWTH_BYTES = 32 * 2 ** 20;
 const MAX_HEAP_BYTES = 256 * 2 ** 20;
 
 export interface HeapUsage {
-  /** The share of the last interval in which the event loop was busy. */
-  readonly utilization: number;
+  /** The time since the event loop was last busy. */
+  readonly idleMs: number;
   readonly heapBytes: number;
   /** The size of the heap after the last collection. */
   readonly collectedBytes: number;
 }
 
-export function isWorthCollecting({ utilization, heapBytes, collectedBytes }: HeapUsage): boolean {
+export function isWorthCollecting({ idleMs, heapBytes, collectedBytes }: HeapUsage): boolean {
   const hasGrown = heapBytes - collectedBytes >= MIN_GROWTH_BYTES;
-  return utilization < IDLE_UTILIZATION && hasGrown && heapBytes <= MAX_HEAP_BYTES;
+  return idleMs >= MIN_IDLE_MS && hasGrown && heapBytes <= MAX_HEAP_BYTES;
 }
 
 /** Lets the heap grow to twice its live size instead of four times, and returns the memory of a burst once idle. */
 export function limitHeapGrowth(): void {
   setFlagsFromString('--heap-growing-percent=100');
   let since = performance.eventLoopUtilization();
+  let idleMs = 0;
   let collectedBytes = getHeapStatistics().total_heap_size + MIN_GROWTH_BYTES;
   setInterval(async () => {
     const { utilization } = performance.eventLoopUtilization(since);
     since = performance.eventLoopUtilization();
+    idleMs = utilization < IDLE_UTILIZATION ? idleMs + CHECK_MS : 0;
     const heapBytes = getHeapStatistics().total_heap_size;
-    if (!isWorthCollecting({ utilization, heapBytes, collectedBytes })) return;
+    if (!isWorthCollecting({ idleMs, heapBytes, collectedBytes })) return;
     await collectGarbage();
     // Adds a margin, because any work makes the young generation grow again.
     collectedBytes = getHeapStatistics().total_heap_size + MIN_GROWTH_BYTES;
