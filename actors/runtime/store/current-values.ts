@@ -13,6 +13,8 @@ export interface CurrentValue {
 
 /** The number of small values of custom kinds at which the older half of them is moved to the filters. */
 export const MAX_EXACT = 8_192;
+/** The same while nearly every write is the first of its key. Such values are then freed before V8 promotes them. */
+const MAX_EXACT_UNREPEATED = 512;
 const SMALL_BYTES = 16 * 1024;
 const FILTER_BITS = 2 ** 24;
 const FILTER_KEYS = 2 ** 20;
@@ -22,36 +24,40 @@ const MAX_FILTERS = 32;
 
 export class CurrentValues {
   private readonly exact = new Map<string, CurrentValue>();
-  /** Small values of custom kinds, oldest first. */
-  private readonly recent = new Map<string, CurrentValue>();
+  /** Small values of custom kinds. Two short-lived maps leave far less garbage in the old heap than one that stays. */
+  private recent = new Map<string, CurrentValue>();
+  private older = new Map<string, CurrentValue>();
+  private maxExact = MAX_EXACT;
+  /** The writes that have replaced a value of a custom kind since `recent` was empty. */
+  private repeats = 0;
   private readonly filters: Uint8Array[] = [];
   private filteredKeys = 0;
   private meanBytes = 0;
 
   /** The number of keys that are kept exactly. */
   get size(): number {
-    return this.exact.size + this.recent.size;
+    return this.exact.size + this.recent.size + this.older.size;
   }
 
   /** Records a write, and returns the value that it has replaced, if any. */
   replace(key: string, written: CurrentValue, isDeletion: boolean): CurrentValue | undefined {
     const isCustom = isCustomPlural(pluralOf(key));
-    const before = this.exact.get(key) ?? this.recent.get(key);
+    const before = this.exact.get(key) ?? this.recent.get(key) ?? this.older.get(key);
     this.exact.delete(key);
     this.recent.delete(key);
+    this.older.delete(key);
     if (!isDeletion)
       (isCustom && written.sizeBytes <= SMALL_BYTES ? this.recent : this.exact).set(key, written);
     const isFiltered = !before && isCustom && this.isFiltered(key);
-    if (this.recent.size >= MAX_EXACT) this.moveOldest();
+    if (isFiltered || (isCustom && before)) this.repeats += 1;
+    if (this.recent.size >= this.maxExact / 2) this.moveOldest();
     if (!isFiltered) return before;
     const sizeBytes = Math.max(Math.min(written.sizeBytes, SMALL_BYTES), Math.round(this.meanBytes));
     return { revision: written.revision - 1, sizeBytes };
   }
 
   private moveOldest(): void {
-    for (const [key, { sizeBytes }] of this.recent) {
-      if (this.recent.size <= MAX_EXACT / 2) return;
-      this.recent.delete(key);
+    for (const [key, { sizeBytes }] of this.older) {
       if (this.isFiltered(key)) continue;
       if (this.filteredKeys % FILTER_KEYS === 0 && this.filters.length < MAX_FILTERS)
         this.filters.push(new Uint8Array(FILTER_BITS / 8));
@@ -59,6 +65,9 @@ export class CurrentValues {
       this.meanBytes += (sizeBytes - this.meanBytes) / this.filteredKeys;
       for (const bit of bitsOf(key)) this.filters.at(-1)![bit >>> 3]! |= 1 << (bit & 7);
     }
+    const isUnrepeated = this.filters.length > 0 && this.repeats < this.recent.size / 16;
+    this.maxExact = isUnrepeated ? MAX_EXACT_UNREPEATED : MAX_EXACT;
+    [this.older, this.recent, this.repeats] = [this.recent, new Map(), 0];
   }
 
   private isFiltered(key: string): boolean {

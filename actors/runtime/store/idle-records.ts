@@ -178,8 +178,8 @@ export class IdleRecords {
     }
   }
 
-  /** Called by the view after each change. */
-  applied(key: string, now: ViewEntry | undefined): void {
+  /** Called by the view after each change, and for each record of its first load. */
+  applied(key: string, now: ViewEntry | undefined, isFirstLoad = false): void {
     if (!this.options) return;
     const plural = pluralOf(key);
     if (!now) for (const load of this.loads) if (load.plural === plural) load.deleted.add(key);
@@ -192,8 +192,12 @@ export class IdleRecords {
     }
     const { deadlines, storedAt } = now.record.actor;
     if (isWaiting) this.waiting.set(key, { revision: now.revision, deadlines, storedAt });
-    this.kindOf(plural).summary.add(key, now.record, digest);
-    this.touched(plural, now);
+    const kind = this.kindOf(plural);
+    kind.summary.add(key, now.record, digest);
+    const isWanted = kind.keepers > 0 || kind.loading || this.keptKeys.has(key) || kind.sizes.has(key);
+    // As recent ones, the records of a load would each stay just long enough to become garbage in the old heap.
+    if (isFirstLoad && kind.isPartial && !isWanted) this.host.drop(key);
+    else this.touched(plural, now);
   }
 
   /** Called by the view after a quiet change, in place of {@link applied}. */

@@ -342,11 +342,11 @@ export class View {
       this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
     this.listeners.notify(change, plural);
     if (before) evict(before);
-    if (now) {
-      now.isCached = true;
-      this.decoded.set(key, now, now.sizeBytes);
-    }
-    this.idle.applied(key, now);
+    this.idle.applied(key, now, !this.wasSynced);
+    if (!now) return;
+    now.isCached = this.kinds.get(plural)!.has(key);
+    if (now.isCached) this.decoded.set(key, now, now.sizeBytes);
+    else now.compact();
   }
 
   /** After a reload, removes the keys that the new watch did not deliver. */

@@ -276,3 +276,26 @@ test("the compactor's index of 30,000 actors is bounded, and misses no replaced 
   };
   expect(indexes.filter((index) => index % 7 === 0 && !isCovered(index))).toEqual([]);
 });
+
+test("the compactor's index keeps few values of a scan, and is exact again for actors that keep changing", () => {
+  const values = new CurrentValues();
+  let revision = 0;
+  const write = (name: string) =>
+    values.replace(`${CARTS}.default.${name}`, { revision: ++revision, sizeBytes: 500 }, false);
+  for (let index = 0; index < 30_000; index += 1) write(`c${index}`);
+  expect(values.size).toBeLessThan(512);
+  const round = () => cartNames(3_000).map((name) => revision + 1 - (write(`hot-${name}`)?.revision ?? 0));
+  for (let warmUp = 0; warmUp < 2; warmUp += 1) round();
+  expect(new Set(round())).toEqual(new Set([3_000]));
+});
+
+test('a host that starts keeps none of the idle records of a large kind that it reads last', async () => {
+  const { host, list } = await startCarts(100);
+  const { view } = (await host('h3')).kernel;
+  expect(
+    cartNames(100)
+      .slice(-50)
+      .filter((name) => view.get(`${CARTS}.default.${name}`)),
+  ).toEqual([]);
+  expect(await list()).toHaveLength(100);
+});
