@@ -8,6 +8,7 @@ export type ChangeListener = (change: Change) => void;
 const MAX_KINDS = 1_024;
 
 interface Interest {
+  readonly listener: ChangeListener;
   /** Undefined for every kind. */
   readonly plurals: readonly string[] | undefined;
   readonly wantsQuiet: boolean;
@@ -21,7 +22,7 @@ interface KindListeners {
 
 export class ChangeListeners {
   private readonly trace: Trace;
-  private readonly interests = new Map<ChangeListener, Interest>();
+  private readonly interests = new Set<Interest>();
   private readonly last: ChangeListener[] = [];
   private readonly byKind = new Map<string, KindListeners>();
 
@@ -31,11 +32,12 @@ export class ChangeListeners {
 
   /** Without `plurals` it listens to every kind. Returns the function that removes it. */
   add(listener: ChangeListener, plurals?: readonly string[], wantsQuiet = true): () => void {
-    this.interests.set(listener, { plurals, wantsQuiet });
-    this.byKind.clear();
+    const interest = { listener, plurals, wantsQuiet };
+    this.interests.add(interest);
+    this.invalidate(plurals);
     return () => {
-      this.interests.delete(listener);
-      this.byKind.clear();
+      this.interests.delete(interest);
+      this.invalidate(plurals);
     };
   }
 
@@ -57,14 +59,23 @@ export class ChangeListeners {
     }
   }
 
+  /** A service adds and removes a listener for each poll, so the lists of the other kinds stay cached. */
+  private invalidate(plurals: readonly string[] | undefined): void {
+    if (!plurals) this.byKind.clear();
+    else for (const plural of plurals) this.byKind.delete(plural);
+  }
+
   private index(plural: string): KindListeners {
-    const interested = [...this.interests].filter(([, { plurals }]) => plurals?.includes(plural) ?? true);
-    const listeners = {
-      all: [...interested.map(([listener]) => listener), ...this.last],
-      ofQuiet: interested.flatMap(([listener, { wantsQuiet }]) => (wantsQuiet ? listener : [])),
-    };
+    const all: ChangeListener[] = [];
+    const ofQuiet: ChangeListener[] = [];
+    for (const { listener, plurals, wantsQuiet } of this.interests) {
+      if (plurals && !plurals.includes(plural)) continue;
+      all.push(listener);
+      if (wantsQuiet) ofQuiet.push(listener);
+    }
+    all.push(...this.last);
     if (this.byKind.size >= MAX_KINDS) this.byKind.clear();
-    this.byKind.set(plural, listeners);
-    return listeners;
+    this.byKind.set(plural, { all, ofQuiet });
+    return { all, ofQuiet };
   }
 }

@@ -6,7 +6,7 @@ import { build } from 'esbuild';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const BUDGETS = {
-  event: { calls: 700, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
+  event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
   configMap: { calls: 985, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
   pod: { calls: 5_200, writes: 3, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
   patch: { calls: 1_900, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
