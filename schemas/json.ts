@@ -25,17 +25,12 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
 
 export const MAX_DEPTH = 64;
 
-/**
- * Limits the nesting depth. Codecs keep unknown fields, and a deeper object could not be serialized as JSON again. The
- * fields that the value shares with `checked` are skipped.
- */
-export function isTooDeep(value: unknown, checked?: object, depth = 0): boolean {
+/** Limits the nesting depth. Codecs keep unknown fields, and a deeper object could not be serialized as JSON again. */
+export function isTooDeep(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (depth > MAX_DEPTH) return true;
-  const shared = checked && Object.values(checked);
   for (const inner of Array.isArray(value) ? value : Object.values(value))
-    if (typeof inner === 'object' && !shared?.includes(inner) && isTooDeep(inner, undefined, depth + 1))
-      return true;
+    if (typeof inner === 'object' && isTooDeep(inner, depth + 1)) return true;
   return false;
 }
 

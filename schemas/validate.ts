@@ -53,7 +53,7 @@ export function decodeObject(
 ): E.Either<TroupeError, Decoded> {
   const found = kindFor(value, options.kind);
   if (found instanceof TroupeError) return E.left(found);
-  if (isTooDeep(value, options.checked)) {
+  if (hasTooDeepField(value as Fields, options.checked as Fields | undefined)) {
     return E.left(new TroupeError('BAD_REQUEST', `the object is nested more than ${MAX_DEPTH} levels deep`));
   }
   const findings = new Findings(found.confidential);
@@ -157,4 +157,12 @@ function noMatch(apiVersion: string, kind: string): TroupeError {
 
 function nameOf(object: KubeObject): string {
   return object.metadata.name || object.metadata.generateName || '';
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Skips the fields that the object shares with `checked`. */
+function hasTooDeepField(object: Fields, checked: Fields | undefined): boolean {
+  if (object === checked) return false;
+  return Object.keys(object).some((key) => object[key] !== checked?.[key] && isTooDeep(object[key], 1));
 }

@@ -3,7 +3,7 @@ import { isLeft } from 'fp-ts/lib/Either.js';
 import { type Description, describe as describeCodec } from '../../../schemas/meta.ts';
 import { container } from '../../../schemas/pod/container.ts';
 import { podSpec } from '../../../schemas/pod/pod-spec.ts';
-import { validate, validateUpdate } from '../../../schemas/validate.ts';
+import { decodeObject, validate, validateUpdate } from '../../../schemas/validate.ts';
 
 const POD = {
   apiVersion: 'v1',
@@ -216,6 +216,15 @@ test('a validation error has its causes in the Status, as in Kubernetes', () => 
       ],
     },
   });
+});
+
+test('checks the depth of each field that an object does not share with a checked one', () => {
+  const nested = (levels: number) => JSON.parse(`${'['.repeat(levels)}${']'.repeat(levels)}`);
+  const checked = { ...POD, extra: nested(65) };
+  const isRefused = (fields: object) =>
+    isLeft(decodeObject({ ...checked, ...fields }, { strict: false, checked }));
+  const changes = [{}, { extra: nested(64) }, { extra: nested(65) }, { other: checked.extra }];
+  expect(changes.map(isRefused)).toEqual([false, false, true, true]);
 });
 
 test('rejects input that is too deep, too long or has too many errors with a short message', () => {
