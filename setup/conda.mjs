@@ -13,6 +13,7 @@ const PACKAGES = {
   prometheus: 'prometheus=2',
   etcd: 'etcd=3',
   'node-22': 'nodejs=22',
+  'node-26': 'nodejs=26',
   'kube-apiserver': KUBERNETES,
   'kube-scheduler': KUBERNETES,
   'kube-controller-manager': KUBERNETES,
