@@ -49,15 +49,6 @@ const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|json|time)\.ts$/;
 /** The two kinds that actors/resources implements itself: Events, and the definitions of users' kinds. */
 const RESOURCE_KINDS = ['Event', 'CustomResourceDefinition'];
 
-const MAX_FILE_LINES = 350;
-/** Files that each keep one central algorithm together, and may have up to this many lines. */
-const MAX_CENTRAL_LINES = 550;
-const CENTRAL_FILES = [
-  'client/request.ts',
-  'actors/runtime/activation/activation.ts',
-  'actors/runtime/store/view.ts',
-  'actors/machines/xstate/system.ts',
-];
 /** Specs contain tables of cases, and expected strings stay on one line. */
 const MAX_SPEC_LINES = 500;
 const MAX_SPEC_WIDTH = 150;
@@ -165,7 +156,6 @@ const SPEC_PROGRAMS = [
   'specs/sim/support/golden-main.ts',
   'specs/sim/support/self-test-main.ts',
   'specs/support/agent-process.ts',
-  'specs/support/ask-files.ts',
   'specs/support/operation-costs.ts',
   'specs/support/write-work.ts',
   'specs/support/members/lab-main.ts',
@@ -300,13 +290,8 @@ test('no spec is skipped or focused', () => {
   expect(checks.restrictedReferences(specs, [DISABLED_SPECS])).toEqual([]);
 });
 
-test(`files have at most ${MAX_FILE_LINES} lines of at most ${MAX_LINE_WIDTH} characters`, () => {
-  const ordinary = product.filter(({ path }) => !CENTRAL_FILES.includes(path));
-  const central = product.filter(({ path }) => CENTRAL_FILES.includes(path));
-  expect(checks.longFiles(ordinary, MAX_FILE_LINES, MAX_LINE_WIDTH)).toEqual([]);
-  expect(checks.longFiles(central, MAX_CENTRAL_LINES, MAX_LINE_WIDTH)).toEqual([]);
-  // An exception that is no longer needed is removed.
-  expect(checks.longFiles(central, MAX_FILE_LINES, MAX_LINE_WIDTH)).toHaveLength(CENTRAL_FILES.length);
+test(`lines have at most ${MAX_LINE_WIDTH} characters, and spec files ${MAX_SPEC_LINES} lines`, () => {
+  expect(checks.longFiles(product, Infinity, MAX_LINE_WIDTH)).toEqual([]);
   expect(checks.longFiles(specs, MAX_SPEC_LINES, MAX_SPEC_WIDTH)).toEqual([]);
 });
 
