@@ -1,6 +1,7 @@
 // Connects to the members' servers, and reads and writes the member list in its bucket.
 import { existsSync, readFileSync } from 'node:fs';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
+import type { NatsOptions } from '../../messaging/nats/options.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { onCodes, type RetryPolicy } from '../../messaging/retry.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
@@ -25,14 +26,17 @@ export function credentialsFor(directory: string, servers: readonly string[], us
   return { creds: creds(user), ca: isSecure ? readFileSync(authority, 'utf8') : undefined };
 }
 
+/** `user` is the name of a credential in the server directory, or a user that the caller has signed. */
 export function connectAdmin(
   { directory, clock }: PrivateStore,
   servers: readonly string[],
-  user: User = 'admin',
+  user: User | NonNullable<NatsOptions['signedUser']> = 'admin',
 ): Promise<NatsAdmin> {
   return NatsAdmin.connect({
     servers,
-    ...credentialsFor(directory, servers, user),
+    ...(typeof user === 'string'
+      ? credentialsFor(directory, servers, user)
+      : { ca: credentialsFor(directory, servers, 'admin').ca, signedUser: user }),
     name: 'troupe member',
     connectTimeoutMs: CONNECT_MS,
     clock,

@@ -3,17 +3,17 @@
 import { existsSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { syncTree } from '../nats-server/durable-file.ts';
 import { fetchServerInfo, serverPaths, startNatsServer } from '../nats-server/index.ts';
+import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import { type PrivateStore, withMaintenanceServer } from '../store/maintenance.ts';
 import { clusterKey } from '../store/object-stream.ts';
 import { restoreStore } from '../store/private-store.ts';
 import { compareWithCheckpoint, describeDamage } from '../store/replica-damage.ts';
 import { takeSnapshot } from '../store/snapshot.ts';
 import { type Membership, otherMembers, withJoinFinished, withRemoved, writeMembership } from './list.ts';
-import { connectAdmin, listStream, writeList } from './list-store.ts';
+import { listStream, writeList } from './list-store.ts';
 import { createRouteKey } from './server-options.ts';
 import { readStoppedReplicas } from './stopped-replica.ts';
 import { changeStore } from './store-change.ts';
@@ -48,13 +48,15 @@ export async function describeReset(store: PrivateStore, membership: Membership)
 export function reset(
   store: PrivateStore,
   membership: Membership,
-  streams: readonly StreamConfig[],
+  streams: readonly StoredStream[],
 ): Promise<void> {
   const { directory, cluster, clock } = store;
   const others = otherMembers(membership).map(({ server }) => server);
   const { restoring: _restoring, ...before } = membership.list;
   const list = withJoinFinished(withRemoved(before, others, 'the cluster was reset'));
-  const kept = streams.filter(({ name, storage }) => storage === 'file' && name !== listStream(cluster));
+  const kept = streams.filter(
+    ({ name, config }) => config.storage === 'file' && name !== listStream(cluster),
+  );
   return changeStore(store, async (previous) => {
     await writeMembership(directory, { self: membership.self, replicated: false, list, revision: 0 });
     const server = await startNatsServer({
@@ -64,9 +66,10 @@ export function reset(
       maintenance: true,
     });
     {
-      await using admin = await connectAdmin(store, [server.url]);
-      for (const config of kept) await admin.create({ ...config, num_replicas: 1, placement: undefined });
-      await writeList(admin, cluster, { list, revision: 0 });
+      await using accounts = new StoreAccounts(store, [server.url]);
+      for (const { account, config } of kept)
+        await (await accounts.admin(account)).create({ ...config, num_replicas: 1, placement: undefined });
+      await writeList(await accounts.admin('Cluster'), cluster, { list, revision: 0 });
     }
     await server.stop();
     for (const { name } of kept) await copyContents(name, previous, directory);

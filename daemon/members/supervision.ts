@@ -3,17 +3,17 @@
 
 import type { Clock } from '../../messaging/ports.ts';
 import { retry } from '../../messaging/retry.ts';
-import { TroupeError } from '../../schemas/errors.ts';
 import type { NatsServer, NatsServerOptions } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
 import { roleProcesses, terminateProcesses } from '../roles.ts';
 import { type ClusterPlan, type StateDirectory, writePlan } from '../state-directory.ts';
+import { StoreAccounts } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { terminateServers } from '../terminate-servers.ts';
 import { grow } from './grow.ts';
 import { createList, withListen } from './invitation.ts';
 import { type Membership, ownEntry, ownRemoval, readMembership, removedError, serverUrls } from './list.ts';
-import { connectAdmin, unlessRefused } from './list-store.ts';
+import { unlessRefused } from './list-store.ts';
 import { learnOfRemoval, MemberReconciler } from './reconciler.ts';
 import { ReplicaGuard } from './replica-guard.ts';
 import { finishRequest, type MemberRequest, peekRequest, takeRequest } from './requests.ts';
@@ -217,11 +217,8 @@ export class MemberSupervision {
 
   async #prepareReset(membership: Membership, server: NatsServer): Promise<Restart> {
     await checkIsOnlySurvivor(membership);
-    await using system = await connectAdmin(this.#store, [server.url], 'system');
-    const [own] = await system.servers(1);
-    if (own?.name !== membership.self)
-      throw new TroupeError('UNAVAILABLE', 'nats-server did not list its streams');
-    const streams = own.streams.map(({ config }) => config);
+    await using accounts = new StoreAccounts(this.#store, [server.url]);
+    const streams = await accounts.inventory(1);
     return {
       reason: 'was stopped to reset the cluster',
       whileStopped: async () => {

@@ -16,7 +16,7 @@ import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 import { type Replica, readReplicas } from './replica-reader.ts';
 import { requestFromAll } from './scatter-gather.ts';
-import type { ClusterInfo, StreamConfig, StreamInfo } from './stream-api.ts';
+import type { ClusterInfo, ConsumerInfo, StreamConfig, StreamInfo } from './stream-api.ts';
 
 /** A request that is sent during an election gets no reply. */
 const REQUEST_MS = 3_000;
@@ -40,19 +40,28 @@ export interface ServerState {
     readonly cluster_size: number;
     readonly replicas?: readonly { readonly name: string; readonly peer: string }[];
   };
-  /** The streams of which this server has a replica. */
-  readonly streams: readonly {
-    readonly config: StreamConfig;
-    readonly cluster?: ClusterInfo & { readonly raft_group?: string };
-    readonly state?: StreamInfo['state'];
-  }[];
+  /** The streams of which this server has a replica, in all accounts. */
+  readonly streams: readonly StreamReplica[];
+}
+
+export interface StreamReplica {
+  /** The public key of its account. Streams of different accounts can have the same name. */
+  readonly accountKey: string;
+  readonly config: StreamConfig;
+  readonly cluster?: ClusterInfo & { readonly raft_group?: string };
+  readonly state?: StreamInfo['state'];
+  /** The consumers of which this server has a replica, if they were requested. */
+  readonly consumer_detail?: readonly ConsumerInfo[];
 }
 
 interface JszReply {
   readonly server?: { readonly name: string; readonly ver: string };
   readonly data?: {
     readonly meta_cluster?: ServerState['meta'];
-    readonly account_details?: readonly { readonly stream_detail?: ServerState['streams'] }[];
+    readonly account_details?: readonly {
+      readonly id: string;
+      readonly stream_detail?: readonly Omit<StreamReplica, 'accountKey'>[];
+    }[];
   };
 }
 
@@ -73,8 +82,8 @@ export class NatsAdmin implements AsyncDisposable {
   }
 
   /** Needs the system account. Waits for `expected` servers; by default, for all peers of the meta group. */
-  servers(expected?: number): Promise<ServerState[]> {
-    return this.#survey({}, expected);
+  servers(expected?: number, { consumers = false } = {}): Promise<ServerState[]> {
+    return this.#survey({ consumer: consumers }, expected);
   }
 
   /** Needs the system account. Undefined if that server does not respond. */
@@ -91,7 +100,9 @@ export class NatsAdmin implements AsyncDisposable {
       (reply) => {
         const { server, data } = reply as JszReply;
         if (!server || !data) return false;
-        const streams = (data.account_details ?? []).flatMap((account) => account.stream_detail ?? []);
+        const streams = (data.account_details ?? []).flatMap(({ id, stream_detail = [] }) =>
+          stream_detail.map((stream) => ({ ...stream, accountKey: id })),
+        );
         found.push({ name: server.name, version: server.ver, meta: data.meta_cluster, streams });
         return found.length >= (expected ?? data.meta_cluster?.cluster_size ?? 1);
       },
@@ -126,6 +137,15 @@ export class NatsAdmin implements AsyncDisposable {
 
   async update(config: StreamConfig): Promise<void> {
     await this.#api(`STREAM.UPDATE.${config.name}`, config);
+  }
+
+  consumerInfo(stream: string, consumer: string): Promise<ConsumerInfo> {
+    return this.#api(`CONSUMER.INFO.${stream}.${consumer}`, undefined);
+  }
+
+  /** Creates the consumer, or updates it. */
+  async saveConsumer(stream: string, { name, config }: Pick<ConsumerInfo, 'name' | 'config'>): Promise<void> {
+    await this.#api(`CONSUMER.CREATE.${stream}.${name}`, { stream_name: stream, config });
   }
 
   /** Asks the stream's leader to hand over to another server. */

@@ -22,6 +22,8 @@ export interface NatsOptions extends NatsSettings {
   readonly name: string;
   /** An open connection to use in place of `servers` and credentials. It is left open. */
   readonly connection?: NatsConnection;
+  /** A user that was signed in this process, in place of a `.creds` file. */
+  readonly signedUser?: { readonly jwt: string; readonly seed: string };
   readonly tls?: TlsOptions;
   /** Replaces `ca` at each reconnect, so that a running process follows a rotation of the CA. */
   readonly currentCa?: () => string | undefined;
@@ -50,6 +52,10 @@ export function addressesOf({ servers }: NatsOptions): string[] {
 
 export function authOptions(options: NatsOptions): ConnectionOptions {
   const common = { tls: tlsOf(options), inboxPrefix: options.inboxPrefix };
+  if (options.signedUser) {
+    const { jwt, seed } = options.signedUser;
+    return { ...common, authenticator: (nonce = '') => ({ jwt, sig: signNonce(privateKeyOf(seed), nonce) }) };
+  }
   if (options.creds !== undefined) {
     const path = options.creds;
     const allowed = readCreds(read(path), path).inboxPrefix;

@@ -40,6 +40,23 @@ export interface StreamInfo {
   readonly cluster?: ClusterInfo;
 }
 
+export interface ConsumerInfo {
+  readonly name: string;
+  readonly config: {
+    readonly durable_name?: string;
+    /** 0 follows the stream. */
+    readonly num_replicas?: number;
+    readonly mem_storage?: boolean;
+    readonly inactive_threshold?: number;
+    readonly metadata?: Readonly<Record<string, string>>;
+    readonly [option: string]: unknown;
+  };
+  readonly delivered: { readonly stream_seq: number };
+  readonly ack_floor: { readonly stream_seq: number };
+  readonly num_ack_pending: number;
+  readonly cluster?: ClusterInfo;
+}
+
 export interface AccountInfo {
   readonly storage: number;
   readonly memory?: number;

@@ -152,6 +152,11 @@ export function applicationSigner({ account, signer }: Seeds): AccountSigner {
   return { account: keysOf(applicationSeed(account)).getPublicKey(), seed: applicationSeed(signer) };
 }
 
+/** The public keys of the accounts that can store streams. */
+export function accountKeys(seeds: Seeds): { readonly Cluster: string; readonly Application: string } {
+  return { Cluster: keysOf(seeds.account).getPublicKey(), Application: applicationSigner(seeds).account };
+}
+
 /** `podRevocations` apply to the application account only. */
 export async function buildTrustConfig(
   seeds: Seeds,

@@ -65,7 +65,11 @@ describe('health', () => {
   const serversOf = (up: number[], current: number[]): ServerState[] => {
     const replicas = [2, 3].map((n) => ({ name: `s${n}`, current: current.includes(n) }));
     const streams = [
-      { config: { name: 'KV_troupe_dev' } as StreamConfig, cluster: { leader: 's1', replicas } },
+      {
+        accountKey: 'A',
+        config: { name: 'KV_troupe_dev' } as StreamConfig,
+        cluster: { leader: 's1', replicas },
+      },
     ];
     return up.map((n) => ({
       name: `s${n}`,
