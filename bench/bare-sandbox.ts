@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { removeCgroup } from '../actors/node/drivers/runtime/cgroups.ts';
 import { IMAGE, type RealTestbed } from './real-testbed.ts';
+import { repeat } from './repeat.ts';
 
 export const COMMAND = ['sleep', '1000000'];
 
@@ -43,12 +44,8 @@ export async function startBareSandbox(
 /** Starts `count` sandboxes, `inFlight` at a time, then removes them. Returns the start times and the total, in ms. */
 export async function startBareSandboxes(testbed: RealTestbed, count: number, inFlight: number) {
   const started: BareSandbox[] = [];
-  let next = 0;
-  const worker = async () => {
-    while (next < count) started.push(await startBareSandbox(testbed, next++));
-  };
   const since = performance.now();
-  await Promise.all(Array.from({ length: inFlight }, worker));
+  await repeat(count, inFlight, async (index) => started.push(await startBareSandbox(testbed, index)));
   const totalMs = performance.now() - since;
   for (const { remove } of started) await remove();
   return { samples: started.map(({ tookMs }) => tookMs), totalMs };

@@ -5,6 +5,7 @@ import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { openRealTestbed } from './real-testbed.ts';
+import { repeat } from './repeat.ts';
 import { CLUSTER, openTestbed } from './testbed.ts';
 import { claimOf, createStorageClass } from './volumes.ts';
 
@@ -105,13 +106,6 @@ function figuresOf(what: string, bound: readonly number[], baseline: number): Fi
 /** Creates the objects and returns the milliseconds until all are acknowledged. */
 async function createAll(client: Client, build: (index: number) => KubeObject): Promise<number> {
   const since = performance.now();
-  let next = 0;
-  const worker = async () => {
-    while (next < CLAIMS) {
-      next += 1;
-      await client.create(build(next));
-    }
-  };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, worker));
+  await repeat(CLAIMS, IN_FLIGHT, (index) => client.create(build(index + 1)));
   return performance.now() - since;
 }

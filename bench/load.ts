@@ -3,6 +3,7 @@ import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { repeat } from './repeat.ts';
 import { CLUSTER } from './testbed.ts';
 
 const subjects = subjectsOf(CLUSTER);
@@ -74,11 +75,7 @@ export async function createPods(world: World, options: LoadOptions): Promise<Lo
     }
     await Promise.all(all);
   } else {
-    let next = 0;
-    const worker = async () => {
-      while (next < count) await create(next++);
-    };
-    await Promise.all(Array.from({ length: inFlight }, worker));
+    await repeat(count, inFlight, create);
   }
   for (let before = -1; running.length > before && running.length < count; ) {
     before = running.length;

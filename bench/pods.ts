@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { World } from '../messaging/ports.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';
+import { repeat } from './repeat.ts';
 import { openTestbed } from './testbed.ts';
 
 const NODES = 100;
@@ -59,12 +60,8 @@ const VALUE = new Uint8Array(1_500).fill(97);
 /** Acknowledged compare-and-set writes per second, directly to the bucket. */
 async function rawWrites({ store }: World, count: number, inFlight: number): Promise<number> {
   const bucket = await store.bucket('raw');
-  let next = 0;
-  const worker = async () => {
-    while (next < count) await bucket.update(`k.${next++}`, VALUE, 0);
-  };
   const startedAt = performance.now();
-  await Promise.all(Array.from({ length: inFlight }, worker));
+  await repeat(count, inFlight, (index) => bucket.update(`k.${index}`, VALUE, 0));
   return count / ((performance.now() - startedAt) / 1_000);
 }
 

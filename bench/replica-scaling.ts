@@ -1,10 +1,10 @@
 // Measures how replicas of `serve()` divide the work of an event.
 import { connect } from '../library/connect.ts';
 import { type Figure, scaled } from './figures.ts';
+import { repeat } from './repeat.ts';
 import type { Reading } from './replica.ts';
 import { Counter } from './restate/counter-machine.ts';
 import { CLUSTER, openTestbed, readReplica } from './testbed.ts';
-import { inParallel } from './versus/side.ts';
 
 const REPLICAS = [1, 3, 6];
 const ACTORS = scaled(1_000);
@@ -36,7 +36,7 @@ async function measure(count: number): Promise<Costs> {
   await using client = await connect({ ...testbed.target, cluster: CLUSTER });
   const read = (reading: Reading) => Promise.all(replicas.map((one) => readReplica(one, reading)));
   const send = (prefix: string, rounds: number) =>
-    inParallel(rounds * ACTORS, IN_FLIGHT, (index) =>
+    repeat(rounds * ACTORS, IN_FLIGHT, (index) =>
       client.actor(Counter, `${prefix}${index % ACTORS}`).send({ type: 'add' }),
     );
   // The warm-up grows with the replicas. It has its own actors, so that the measured records are the same in each run.
@@ -49,7 +49,7 @@ async function measure(count: number): Promise<Costs> {
   await send('c', CALL_ROUNDS);
   const calls = (await read('calls')).map((total) => total / (CALL_ROUNDS * ACTORS));
   const expected = 1 + CPU_ROUNDS + CALL_ROUNDS;
-  await inParallel(ACTORS, IN_FLIGHT, async (index) => {
+  await repeat(ACTORS, IN_FLIGHT, async (index) => {
     const counted = (await client.actor(Counter, `c${index}`).get())?.status?.context.count;
     if (counted !== expected) throw new Error(`c${index} counted ${counted} of ${expected} events`);
   });

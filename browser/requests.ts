@@ -97,7 +97,7 @@ export interface Follower {
 
 /** Follows the snapshots until `signal` is aborted. Rejects when the server refuses the stream. */
 export async function follow(fetch: Fetch, follower: Follower, signal: AbortSignal): Promise<void> {
-  // Not retry(): each message resets the back-off.
+  // Not retry(): the browser's bundle has no Clock.
   for (let failures = 0; !signal.aborted; await backOff(failures++)) {
     const attempt = new AbortController();
     const abort = () => attempt.abort();

@@ -149,7 +149,7 @@ async function keepRunning(
   const { clock, signal, log } = options;
   let failures = 0;
   let running = started;
-  // Not retry(): it restarts the child after every exit, and a long run resets the back-off.
+  // Not retry(): it logs each delay, also after an exit without an error.
   while (!signal.aborted) {
     const since = clock.monotonic();
     try {

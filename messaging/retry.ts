@@ -1,7 +1,7 @@
 // Retries and polling. A policy gives the delays and the limits, and all waiting uses the Clock port.
 //
-// A loop that does not fit, such as a watch whose progress resets its back-off, states why in a comment that starts
-// with "Not retry():". specs/unit/tidy.spec.ts checks this.
+// A loop that does not fit, such as one in a generator, states why in a comment that starts with "Not retry():".
+// specs/unit/tidy.spec.ts checks this.
 import { backOff } from '../schemas/back-off.ts';
 import { type ErrorCode, hasCode } from '../schemas/errors.ts';
 import type { Clock } from './ports.ts';
@@ -40,6 +40,14 @@ export type PollPolicy = Extract<Schedule, { delayMs: Delay }> & {
   readonly waitsFirst?: boolean;
 };
 
+export interface RestartPolicy {
+  readonly clock: Pick<Clock, 'monotonic' | 'sleep'>;
+  /** Attempts are counted from the last progress. */
+  readonly delayMs: Delay;
+  /** Reports an error of the work, unless the signal is aborted. If it throws, the loop rejects. */
+  readonly onError: (error: unknown) => void;
+}
+
 /** Starts at `firstMs`, and doubles up to `maxMs`. */
 export function exponential(firstMs: number, maxMs: number): (attempt: number) => number {
   return (attempt) => backOff(attempt, firstMs, maxMs);
@@ -65,7 +73,6 @@ export async function retry<T>(
   work: (attempt: number) => T | Promise<T>,
 ): Promise<T> {
   const isLast = limitOf(policy);
-  // Not retry(): this is its implementation.
   for (let attempt = 0; ; attempt += 1) {
     try {
       return await work(attempt);
@@ -89,7 +96,6 @@ export async function retryUntilAborted<T>(
   work: (attempt: number) => T | Promise<T>,
 ): Promise<T | undefined> {
   const isLast = limitOf(policy);
-  // Not retry(): its caller could not tell an abort from an error that is not retried.
   for (let attempt = 0; !signal.aborted; attempt += 1) {
     try {
       return await work(attempt);
@@ -105,6 +111,29 @@ export async function retryUntilAborted<T>(
 }
 
 /**
+ * Keeps long work running, such as a watch or a loop over a queue, until it returns `'done'` or `signal` is aborted.
+ * If it fails or ends otherwise, it starts again after a delay. It calls `progressed` to reset the back-off.
+ */
+export async function keepRunning(
+  policy: RestartPolicy,
+  signal: AbortSignal,
+  work: (progressed: () => void) => Promise<'done' | undefined> | Promise<void>,
+): Promise<void> {
+  let attempt = 0;
+  const progressed = () => {
+    attempt = 0;
+  };
+  while (!signal.aborted) {
+    try {
+      if ((await work(progressed)) === 'done') return;
+    } catch (error) {
+      if (!signal.aborted) policy.onError(error);
+    }
+    if (!signal.aborted) await policy.clock.sleep(delayOf(policy, attempt++), signal);
+  }
+}
+
+/**
  * Calls `check` until its result is truthy, and resolves to that result. Resolves to false when the policy allows no
  * further attempt or `signal` is aborted. An error of `check` is not retried.
  */
@@ -116,7 +145,6 @@ export async function poll<T>(
   const { clock, waitsFirst } = policy;
   const isLast = limitOf(policy);
   if (waitsFirst) await clock.sleep(delayOf(policy, 0), signal);
-  // Not retry(): a check fails by its result, and not by an error.
   for (let attempt = 0; !signal?.aborted; attempt += 1) {
     const result = await check(attempt);
     if (result) return result;

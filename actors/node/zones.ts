@@ -1,5 +1,6 @@
 // Kubernetes' per-zone rate limits for evicting pods from nodes that are not ready. They keep a network partition from
 // being treated as many failed computers. Pure: the input is the nodes in a host's view.
+import { groupBy } from '../../schemas/group-by.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
 export interface EvictionRateLimits {
@@ -55,12 +56,7 @@ export function groupByZone(
   nodes: Iterable<NodeHealth>,
   { unhealthyShare }: EvictionRateLimits,
 ): Map<string, Zone> {
-  const grouped = new Map<string, NodeHealth[]>();
-  for (const node of nodes) {
-    const zone = grouped.get(node.zone);
-    if (zone) zone.push(node);
-    else grouped.set(node.zone, [node]);
-  }
+  const grouped = groupBy(nodes, ({ zone }) => zone);
   const zones = new Map<string, Zone>();
   for (const [name, all] of grouped) {
     const unready = all.filter(({ isReady }) => !isReady).length;

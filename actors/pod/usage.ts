@@ -3,6 +3,7 @@
 // warning.
 
 import { decodeReply, encode, HEADER } from '../../messaging/envelope.ts';
+import { inParallel } from '../../messaging/parallel.ts';
 import type { Headers } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -114,18 +115,14 @@ async function queryNodes(host: VerbHost, names: ReadonlySet<string>): Promise<N
   const { limits, world } = host;
   const answers = new Map<string, NodeUse>();
   const warnings: string[] = [];
-  const remaining = [...names].sort();
   const deadline = world.clock.monotonic() + limits.usageTimeoutMs;
-  const worker = async () => {
-    for (let node = remaining.shift(); node !== undefined; node = remaining.shift()) {
-      try {
-        answers.set(node, await queryNode(host, node, deadline));
-      } catch (error) {
-        warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
-      }
+  await inParallel([...names].sort(), limits.usageConcurrency, async (node) => {
+    try {
+      answers.set(node, await queryNode(host, node, deadline));
+    } catch (error) {
+      warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
     }
-  };
-  await Promise.all(Array.from({ length: limits.usageConcurrency }, worker));
+  });
   return { answers, warnings: warnings.sort() };
 }
 

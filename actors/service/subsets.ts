@@ -1,4 +1,5 @@
 // Builds the subsets of the legacy Endpoints API, which group addresses that have the same ports. Pure.
+import { groupBy } from '../../schemas/group-by.ts';
 import type { EndpointPort, EndpointSubset } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import { addressFor, type Backend, resolveTargetPorts } from './backend.ts';
@@ -22,11 +23,7 @@ export function subsetsFor(service: Service, backends: readonly Backend[]): Subs
     0,
     MAX_ENDPOINTS_ADDRESSES,
   );
-  const groups = new Map<string, Backend[]>();
-  for (const backend of inOrder) {
-    const key = JSON.stringify(resolveTargetPorts(service, backend));
-    groups.set(key, [...(groups.get(key) ?? []), backend]);
-  }
+  const groups = groupBy(inOrder, (backend) => JSON.stringify(resolveTargetPorts(service, backend)));
   const subsets = [...groups]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([key, group]) => {

@@ -1,6 +1,6 @@
 // The program that `versus-restate` runs in its network namespace. It prints each figure as soon as it has it.
 import { formatFigure, quantile, rounded, scaled } from '../figures.ts';
-import { inParallel } from '../versus/side.ts';
+import { repeat } from '../repeat.ts';
 import { startRestate } from './restate-side.ts';
 import { charge, type Side } from './side.ts';
 import { type Setup, startTroupe } from './troupe-side.ts';
@@ -64,7 +64,7 @@ async function compareCold(): Promise<void> {
     for (const name of sidesOf(load)) {
       await using side = await start(name);
       // A side has started when actors in all of its partitions or shards answer.
-      await inParallel(scaled(BASE.counters), BASE.inFlight, (index) => side.add(`ready-${index}`));
+      await repeat(scaled(BASE.counters), BASE.inFlight, (index) => side.add(`ready-${index}`));
       rates.push(await perSecond(side, load, 0, { ms: COLD_ROUND_MS }));
     }
     print(load, 'cold', rates);

@@ -1,7 +1,8 @@
 // One process that stands in for all kubelets of Kubernetes. It does the least that the control plane needs: it renews
 // leases, reports each bound pod Running with one write, and removes terminating pods. It records no Events.
+import { repeat } from '../repeat.ts';
 import { Api, type Endpoint, type Item } from './api.ts';
-import { inParallel, NODES } from './side.ts';
+import { NODES } from './side.ts';
 
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const RENEW_MS = 10_000;
@@ -12,7 +13,7 @@ const now = (): string => new Date().toISOString().replace('Z', '000Z');
 const condition = (type: string): object => ({ type, status: 'True', lastTransitionTime: now() });
 process.once('disconnect', () => process.exit(1));
 
-await inParallel(NODES, 8, async (index) => {
+await repeat(NODES, 8, async (index) => {
   const name = `n${index}`;
   const capacity = { cpu: '8', memory: '32Gi', pods: '110' };
   const status = { capacity, allocatable: capacity, conditions: [condition('Ready')] };

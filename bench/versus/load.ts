@@ -1,8 +1,9 @@
 // The load that both sides get. Each measurement uses a namespace of its own and leaves its objects in place.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { quantile } from '../figures.ts';
+import { repeat } from '../repeat.ts';
 import type { Api, Item } from './api.ts';
-import { inParallel, untilAccepted, waitFor } from './side.ts';
+import { untilAccepted, waitFor } from './side.ts';
 
 const IN_FLIGHT = 32;
 const POD_SPEC = { containers: [{ name: 'main', image: 'nginx:1.27' }] };
@@ -40,7 +41,7 @@ export class Load {
       created.delete(name);
     });
     const start = performance.now();
-    await inParallel(count, IN_FLIGHT, async (index) => {
+    await repeat(count, IN_FLIGHT, async (index) => {
       if (perSecond) await sleep(Math.max(0, start + (index * 1_000) / perSecond - performance.now()));
       created.set(`p${index}`, performance.now());
       await this.#api.send('POST', path, { metadata: { name: `p${index}` }, spec: POD_SPEC });
@@ -57,7 +58,7 @@ export class Load {
     using _watch = await this.#api.watch(path, (type) => {
       if (type === 'DELETED') this.podCount -= 1;
     });
-    await inParallel(count, IN_FLIGHT, (index) => this.#api.send('DELETE', `${path}/p${index}`));
+    await repeat(count, IN_FLIGHT, (index) => this.#api.send('DELETE', `${path}/p${index}`));
     await waitFor(`${path} to be deleted`, () => this.podCount === remaining);
   }
 
@@ -98,7 +99,7 @@ export class Load {
   /** Creates ConfigMaps and returns the rate per second. */
   async configMaps(namespace: string, count: number, inFlight = IN_FLIGHT): Promise<number> {
     const start = performance.now();
-    await inParallel(count, inFlight, () =>
+    await repeat(count, inFlight, () =>
       this.#api.send('POST', `${namespace}/configmaps`, {
         metadata: { name: `c${this.#names++}` },
         data: DATA,

@@ -17,19 +17,6 @@ export interface Side extends AsyncDisposable {
   readonly nodesPid: number;
 }
 
-/** Calls `work` for 0 to `count` - 1, with at most `inFlight` calls at a time. */
-export async function inParallel(
-  count: number,
-  inFlight: number,
-  work: (index: number) => Promise<unknown>,
-): Promise<void> {
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    while (next < count) await work(next++);
-  };
-  await Promise.all(Array.from({ length: inFlight }, worker));
-}
-
 /** Repeats `attempt` until it does not throw. */
 export function untilAccepted<T>(attempt: () => Promise<T>): Promise<T> {
   return retry({ clock: systemClock(), delayMs: 100, withinMs: TIMEOUT_MS }, undefined, attempt);

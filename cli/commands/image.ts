@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Client } from '../../client/index.ts';
 import { openApiStream } from '../../client/streams.ts';
+import { inParallel } from '../../messaging/parallel.ts';
 import type { Node } from '../../schemas/node.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { CopyProgress } from '../copy/progress.ts';
@@ -104,24 +105,18 @@ async function importOnNodes(
 ): Promise<number> {
   const { signal } = session.io;
   const progress = new CopyProgress(session);
-  const waiting = nodes.values();
   let failures = 0;
-  const work = async () => {
-    for (const node of waiting) {
-      const failure = await sendArchive(client, node, archive, progress, signal).catch(
-        (error: Error) => error,
-      );
-      progress.end();
-      if (signal.aborted) throw session.interrupted();
-      if (failure) {
-        failures += 1;
-        session.warn(`error: node/${node.metadata.name}: ${failure.message}`);
-      } else
-        for (const image of archive.images.keys())
-          session.print(`node/${node.metadata.name} imported ${image}`);
-    }
-  };
-  await Promise.all(Array.from({ length: NODES_AT_ONCE }, work));
+  await inParallel(nodes, NODES_AT_ONCE, async (node) => {
+    const failure = await sendArchive(client, node, archive, progress, signal).catch((error: Error) => error);
+    progress.end();
+    if (signal.aborted) throw session.interrupted();
+    if (failure) {
+      failures += 1;
+      session.warn(`error: node/${node.metadata.name}: ${failure.message}`);
+    } else
+      for (const image of archive.images.keys())
+        session.print(`node/${node.metadata.name} imported ${image}`);
+  });
   return failures === 0 ? 0 : 1;
 }
 

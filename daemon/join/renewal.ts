@@ -50,7 +50,7 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
     return renewing;
   };
   renewOnRequest(options, renewNext);
-  // Not retry(): it runs until the process stops, and each success resets the back-off.
+  // Not retry(): the number of failures since the last success also sets the request's timeout.
   for (let failures = 0; !signal.aborted; ) {
     try {
       const dueMs = msUntilRenewal(creds, clock.now());

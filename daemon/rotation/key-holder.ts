@@ -9,8 +9,8 @@ import { readPlainRecord, updatePlainRecord } from '../../actors/runtime/index.t
 import { asTroupeError, decode, decodeReply, encode, respondError } from '../../messaging/envelope.ts';
 import { newSealKey, sealText } from '../../messaging/nats/trust.ts';
 import type { Message, Subscription } from '../../messaging/ports.ts';
+import { exponential, keepRunning } from '../../messaging/retry.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
-import { backOff } from '../../schemas/back-off.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readMembership } from '../members/list.ts';
 import { writeDurably } from '../nats-server/durable-file.ts';
@@ -119,21 +119,20 @@ export class KeyHolder {
   async #run(): Promise<void> {
     const { bucket, clock, trace } = this.#options;
     const { signal } = this.#stopping;
-    // Not retry(): it runs until the process stops, and each success resets the back-off.
-    for (let failures = 0, isRegistered = false; !signal.aborted; ) {
-      try {
-        if (!isRegistered) await this.#inTurn(() => this.#reissue());
-        isRegistered = true;
+    const onError = (error: unknown) =>
+      trace.log('warn', "failed to check the cluster's credentials", { message: (error as Error).message });
+    let isRegistered = false;
+    await keepRunning({ clock, delayMs: exponential(500, 60_000), onError }, signal, async (progressed) => {
+      if (!isRegistered) await this.#inTurn(() => this.#reissue());
+      isRegistered = true;
+      while (!signal.aborted) {
         const certificates = certificateWarnings([await this.#status()], clock.now());
         for (const { found, cure } of [...certificates, ...(await credentialWarnings(bucket, clock.now()))])
           trace.log('warn', found, { cure });
-        failures = 0;
+        progressed();
         await clock.sleep(EXPIRY_CHECK_MS, signal);
-      } catch (error) {
-        trace.log('warn', "failed to check the cluster's credentials", { message: (error as Error).message });
-        await clock.sleep(backOff(failures++, 500, 60_000), signal);
       }
-    }
+    });
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {

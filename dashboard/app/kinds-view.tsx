@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../messaging/identity.ts';
 import { escapeId } from '../../schemas/custom/actor-name.ts';
-import { groupBy } from '../model/map.ts';
+import { groupBy, groupByEach } from '../../schemas/group-by.ts';
 import type { ActorKind, Item } from '../model/protocol.ts';
 import { Leaves } from './map-row.tsx';
 import { Empty } from './notices.tsx';
@@ -16,7 +16,7 @@ export function Kinds({ items }: { readonly items: readonly Item[] }): VNode {
   const { actorKinds = [] } = live;
   if (!isLoaded) return <p class="empty muted">Loading…</p>;
   if (actorKinds.length === 0) return <Empty title="No kinds">They appear when a replica serves them.</Empty>;
-  const byPlural = groupBy(items, ({ key }) => key.split('.', 1));
+  const byPlural = groupByEach(items, ({ key }) => key.split('.', 1));
   return (
     <>
       {actorKinds.map((kind) => (
@@ -35,7 +35,7 @@ function KindSection({
 }): VNode {
   const { session, route } = usePage();
   const [limit, setLimit] = useState(STATES_PER_PAGE);
-  const states = [...groupBy(actors, ({ status }) => [status])].sort(([left], [right]) =>
+  const states = [...groupBy(actors, ({ status }) => status)].sort(([left], [right]) =>
     left < right ? -1 : 1,
   );
   return (

@@ -1,7 +1,8 @@
 // The Map view: problems, nodes, and one row for each workload. It draws a bounded part of a large cluster.
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { buildClusterMap, type ClusterMap, groupBy } from '../model/map.ts';
+import { groupBy } from '../../schemas/group-by.ts';
+import { buildClusterMap, type ClusterMap } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
 import { Kinds } from './kinds-view.tsx';
 import { MapRow, ObjectCard } from './map-row.tsx';
@@ -59,7 +60,7 @@ function NoRows(): VNode {
 }
 
 function Unreadable(): VNode {
-  const byCode = groupBy(Object.entries(usePage().unreadable), ([, { code }]) => [code]);
+  const byCode = groupBy(Object.entries(usePage().unreadable), ([, { code }]) => code);
   const titles: Record<string, string> = { FORBIDDEN: 'Hidden by your roles:', GONE: 'Incomplete history:' };
   return (
     <>
@@ -113,7 +114,7 @@ function Nodes({ nodes }: Pick<ClusterMap, 'nodes'>): VNode {
             <span class="load" title={count(pods.length, 'pod')}>
               {pods.length <= MAX_DOTS
                 ? pods.map(({ key, health }) => <i key={key} class="dot" data-health={health} />)
-                : [...groupBy(pods, ({ health }) => [health])].map(([health, { length }]) => (
+                : [...groupBy(pods, ({ health }) => health)].map(([health, { length }]) => (
                     <b key={health} data-health={health} style={{ flexGrow: length }} />
                   ))}
               <small>{count(pods.length, 'pod')}</small>

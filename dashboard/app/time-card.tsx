@@ -2,8 +2,9 @@
 // For a replay it shows the timeline of the lab's report.
 import type { VNode } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
+import { groupBy } from '../../schemas/group-by.ts';
 import { type LaneGroup, type Period, stateBars } from '../model/lanes.ts';
-import { buildClusterMap, groupBy } from '../model/map.ts';
+import { buildClusterMap } from '../model/map.ts';
 import type { ActorHistory, SessionInfo } from '../model/protocol.ts';
 import { Timeline } from '../timeline/timeline.tsx';
 import { apiUrl } from './api.ts';
@@ -68,7 +69,7 @@ function groupsOf(page: Page, histories: readonly ActorHistory[], period: Period
       };
     })
     .filter(({ bars }) => bars.length > 0);
-  return [...groupBy(lanes, ({ kind }) => [kind])].map(([title, own]) => ({ title, lanes: own }));
+  return [...groupBy(lanes, ({ kind }) => kind)].map(([title, own]) => ({ title, lanes: own }));
 }
 
 export function TimeCard(): VNode {

@@ -1,5 +1,6 @@
 // Builds the map from items: one row for each ownership tree, with the Services that select its pods and the volumes
 // that they use. Unhealthy rows, pods and nodes come first.
+import { groupBy, groupByEach } from '../../schemas/group-by.ts';
 import { matches, type Selector } from '../../schemas/selector.ts';
 import type { Health, Item } from './protocol.ts';
 
@@ -55,21 +56,9 @@ function problemsFirst(left: Item, right: Item): number {
   return RANK[left.health] - RANK[right.health] || (left.key < right.key ? -1 : 1);
 }
 
-export function groupBy<T>(all: Iterable<T>, keysOf: (one: T) => Iterable<string>): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of all) {
-    for (const key of keysOf(one)) {
-      const group = groups.get(key);
-      if (group) group.push(one);
-      else groups.set(key, [one]);
-    }
-  }
-  return groups;
-}
-
 /** An object, and those that it owns directly or indirectly. */
 export function familyOf(key: string, items: Iterable<Item>): string[] {
-  const children = groupBy(items, ({ owner }) => (owner ? [owner] : []));
+  const children = groupByEach(items, ({ owner }) => (owner ? [owner] : []));
   const family = new Set([key]);
   for (const member of family) for (const child of children.get(member) ?? []) family.add(child.key);
   return [...family];
@@ -80,8 +69,8 @@ export function buildClusterMap(given: Iterable<Item>, filter: Filter = {}): Clu
   const byKey = new Map(items.map((item) => [item.key, item]));
   const kept = applyFilter(filter, items, byKey, servicesOf).sort(problemsFirst);
   const owning = kept.filter((item) => !isNode(item) && !isAttachment(item));
-  const children = groupBy(owning, (item) => [ownerOf(item, byKey)?.key ?? '']);
-  const ingressesOf = groupBy(items.filter(hasKeyPrefix('ingresses.')), ({ uses = [] }) => uses);
+  const children = groupBy(owning, (item) => ownerOf(item, byKey)?.key ?? '');
+  const ingressesOf = groupByEach(items.filter(hasKeyPrefix('ingresses.')), ({ uses = [] }) => uses);
   const attached = new Set<Item>();
   const rowOf = (id: string, tree: Branch): Row => {
     const members = membersOf(tree);
@@ -104,7 +93,7 @@ export function buildClusterMap(given: Iterable<Item>, filter: Filter = {}): Clu
       item.kind,
       ...(servicesOf.get(item.key) ?? []).map(keyOf),
     ];
-    const groups = groupBy(loose, (item) => [groupOf(item).join(' ')]);
+    const groups = groupBy(loose, (item) => groupOf(item).join(' '));
     return [...groups].map(([id, leaves]) => rowOf(id, { branches: [], leaves }));
   };
   const top = branchOf(undefined, children);
@@ -113,7 +102,7 @@ export function buildClusterMap(given: Iterable<Item>, filter: Filter = {}): Clu
   rows.push(...looseRows(unattached.filter(({ namespace }) => namespace || !filter.isNamespaced)));
   rows.sort((left, right) => RANK[left.health] - RANK[right.health] || (left.id < right.id ? -1 : 1));
   const pods = kept.filter(isPod);
-  const podsOn = groupBy(pods, ({ node }) => (node ? [node] : []));
+  const podsOn = groupByEach(pods, ({ node }) => (node ? [node] : []));
   const nodes = items.filter((item) => isNode(item) && (podsOn.has(item.name) || kept.includes(item)));
   const shown = new Set([...nodes, ...attached]);
   for (const { tree } of rows) for (const item of membersOf(tree)) shown.add(item);
@@ -160,7 +149,7 @@ function membersOf({ item, branches, leaves }: Branch): Item[] {
 function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<string, Item[]> } {
   const terms = (namespace: string, labels: Item['labels'] = {}): string[] =>
     Object.entries(labels).map(([name, value]) => `${namespace} ${name}=${value}`);
-  const pods = groupBy(all.filter(isPod), ({ namespace, labels }) => terms(namespace, labels));
+  const pods = groupByEach(all.filter(isPod), ({ namespace, labels }) => terms(namespace, labels));
   const selected = new Map<Item, Item[]>();
   const items = all.map((item) => {
     const candidates = isService(item)
@@ -179,7 +168,7 @@ function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<st
     selected.set(service, matching);
     return service;
   });
-  return { items, servicesOf: groupBy(selected.keys(), (service) => selected.get(service)!.map(keyOf)) };
+  return { items, servicesOf: groupByEach(selected.keys(), (service) => selected.get(service)!.map(keyOf)) };
 }
 
 /** The objects that match the filter, the objects that belong to a match, and the owners of both. */

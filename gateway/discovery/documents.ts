@@ -1,5 +1,6 @@
 // Pure functions that build the discovery documents of groups, versions and resources, in the format that the client
 // requests. Newer clients read two aggregated documents and cache them for hours. Older clients request each version.
+import { groupBy } from '../../schemas/group-by.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { JsonResponse } from '../responses.ts';
 import type { Resource, Resources } from './resources.ts';
@@ -65,12 +66,7 @@ function aggregatedVersion(accept = ''): string | undefined {
 }
 
 function groupsOf(groupVersions: readonly string[]): [string, string[]][] {
-  const groups = new Map<string, string[]>();
-  for (const groupVersion of groupVersions) {
-    const name = groupOf(groupVersion);
-    groups.set(name, [...(groups.get(name) ?? []), groupVersion]);
-  }
-  return [...groups];
+  return [...groupBy(groupVersions, groupOf)];
 }
 
 function aggregated(served: Resources, groupVersion: string) {

@@ -1,6 +1,7 @@
 // The delete and deletecollection verbs. Their options are in the body or, for older clients, in the query.
 import type { Client } from '../../client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
+import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { GatewayLimits } from '../limits.ts';
@@ -57,21 +58,18 @@ export async function deleteCollection(
   const deletion = await parseDeleteRequest(request, id);
   const { list } = await client.raw.list(id, listOptionsOf(request.query), request.signal, request.limiter);
   const { metadata, items } = list;
-  const remaining = [...items];
-  const worker = async () => {
-    for (let object = remaining.shift(); object && !request.signal.aborted; object = remaining.shift()) {
-      const { name, namespace = '', uid } = object.metadata;
-      const one = {
-        ...deletion,
-        body: { ...deletion.body, preconditions: { uid, ...deletion.body.preconditions } },
-      };
-      await sendDelete(client, { ...id, name, namespace }, one).catch((error: unknown) => {
-        // The object was already deleted, or replaced by another with the same name.
-        if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
-      });
-    }
-  };
-  await Promise.all(Array.from({ length: deletionsAtOnce }, worker));
+  await inParallel(items, deletionsAtOnce, async (object) => {
+    if (request.signal.aborted) return;
+    const { name, namespace = '', uid } = object.metadata;
+    const one = {
+      ...deletion,
+      body: { ...deletion.body, preconditions: { uid, ...deletion.body.preconditions } },
+    };
+    await sendDelete(client, { ...id, name, namespace }, one).catch((error: unknown) => {
+      // The object was already deleted, or replaced by another with the same name.
+      if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
+    });
+  });
   return { value: representationFor(request, kind).list({ metadata, items }), warnings: deletion.warnings };
 }
 

@@ -1,10 +1,10 @@
 // Converts a simulation's trace, which records messages between connections, into messages between actors.
 
-import { groupBy } from '../../dashboard/model/map.ts';
 import { storedPlural } from '../../dashboard/model/summary.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
 import { parseApi, parseFact, parseMailboxSubject, parseNodeVerb } from '../../messaging/subjects.ts';
+import { groupBy } from '../../schemas/group-by.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { TraceEvent } from '../engine/result.ts';
 
@@ -51,7 +51,7 @@ export function messagesByActor(
         });
     }
   }
-  return groupBy(byStep.values(), ({ type, from, to }) => [type === 'message' ? to : from]);
+  return groupBy(byStep.values(), ({ type, from, to }) => (type === 'message' ? to : from));
 }
 
 function messageOf(

@@ -5,7 +5,7 @@ import { DEFINITIONS } from '../../actors/host.ts';
 import { type ActorDefinition, passiveMachine, statechartOf } from '../../actors/resources/index.ts';
 import { DEFAULT_LIMITS } from '../../actors/runtime/index.ts';
 import { withRootCauses } from '../../dashboard/model/diagnosis.ts';
-import { familyOf, groupBy } from '../../dashboard/model/map.ts';
+import { familyOf } from '../../dashboard/model/map.ts';
 import type { ActorHistory, Item, SessionInfo, Snapshot, Update } from '../../dashboard/model/protocol.ts';
 import { mapItemOf, mappedKinds, storedPlural } from '../../dashboard/model/summary.ts';
 import type { FoundObject, Source } from '../../dashboard/server/source.ts';
@@ -14,6 +14,7 @@ import type { ActorInspection, LoggedMessage } from '../../messaging/inspection.
 import { customKind } from '../../schemas/custom/custom-kind.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { groupBy } from '../../schemas/group-by.ts';
 import { KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
 import type { SimResult, TraceEvent } from '../engine/result.ts';
 import { runLanes } from './lanes.ts';
@@ -38,7 +39,7 @@ export class RecordedSource implements Source {
     this.#run = run;
     this.#namespace = namespace;
     this.#definitions = [...DEFINITIONS, ...definitions];
-    this.#changes = groupBy(changes, ({ key }) => [key]);
+    this.#changes = groupBy(changes, ({ key }) => key);
     const crds = changes.flatMap(({ object }) => (object?.kind === definitionKind.kind ? [object] : []));
     const custom = [...definitions.map(({ crd }) => crd!), ...crds].flatMap(
       (crd) => customKind(crd).versions!,

@@ -1,9 +1,10 @@
 // Checks a history against the contract of the API: a request that succeeded was applied exactly once and got its own
 // result; one that got 4xx or 503 was never applied; any other was applied at most once; reads are not stale; and a
 // watch skips nothing without 410.
+import { groupBy } from '../../schemas/group-by.ts';
 import { checkCounters } from './checks/counters.ts';
 import { Deletions } from './checks/deletions.ts';
-import { Evidence, groupBy } from './checks/evidence.ts';
+import { Evidence } from './checks/evidence.ts';
 import type { Finding } from './checks/finding.ts';
 import { checkProgress } from './checks/progress.ts';
 import { checkReads } from './checks/reads.ts';

@@ -1,4 +1,5 @@
 // Tests an operator: two undisturbed runs, then one run for each fault, whose states are compared with theirs.
+import { inParallel } from '../../messaging/parallel.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { operatorAccount } from './account.ts';
 import { Expectation, type OperatorDifference } from './expectation.ts';
@@ -52,7 +53,7 @@ export async function testOperator(options: OperatorTestOptions): Promise<Operat
   const later = (settings.steps ?? []).flatMap((step) => ('apply' in step ? objectsOf(step.apply) : []));
   const { account, warning } = operatorAccount(settings.serviceAccount, manifests, [...manifests, ...later]);
   onProgress?.('running without faults');
-  const [first, second] = (await inParallel(['first', 'second'], settings, runUndisturbed)) as [
+  const [first, second] = (await runAll(['first', 'second'], settings, runUndisturbed)) as [
     Checkpoint[],
     Checkpoint[],
   ];
@@ -70,7 +71,7 @@ export async function testOperator(options: OperatorTestOptions): Promise<Operat
       onProgress?.(`fault ${faults.indexOf(fault) + 1} of ${faults.length}`);
       return runFault(fault, references, own, account);
     };
-    runs.push(...(await inParallel(faults, settings, run)));
+    runs.push(...(await runAll(faults, settings, run)));
   }
   const tolerated = new Set(
     runs.flatMap(({ outcome, denials = [] }) => (outcome === 'passed' ? denials : [])),
@@ -197,7 +198,7 @@ function selectFaults(traffic: readonly Traffic[], { only, seed }: Settings): Op
 }
 
 /** After an error, cancels the other runs and waits until they have cleaned up. */
-async function inParallel<T, R>(
+async function runAll<T, R>(
   items: readonly T[],
   settings: Settings,
   work: (item: T, settings: Settings) => Promise<R>,
@@ -205,14 +206,13 @@ async function inParallel<T, R>(
   const failed = new AbortController();
   const signal = AbortSignal.any([failed.signal, ...(settings.signal ? [settings.signal] : [])]);
   const results: R[] = [];
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    for (let index = next++; index < items.length && !signal.aborted; index = next++)
-      results[index] = await work(items[index]!, { ...settings, signal });
-  };
-  await Promise.all(
-    Array.from({ length: settings.parallel }, () => worker().catch((error) => failed.abort(error))),
-  );
+  await inParallel(items, settings.parallel, async (item, index) => {
+    try {
+      if (!signal.aborted) results[index] = await work(item, { ...settings, signal });
+    } catch (error) {
+      failed.abort(error);
+    }
+  });
   signal.throwIfAborted();
   return results;
 }

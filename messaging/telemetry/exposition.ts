@@ -1,10 +1,10 @@
 // Renders metric families in the Prometheus text format, version 0.0.4.
+import { groupBy } from '../../schemas/group-by.ts';
 import type { Family, Labels } from './metrics.ts';
 
 /** Families with the same name are merged, and series with the same name and labels are added up. */
 export function render(families: readonly Family[]): string {
-  const byName = new Map<string, Family[]>();
-  for (const family of families) byName.set(family.name, [...(byName.get(family.name) ?? []), family]);
+  const byName = groupBy(families, ({ name }) => name);
   return `${[...byName.values()].map(renderFamily).join('\n\n')}\n`;
 }
 

@@ -3,7 +3,7 @@
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
-import { backOff } from '../../../schemas/back-off.ts';
+import { exponential, keepRunning } from '../../../messaging/retry.ts';
 
 export interface AuditSink {
   /** The label of its metrics. */
@@ -18,8 +18,7 @@ export interface AuditSink {
 /** Includes the batch that is being written. */
 export const QUEUE_LIMITS = { bytes: 16 * 2 ** 20 };
 const BATCH_BYTES = 2 ** 20;
-const FIRST_RETRY_MS = 100;
-const MAX_RETRY_MS = 5_000;
+const RETRY_DELAY = exponential(100, 5_000);
 const WARNING_INTERVAL_MS = 60_000;
 
 export class SinkQueue {
@@ -70,17 +69,17 @@ export class SinkQueue {
         this.written += 1;
       }
     };
-    // Not retry(): it drains the whole queue, and each stored batch resets the back-off.
-    for (let failures = 0; this.#lines.length > 0; ) {
-      try {
+    const onError = (error: unknown) =>
+      this.#warn('failed to write audit events', { message: asTroupeError(error).message });
+    const policy = { clock: this.#world.clock, delayMs: RETRY_DELAY, onError };
+    await keepRunning(policy, this.#closed.signal, async (progressed) => {
+      while (this.#lines.length > 0) {
         await this.sink.write(this.#nextBatch(), onStored);
-        failures = 0;
-      } catch (error) {
-        this.#warn('failed to write audit events', { message: asTroupeError(error).message });
-        await this.#world.clock.sleep(backOff(failures++, FIRST_RETRY_MS, MAX_RETRY_MS), this.#closed.signal);
+        progressed();
       }
-    }
-    this.#draining = undefined;
+      this.#draining = undefined;
+      return 'done';
+    });
   }
 
   #nextBatch(): Buffer[] {

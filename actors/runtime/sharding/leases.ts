@@ -5,7 +5,7 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
-import { backOff } from '../../../schemas/back-off.ts';
+import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { HostMembership } from './host-membership.ts';
 
@@ -30,8 +30,7 @@ export interface LeasesOptions {
   readonly onChange: () => void;
 }
 
-const FIRST_RETRY_MS = 50;
-const MAX_RETRY_MS = 2_000;
+const RETRY_DELAY = exponential(50, 2_000);
 
 export class Leases {
   readonly byShard = new Map<number, ShardLease>();
@@ -119,28 +118,25 @@ export class Leases {
   private async watchLoop(onCurrent: () => void, onDenied: (error: Error) => void): Promise<void> {
     const { bucket, clock, trace, shardGroup } = this.options;
     const { signal } = this.stopping;
-    // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
-    for (let failures = 0; !signal.aborted; failures += 1) {
-      try {
-        this.current = false;
-        this.byShard.clear();
-        const filter = shardGroup && `${shardGroup}.*`;
-        for await (const event of bucket.watch({ signal, filter })) {
-          failures = 0;
-          if (event.type === 'entry') this.tryApplyEntry(event.entry);
-          else {
-            this.current = true;
-            this.since ??= event.revision;
-            onCurrent();
-          }
-          this.options.onChange();
+    const onError = (error: unknown) => {
+      if (hasCode(error, 'FORBIDDEN')) onDenied(error);
+      trace.log('warn', 'the lease watch closed', { message: String(error) });
+    };
+    await keepRunning({ clock, delayMs: RETRY_DELAY, onError }, signal, async (progressed) => {
+      this.current = false;
+      this.byShard.clear();
+      const filter = shardGroup && `${shardGroup}.*`;
+      for await (const event of bucket.watch({ signal, filter })) {
+        progressed();
+        if (event.type === 'entry') this.tryApplyEntry(event.entry);
+        else {
+          this.current = true;
+          this.since ??= event.revision;
+          onCurrent();
         }
-      } catch (error) {
-        if (hasCode(error, 'FORBIDDEN')) onDenied(error);
-        trace.log('warn', 'the lease watch closed', { message: String(error) });
+        this.options.onChange();
       }
-      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
-    }
+    });
     onCurrent();
   }
 

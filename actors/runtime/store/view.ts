@@ -5,7 +5,7 @@
 
 import type { ObjectKey } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
-import { backOff } from '../../../schemas/back-off.ts';
+import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { RUNTIME_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
@@ -17,8 +17,7 @@ import { RecentCache } from './recent.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
 import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
 
-const FIRST_RETRY_MS = 100;
-const MAX_RETRY_MS = 5_000;
+const RETRY_DELAY = exponential(100, 5_000);
 /** Stored size of the records that stay decoded because they are likely to change again soon. */
 const DECODED_BYTES = 4 * 1024 * 1024;
 
@@ -211,37 +210,34 @@ export class View {
     const { bucket, clock, trace } = this.options;
     const { signal } = this.stopping;
     let resumable = false;
-    // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
-    for (let failures = 0; !signal.aborted; failures += 1) {
-      try {
-        const fromRevision = resumable ? this.latest + 1 : undefined;
-        let unseen: Set<string> | undefined;
-        let isReloading = !resumable;
-        for await (const event of bucket.watch({ signal, fromRevision })) {
-          failures = 0;
-          if (isReloading) unseen ??= this.beginReload();
-          if (event.type === 'entry') {
-            unseen?.delete(event.entry.key);
-            this.applyEntry(event.entry);
-          } else if (event.type === 'gap') {
-            // Only this watch can detect the end of the gap, so a new watch cannot resume from here.
-            resumable = false;
-            this.beginResync(false);
-          } else if (event.type === 'omitted') this.idle.omitted(event.plural, event.summary);
-          else {
-            if (unseen) this.dropUnseen(unseen, event.revision);
-            [unseen, isReloading] = [undefined, false];
-            resumable = true;
-            this.caughtUp(event.revision);
-          }
+    const onError = (error: unknown) => {
+      if (hasCode(error, 'GONE')) resumable = false;
+      if (hasCode(error, 'FORBIDDEN')) this.waiters.wakeAll(error);
+      trace.log('warn', 'the bucket watch closed', { bucket: bucket.name, message: String(error) });
+    };
+    await keepRunning({ clock, delayMs: RETRY_DELAY, onError }, signal, async (progressed) => {
+      const fromRevision = resumable ? this.latest + 1 : undefined;
+      let unseen: Set<string> | undefined;
+      let isReloading = !resumable;
+      for await (const event of bucket.watch({ signal, fromRevision })) {
+        progressed();
+        if (isReloading) unseen ??= this.beginReload();
+        if (event.type === 'entry') {
+          unseen?.delete(event.entry.key);
+          this.applyEntry(event.entry);
+        } else if (event.type === 'gap') {
+          // Only this watch can detect the end of the gap, so a new watch cannot resume from here.
+          resumable = false;
+          this.beginResync(false);
+        } else if (event.type === 'omitted') this.idle.omitted(event.plural, event.summary);
+        else {
+          if (unseen) this.dropUnseen(unseen, event.revision);
+          [unseen, isReloading] = [undefined, false];
+          resumable = true;
+          this.caughtUp(event.revision);
         }
-      } catch (error) {
-        if (hasCode(error, 'GONE')) resumable = false;
-        if (hasCode(error, 'FORBIDDEN')) this.waiters.wakeAll(error);
-        trace.log('warn', 'the bucket watch closed', { bucket: bucket.name, message: String(error) });
       }
-      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
-    }
+    });
   }
 
   /** Returns the keys that the view has now. */

@@ -4,6 +4,7 @@
 // A node gets a new pod only after its previous pod is gone, unless `maxSurge` allows both to run together. Outdated
 // pods that are unavailable serve no traffic, so they are replaced first and without limit.
 
+import { groupBy } from '../../../schemas/group-by.ts';
 import { resolveIntOrPercent } from '../../../schemas/int-or-percent.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
 import { generatedName } from '../../resources/index.ts';
@@ -110,8 +111,7 @@ function groupByNode(
   template: string,
   planner: PodPlanner<string>,
 ): NodePods[] {
-  const podsByNode = new Map<string, ObservedPod[]>();
-  for (const pod of pods) podsByNode.set(pod.node, [...(podsByNode.get(pod.node) ?? []), pod]);
+  const podsByNode = groupBy(pods, ({ node }) => node);
   const requested = new Set(Object.values(planner.podsToCreate));
   const byAge = (left: ObservedPod, right: ObservedPod) =>
     left.createdAt - right.createdAt || (left.uid < right.uid ? -1 : 1);

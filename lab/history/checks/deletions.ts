@@ -1,7 +1,8 @@
 // Checks deletions. A deletion records no request ID, so each object that disappeared is matched with a distinct delete
 // request.
+import { groupBy } from '../../../schemas/group-by.ts';
 import { hasSucceeded, isRefused, type Operation, type Tick } from '../history.ts';
-import { type Evidence, groupBy, type SeenVersion } from './evidence.ts';
+import type { Evidence, SeenVersion } from './evidence.ts';
 import { appliedDespiteRefusal, type Finding, finding } from './finding.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;

@@ -1,5 +1,6 @@
 // Indexes a history: every version that a client has seen, in the order of resourceVersions. If that order agrees with
 // the order of requests and with every reply, the history is linearizable, so the checks need no search.
+import { groupBy } from '../../../schemas/group-by.ts';
 import { type History, isRead, keyOf, type Operation, type Tick, type Version } from '../history.ts';
 import type { Finding } from './finding.ts';
 
@@ -22,15 +23,6 @@ export function countLeading<T>(items: readonly T[], holds: (item: T) => boolean
     else high = middle;
   }
   return low;
-}
-
-export function groupBy<T, Key>(items: Iterable<T>, keyOfItem: (item: T) => Key): Map<Key, T[]> {
-  const groups = new Map<Key, T[]>();
-  for (const item of items) {
-    const key = keyOfItem(item);
-    if (!groups.get(key)?.push(item)) groups.set(key, [item]);
-  }
-  return groups;
 }
 
 /** Versions in ascending order. */

@@ -1,6 +1,7 @@
 // Checks that the cluster served the workload. A history that contains only errors would pass every other check.
+import { groupBy } from '../../../schemas/group-by.ts';
 import { hasSucceeded, isRead, keyOf, type Operation } from '../history.ts';
-import { type Evidence, groupBy } from './evidence.ts';
+import type { Evidence } from './evidence.ts';
 import { type Finding, finding } from './finding.ts';
 
 /** The statuses that are expected during faults: no reply, overload, no quorum and an unknown outcome. */

@@ -2,6 +2,7 @@
 import { ManualClock } from '../../../messaging/memory/manual-clock.ts';
 import {
   exponential,
+  keepRunning,
   linear,
   onCodes,
   poll,
@@ -160,5 +161,35 @@ describe('updateWithRetry', () => {
   test('rejects with the last conflict, or with the first other error', async () => {
     await expect(updateWithRetry(policy, failing(3, 'CONFLICT'))).rejects.toThrow('attempt 2');
     await expect(updateWithRetry(policy, failing(3, 'TIMEOUT'))).rejects.toThrow('attempt 0');
+  });
+});
+
+describe('keepRunning', () => {
+  async function run(...attempts: string[]) {
+    const errors: unknown[] = [];
+    const policy = { clock, delayMs: exponential(10, 40), onError: (error: unknown) => errors.push(error) };
+    await clock.until(
+      keepRunning(policy, stop.signal, async (progressed) => {
+        const steps = attempts[times.push(clock.monotonic()) - 1]!;
+        if (steps.includes('progress')) progressed();
+        if (steps.includes('abort')) stop.abort();
+        if (steps.includes('fail')) throw steps;
+        return steps === 'done' ? 'done' : undefined;
+      }),
+    );
+    return errors;
+  }
+
+  test('restarts work that fails or ends, and progress resets the back-off', async () => {
+    expect(await run('fail', 'end', 'end', 'end', 'progress, fail', 'end', 'done')).toEqual([
+      'fail',
+      'progress, fail',
+    ]);
+    expect(times).toEqual([0, 10, 30, 70, 110, 120, 140]);
+  });
+
+  test('an abort ends it without a delay or a reported error', async () => {
+    expect(await run('end', 'abort, fail')).toEqual([]);
+    expect([times, clock.monotonic()]).toEqual([[0, 10], 10]);
   });
 });

@@ -2,7 +2,7 @@
 
 import { realpathSync } from 'node:fs';
 import type { World } from '../../../../messaging/ports.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, keepRunning } from '../../../../messaging/retry.ts';
 import { cniConfDir } from '../../drivers/network/cni.ts';
 import { type Containerd, startContainerd } from '../../drivers/runtime/containerd.ts';
 import { readRegistriesFile } from '../../drivers/runtime/registries-file.ts';
@@ -47,23 +47,17 @@ export async function superviseContainerd(
       log,
     });
   let current: Containerd = await start();
-  const supervise = async () => {
-    // Not retry(): it restarts containerd after every exit, and a long run resets the back-off.
-    for (let failures = 0; !signal.aborted; failures += 1) {
-      const since = clock.monotonic();
-      await current.exited;
-      if (signal.aborted) return;
-      if (clock.monotonic() - since > MAX_RESTART_MS) failures = 0;
-      trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
-      await clock.sleep(backOff(failures, FIRST_RESTART_MS, MAX_RESTART_MS), signal);
-      if (signal.aborted) return;
-      const started = await start().catch((error: Error) => {
-        trace.log('error', 'containerd cannot be started', { error: error.message });
-        return undefined;
-      });
-      if (started) current = started;
-    }
-  };
-  void supervise();
+  let hasExited = false;
+  const delayMs = exponential(FIRST_RESTART_MS, MAX_RESTART_MS);
+  const onError = (error: unknown) =>
+    trace.log('error', 'containerd cannot be started', { error: (error as Error).message });
+  void keepRunning({ clock, delayMs, onError }, signal, async (progressed) => {
+    if (hasExited) current = await start();
+    const since = clock.monotonic();
+    await current.exited;
+    hasExited = true;
+    if (clock.monotonic() - since > MAX_RESTART_MS) progressed();
+    if (!signal.aborted) trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
+  });
   return { socket: current.socket, release: () => current.release() };
 }

@@ -2,6 +2,7 @@
 // Running containers are not disturbed. Orphans are only listed here; the agent removes them after it has checked with
 // the API.
 
+import { groupBy } from '../../../../schemas/group-by.ts';
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
 import { observeStatus } from '../container/effects.ts';
 import type { Observation } from '../container/run.ts';
@@ -108,14 +109,4 @@ async function inspectRun(node: NodeScope, { id }: Container): Promise<Observati
     if (runtimeErrorKind(error) === 'notFound') return undefined;
     throw error;
   }
-}
-
-function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const group = groups.get(keyOf(item));
-    if (group) group.push(item);
-    else groups.set(keyOf(item), [item]);
-  }
-  return groups;
 }

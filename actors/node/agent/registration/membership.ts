@@ -7,7 +7,7 @@
 
 import { backgroundOf } from '../../../../messaging/background-clock.ts';
 import type { Random } from '../../../../messaging/ports.ts';
-import { backOff } from '../../../../schemas/back-off.ts';
+import { exponential, keepRunning } from '../../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
 import type { NodeClaimAnswer } from '../../../../schemas/protocols/node-holder.ts';
@@ -121,20 +121,13 @@ export class Membership {
 
   private async reconcileLoop(): Promise<void> {
     const { clock, limits, signal, trace, node } = this.options.scope;
-    // Not retry(): it runs until the agent stops, and each success resets the back-off.
-    for (let attempt = 0; !signal.aborted; ) {
-      try {
-        if (await this.reconcile()) {
-          attempt = 0;
-          continue;
-        }
-      } catch (error) {
-        // For example, the disk is full. Errors during shutdown are not logged.
-        if (!signal.aborted)
-          trace.log('warn', "failed to confirm the node's registration", { node, error: String(error) });
-      }
-      await clock.sleep(backOff(attempt++, limits.retryInitialMs, limits.retryMaxMs), signal);
-    }
+    const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
+    // For example, the disk is full.
+    const onError = (error: unknown) =>
+      trace.log('warn', "failed to confirm the node's registration", { node, error: String(error) });
+    await keepRunning({ clock, delayMs, onError }, signal, async (progressed) => {
+      while (!signal.aborted && (await this.reconcile())) progressed();
+    });
   }
 
   /** Requests the node name and acts on the result. Returns false if the caller should retry after a back-off. */

@@ -2,6 +2,7 @@
 // including after containerd was killed or an earlier removal was interrupted.
 import { readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import path from 'node:path';
+import { inParallel } from '../../../../messaging/parallel.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { poll } from '../../../../messaging/retry.ts';
 import type { Runtime } from '../../ports/runtime.ts';
@@ -64,14 +65,10 @@ async function removePods(paths: ContainerdPaths, { clock, log }: RemovalOptions
     }
     const runtime = connectCri({ socket: paths.socket, clock });
     try {
-      const waiting = await runtime.listPodSandbox();
-      const work = async () => {
-        for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-          const group = await removePod(runtime, next.id);
-          if (group !== undefined) groups.push(group);
-        }
-      };
-      await Promise.all(Array.from({ length: CONCURRENT_REMOVALS }, work));
+      await inParallel(await runtime.listPodSandbox(), CONCURRENT_REMOVALS, async ({ id }) => {
+        const group = await removePod(runtime, id);
+        if (group !== undefined) groups.push(group);
+      });
     } finally {
       runtime.close();
     }

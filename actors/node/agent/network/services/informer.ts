@@ -4,9 +4,9 @@
 import { watchObjects } from '../../../../../client/resumable-watch.ts';
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Random, World } from '../../../../../messaging/ports.ts';
+import { exponential, keepRunning } from '../../../../../messaging/retry.ts';
 import { Session } from '../../../../../messaging/session.ts';
 import type { Subjects } from '../../../../../messaging/subjects.ts';
-import { backOff } from '../../../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../../../schemas/object.ts';
 import type { EndpointSlice } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
@@ -93,18 +93,12 @@ export class ServiceInformer implements ServiceView {
   private async watch(plural: ServicePlural): Promise<void> {
     const { world, limits, signal } = this.options;
     const { clock, trace } = world;
-    // Not retry(): the watch reopens even after it ends normally, and its progress resets the back-off.
-    for (let failures = 0; !signal.aborted; failures += 1) {
-      try {
-        await this.watchOnce(plural, () => {
-          failures = 0;
-        });
-      } catch (error) {
-        if (!signal.aborted) trace.log('warn', `${plural} cannot be watched`, { error: String(error) });
-      }
-      if (!signal.aborted)
-        await clock.sleep(backOff(failures, limits.retryInitialMs, limits.retryMaxMs), signal);
-    }
+    const delayMs = exponential(limits.retryInitialMs, limits.retryMaxMs);
+    const onError = (error: unknown) =>
+      trace.log('warn', `${plural} cannot be watched`, { error: String(error) });
+    await keepRunning({ clock, delayMs, onError }, signal, (progressed) =>
+      this.watchOnce(plural, progressed),
+    );
   }
 
   private async watchOnce(plural: ServicePlural, onEvent: () => void): Promise<void> {
