@@ -9,26 +9,49 @@ export const TAG = '$troupe';
 type Fields = Readonly<Record<string, unknown>>;
 type Convert = (value: unknown, index: number, part?: 0 | 1) => unknown;
 
-/** The type of a value in its plain form. */
-export type Plain<T> = 0 extends 1 & T
-  ? T
-  : T extends Date | bigint | Uint8Array | ArrayBuffer
-    ? string
-    : T extends ReadonlyMap<infer Key, infer Value>
-      ? [Plain<Key>, Plain<Value>][]
-      : T extends ReadonlySet<infer Value>
-        ? Plain<Value>[]
-        : T extends
-              | string
-              | number
-              | boolean
-              | ((...args: never) => unknown)
-              | Error
-              | { getSnapshot(): unknown }
-          ? T
+/**
+ * The type of a value in its plain form. While `T` is a type parameter, the compiler takes `Known` as unknown, so generic
+ * code can use the result as a `T`.
+ */
+export type Plain<T, Depth extends 0[] = []> = T extends infer Known
+  ? unknown extends Known
+    ? T
+    : PlainForm<T, Depth>
+  : never;
+
+type Unchanged =
+  | string
+  | number
+  | boolean
+  | ((...args: never) => unknown)
+  | Error
+  | { getSnapshot(): unknown };
+
+type PlainForm<T, Depth extends 0[]> = T extends Date | bigint | Uint8Array | ArrayBuffer
+  ? string
+  : T extends ReadonlyMap<infer Key, infer Value>
+    ? [Plain<Key>, Plain<Value>][]
+    : T extends ReadonlySet<infer Value>
+      ? Plain<Value>[]
+      : T extends Unchanged
+        ? T
+        : T extends readonly unknown[]
+          ? PlainList<T, Depth>
           : T extends object
             ? { [Field in keyof T]: Plain<T[Field]> }
             : T;
+
+/** The compiler expands `Item[]` on demand but a mapped tuple at once, so `Depth` ends a tuple that contains itself. */
+type PlainList<T extends readonly unknown[], Depth extends 0[]> = [T[number][], '0' & keyof T] extends [
+  T,
+  never,
+]
+  ? T extends unknown[]
+    ? Plain<T[number]>[]
+    : readonly Plain<T[number]>[]
+  : Depth['length'] extends 6
+    ? T
+    : { [Index in keyof T]: Plain<T[Index], [...Depth, 0]> };
 
 /** A subclass has a name of its own, so it does not count. The name also matches an object of another realm. */
 function classOf(value: unknown): string | undefined {
