@@ -17,6 +17,7 @@ import type { NatsOptions } from './options.ts';
 import { type Replica, readReplicas } from './replica-reader.ts';
 import { requestFromAll } from './scatter-gather.ts';
 import type { ClusterInfo, ConsumerInfo, StreamConfig, StreamInfo } from './stream-api.ts';
+import { restoreSnapshot, type SnapshotInfo, type SnapshotOptions, withSnapshot } from './stream-snapshot.ts';
 
 /** A request that is sent during an election gets no reply. */
 const REQUEST_MS = 3_000;
@@ -148,6 +149,51 @@ export class NatsAdmin implements AsyncDisposable {
     await this.#api(`CONSUMER.CREATE.${stream}.${name}`, { stream_name: stream, config });
   }
 
+  /** `missing` names the consumers whose servers did not respond. */
+  async consumers(stream: string): Promise<{ consumers: ConsumerInfo[]; missing: string[] }> {
+    type Page = { consumers?: ConsumerInfo[]; missing?: string[]; total: number; limit: number };
+    const [consumers, missing]: [ConsumerInfo[], string[]] = [[], []];
+    for (let offset = 0, total = 1; offset < total; ) {
+      const page = await this.#api<Page>(`CONSUMER.LIST.${stream}`, { offset }, COPY_TIMEOUT_MS);
+      consumers.push(...(page.consumers ?? []));
+      missing.push(...(page.missing ?? []));
+      [offset, total] = [offset + (page.limit || page.total), page.total];
+    }
+    return { consumers, missing };
+  }
+
+  async deleteConsumer(stream: string, consumer: string): Promise<void> {
+    await this.#api(`CONSUMER.DELETE.${stream}.${consumer}`, undefined);
+  }
+
+  /** Makes `seq` the consumer's next message. Needs nats-server 2.14. */
+  async resetConsumer(stream: string, consumer: string, seq: number): Promise<void> {
+    await this.#api(`CONSUMER.RESET.${stream}.${consumer}`, { seq });
+  }
+
+  /** The server of this connection. */
+  get connectedServer(): { readonly version: string; readonly isClustered: boolean } {
+    return { version: this.#link.serverVersion, isClustered: this.#link.isClustered };
+  }
+
+  /** See {@link withSnapshot}. */
+  withSnapshot<T>(
+    stream: string,
+    options: SnapshotOptions,
+    use: (info: SnapshotInfo, chunks: AsyncIterable<Uint8Array>) => Promise<T>,
+  ): Promise<T> {
+    return withSnapshot(this.#link, stream, options, use);
+  }
+
+  /** See {@link restoreSnapshot}. */
+  restoreSnapshot(
+    info: SnapshotInfo,
+    chunks: AsyncIterable<Uint8Array>,
+    timeoutMs: number,
+  ): Promise<StreamInfo['state']> {
+    return restoreSnapshot(this.#link, info, chunks, timeoutMs);
+  }
+
   /** Asks the stream's leader to hand over to another server. */
   async stepDown(stream: string, preferred: string): Promise<void> {
     await this.#api(`STREAM.LEADER.STEPDOWN.${stream}`, { placement: { preferred } });
@@ -194,12 +240,12 @@ export class NatsAdmin implements AsyncDisposable {
     };
     await retry(policy, undefined, async (attempt) => {
       const timeoutMs = COPY_TIMEOUT_MS * 2 ** attempt;
-      if (attempt > 0) await target.#deleteIfExists(stream, timeoutMs);
+      if (attempt > 0) await target.deleteIfExists(stream, timeoutMs);
       await this.#transfer(stream, target, timeoutMs);
     });
   }
 
-  async #deleteIfExists(stream: string, timeoutMs: number): Promise<void> {
+  async deleteIfExists(stream: string, timeoutMs: number): Promise<void> {
     try {
       await this.#api(`STREAM.DELETE.${stream}`, undefined, timeoutMs);
     } catch (error) {
