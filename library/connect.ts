@@ -1,14 +1,14 @@
 // Connects a program to a running cluster: as a client, or as a service that hosts its own kinds.
 
-import { startKindHosts } from '../actors/cluster/definitions/kind-hosts.ts';
 import { checkSameStore, existingObjects, findObjects } from '../actors/cluster/same-store.ts';
-import { type ActorDefinition, serveHostMetrics } from '../actors/resources/index.ts';
+import type { ActorDefinition } from '../actors/resources/index.ts';
 import type { Client } from '../client/index.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { Replica } from './actors/replica.ts';
 import { checkClusterRuns, untilClusterAnswers } from './cluster-wait.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { type Logger, traceOf, warningHandler } from './logger.ts';
@@ -79,10 +79,10 @@ export async function hostKinds({ withinMs, ...options }: HostKindsOptions): Pro
   if (withinMs !== undefined && !(typeof withinMs === 'number' && withinMs >= 0))
     throw new TroupeError('BAD_REQUEST', 'hostKinds: withinMs must be a number that is not negative');
   const wait = { clock: systemClock(), trace: traceOf(options), withinMs };
-  return untilClusterAnswers(wait, (onExists) => startService(options, onExists));
+  return untilClusterAnswers(wait, (onExists) => connectAndJoin(options, onExists));
 }
 
-async function startService(
+async function connectAndJoin(
   { definitions, name: given, ...target }: HostKindsOptions,
   onExists: () => void,
 ): Promise<DashboardClient> {
@@ -98,10 +98,9 @@ async function startService(
     const name = given ?? `service-${world.random.token(8)}`;
     const tracing = await applicationTracing(cluster, world.trace);
     const traced = { ...world, tracer: tracing?.tracerOf(name) };
-    const kinds = await startKindHosts({ world: traced, cluster, definitions, name, credential });
-    serveHostMetrics(kinds.hosts, credential ? `${credential}:${name}` : name);
+    const replica = await Replica.join({ world: traced, cluster, definitions, name, credential });
     const client = { ...world, cluster, onWarning, traceparent: tracing?.traceparent };
-    return new ConnectedClient(client, () => kinds.stop().finally(close));
+    return new ConnectedClient(client, () => replica.stop().finally(close));
   } catch (error) {
     await close();
     throw error;

@@ -24,6 +24,7 @@ import { type KindHosts, startKindHosts } from './definitions/kind-hosts.ts';
 import { registerCustomKinds } from './definitions/registration.ts';
 import { garbageCollection } from './garbage-collector.ts';
 import { HostedCollector } from './hosting/hosted-collector.ts';
+import { withSharedLeases } from './hosting/shared-leases.ts';
 
 export type StandaloneOptions = Pick<
   HostOptions,
@@ -48,15 +49,16 @@ export async function startStandalone(options: StandaloneOptions): Promise<Stand
   checkRelatedKinds(options);
   const pings = answerAsStandalone(options);
   let kernel: Host | undefined;
+  let opened: OpenBuckets;
   try {
-    const opened = await open(STANDALONE);
+    opened = withSharedLeases(await open(STANDALONE));
     if (belongsToCluster(opened.settings)) return undefined;
     kernel = await startKernel(options, opened);
     kernel.stopped.addEventListener('abort', () => pings.unsubscribe());
   } finally {
     if (!kernel) pings.unsubscribe();
   }
-  return startKinds(options, kernel);
+  return startKinds(options, kernel, opened);
 }
 
 function checkRelatedKinds({ definitions }: StandaloneOptions): void {
@@ -81,7 +83,11 @@ async function startKernel(options: StandaloneOptions, opened: OpenBuckets): Pro
   return kernel;
 }
 
-async function startKinds(options: StandaloneOptions, kernel: Host): Promise<Standalone> {
+async function startKinds(
+  options: StandaloneOptions,
+  kernel: Host,
+  opened: OpenBuckets,
+): Promise<Standalone> {
   const { view, stopped } = kernel;
   const step = {
     waitingFor: 'the hosted kinds',
@@ -89,7 +95,7 @@ async function startKinds(options: StandaloneOptions, kernel: Host): Promise<Sta
     retryIf: (error: unknown) => isUnanswered(error) && !stopped.aborted,
   };
   const builtIn = BUILT_IN.map(({ kind }) => passiveActor(kind));
-  const start = () => startKindHosts({ ...options, view, builtIn });
+  const start = () => startKindHosts({ ...options, view, builtIn, opened });
   const kinds = await whileProgressing(options.world, step, start).catch(async (error) => {
     await kernel.stop();
     throw error;

@@ -1,4 +1,4 @@
-// Runs the kinds of one replica. The store decides how: if it belongs to a cluster, the replica is one of its
+// Runs the kinds of one replica of `serve` or `hostKinds`. If the store belongs to a cluster, the replica is one of its
 // services. Otherwise it is standalone, until a cluster adopts the store.
 import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
@@ -29,6 +29,11 @@ export class Replica {
       if (!replica.#stopped) replica.#rejoining = replica.#rejoin();
     });
     return replica;
+  }
+
+  /** Joins a cluster that is known to run, in one attempt. Such a replica is never standalone. */
+  static async join(options: ReplicaOptions): Promise<Replica> {
+    return new Replica(options, await startService(options));
   }
 
   private constructor(options: ReplicaOptions, running: Running) {
@@ -67,11 +72,16 @@ export class Replica {
 }
 
 function joinCluster(options: ReplicaOptions, signal?: AbortSignal): Promise<Running> {
-  const { world, cluster, name, credential } = options;
+  const { world, cluster, credential } = options;
   return untilClusterAnswers({ ...world, withinMs: Number.POSITIVE_INFINITY, signal }, async () => {
     if (!credential) await checkClusterRuns(world, cluster);
-    const kinds = await startKindHosts(options);
-    serveHostMetrics(kinds.hosts, credential ? `${credential}:${name}` : name);
-    return kinds;
+    return startService(options);
   });
+}
+
+async function startService(options: ReplicaOptions): Promise<Running> {
+  const { name, credential } = options;
+  const kinds = await startKindHosts(options);
+  serveHostMetrics(kinds.hosts, credential ? `${credential}:${name}` : name);
+  return kinds;
 }

@@ -1,12 +1,13 @@
 // Runs users' kinds in this process. Each kind has its own shards, shared among the processes that host it, so a
-// service can gain a kind during a rolling update. All kinds of one process read one view. These hosts do not serve the
-// NATS API (`serveApi: false`).
+// service can gain a kind during a rolling update. All kinds of one process share one view and one watch of the leases.
+// These hosts do not serve the NATS API (`serveApi: false`).
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { groupOf } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { checkSubscriptions, followRollbacks, startSubscriptions } from '../../machines/index.ts';
 import {
@@ -15,12 +16,15 @@ import {
   Host,
   type HostOptions,
   KERNEL_LIMITS,
+  type OpenBuckets,
   openBuckets,
   resolveLimits,
 } from '../../resources/index.ts';
 import { backlogLimits, CompactedLog, Router, View, WAKE } from '../../runtime/index.ts';
 import { garbageCollection } from '../garbage-collector.ts';
 import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
+import { withSharedLeases } from '../hosting/shared-leases.ts';
+import { allFinished, handOver, whileHosting } from './kind-lifecycle.ts';
 import { registerCustomKinds } from './registration.ts';
 
 export type KindHostOptions = Pick<
@@ -30,6 +34,8 @@ export type KindHostOptions = Pick<
   Pick<ServiceOptions, 'credential'> & {
     /** With `view`: the built-in kinds that the process knows, with their admission. */
     readonly builtIn?: readonly ActorDefinition[];
+    /** With `view`: the result of `withSharedLeases`, if the process already watches the leases through it. */
+    readonly opened?: OpenBuckets;
   };
 
 export interface KindHosts {
@@ -50,9 +56,13 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   const view = given ?? (await wholeView(options));
   const ownView = options.view ? undefined : view;
   const hosts: Host[] = [];
+  const kinds = { world, cluster, definitions };
   const stop = async () => {
-    for (const host of hosts.splice(0)) await host.stop();
-    ownView?.stop();
+    try {
+      if (hosts.length > 0) await handOver(kinds, hosts.splice(0));
+    } finally {
+      ownView?.stop();
+    }
   };
   const crash = () => {
     for (const host of hosts.splice(0)) host.crash();
@@ -72,24 +82,27 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   try {
     await ownView?.start();
     // No kind is published or started unless all can continue their stored actors.
-    const crds = new Map<ActorDefinition, KubeObject>();
-    for (const one of definitions) crds.set(one, await checkRelease(one, { world, cluster, view }));
-    for (const one of subscribers) await checkSubscriptions(consumers(), cluster, one);
-    const opened = service?.opened ?? (await openBuckets(shared));
+    // They are checked in turn, because the read of a large kind holds a JetStream consumer.
+    const crds: KubeObject[] = [];
+    for (const one of definitions) crds.push(await checkRelease(one, { world, cluster, view }));
+    await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), cluster, one)));
+    const opened = (service ?? options).opened ?? withSharedLeases(await openBuckets(shared));
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
-    for (const crd of crds.values()) await publish(crd, shared, opened.settings.shards);
-    for (const definition of definitions) {
+    await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));
+    const start = async (definition: ActorDefinition) => {
       const own = {
         definitions: [...builtIn, definition],
         hostedKind: definition.kind.plural,
         // COMPAT(0.2.0): hosts of that release do not collect the garbage of hosted kinds.
         sharedRule: given ? undefined : garbageCollection(),
       };
-      hosts.unshift(await Host.start({ ...shared, ...own, view }, opened));
-      if (definition.subscribes) startSubscriptions(hosts[0]!, consumers(), definition);
-      followRollbacks(hosts[0]!, definition);
-      if (service) wakeLateArrivals(hosts[0]!);
-    }
+      const host = await Host.start({ ...shared, ...own, view }, opened);
+      hosts.unshift(host);
+      if (definition.subscribes) startSubscriptions(host, consumers(), definition);
+      followRollbacks(host, definition);
+      if (service) wakeLateArrivals(host);
+    };
+    await whileHosting(kinds, () => allFinished(definitions.map(start)));
   } catch (error) {
     await stop();
     throw error;
@@ -97,12 +110,20 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   return { hosts: [...hosts], stop, crash };
 }
 
+/** The definitions are published together, so their admission does not compare them with each other. */
 function checkDistinct(definitions: readonly ActorDefinition[]): void {
-  const plurals = definitions.map(({ kind }) => kind.plural);
-  const repeated = definitions.find(({ kind }, at) => plurals.indexOf(kind.plural) < at);
-  if (!repeated) return;
-  const text = `kind ${repeated.kind.kind} is listed twice, or has the group and plural of another kind`;
-  throw new TroupeError('BAD_REQUEST', text);
+  const [plurals, names] = [new Set<string>(), new Set<string>()];
+  for (const { kind } of definitions) {
+    const name = `${kind.kind}.${groupOf(kind)}`;
+    if (plurals.has(kind.plural)) {
+      const text = `kind ${kind.kind} is listed twice, or has the group and plural of another kind`;
+      throw new TroupeError('BAD_REQUEST', text);
+    }
+    if (names.has(name))
+      throw new TroupeError('INVALID', `kind ${kind.kind} is already in use in the group ${groupOf(kind)}`);
+    plurals.add(kind.plural);
+    names.add(name);
+  }
 }
 
 // COMPAT(0.2.0): hosts of that release do not feed a service's view.

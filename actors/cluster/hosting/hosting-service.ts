@@ -14,12 +14,13 @@ import { admitForService } from './cluster-admission.ts';
 import { changesAfter, checkNeeds, objectsPage, scanPage } from './feed-handler.ts';
 import { relayPublishes, relayRequest } from './message-relay.ts';
 import { decodeParts, encodeParts, type Opened, type Operation, type Part } from './protocol.ts';
+import { withSharedLeases } from './shared-leases.ts';
 import { relayStoreRequest, streamLeases } from './store-relay.ts';
 import { relayStreamRequest } from './stream-relay.ts';
 
 /** Added to the size of each request in flight, so that the byte limit also bounds their number. */
 const OVERHEAD_BYTES = 4_096;
-/** A lease watch holds a JetStream consumer. */
+/** A lease watch is long-lived, and holds the leases that it has not sent yet. */
 const WATCH_BYTES = 256 * 1024;
 
 export class HostingService {
@@ -35,7 +36,7 @@ export class HostingService {
   constructor(host: Host, opened: OpenBuckets) {
     this.host = host;
     this.opened = opened;
-    this.buckets = { ...opened.buckets, objects: host.bucket };
+    this.buckets = { ...withSharedLeases(opened).buckets, objects: host.bucket };
   }
 
   /** Serves until the host stops. */

@@ -25,6 +25,7 @@ import { KERNEL_PLURALS } from './feed-handler.ts';
 import type { Needs, Opened } from './protocol.ts';
 import { RelayedBucket } from './relayed-bucket.ts';
 import { relayedBus } from './relayed-bus.ts';
+import { withSharedLeases } from './shared-leases.ts';
 import { relayedConsumers } from './stream-relay.ts';
 
 export interface ServiceConnection {
@@ -63,7 +64,7 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
         settings,
         buckets: { objects: relayed('objects'), leases: relayed('leases'), events: relayed('events') },
       }
-    : await openBuckets(options);
+    : withSharedLeases(await openBuckets(options));
   // A service that writes to the store itself must respect the space that is reserved for deletions.
   const kernel = [...KERNEL_PLURALS, definitionKind.plural, ...(grant ? [] : ['reserves'])];
   const keptKinds = reconciledKinds(definitions);

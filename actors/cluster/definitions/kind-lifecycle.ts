@@ -1,0 +1,61 @@
+// Starts and stops the hosts of a replica's kinds together, so that the waits of one kind overlap with the others'.
+import type { World } from '../../../messaging/ports.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import type { ActorDefinition, Host } from '../../resources/index.ts';
+
+const IDLE_CHECK_MS = 20;
+
+interface Kinds {
+  readonly world: World;
+  readonly cluster: string;
+  readonly definitions: readonly ActorDefinition[];
+}
+
+/** Like `Promise.all`, but a failure waits for the others, so that nothing still runs when the caller cleans up. */
+export async function allFinished(work: readonly Promise<unknown>[]): Promise<void> {
+  for (const result of await Promise.allSettled(work)) if (result.status === 'rejected') throw result.reason;
+}
+
+/**
+ * Answers the pings of every kind during `work`. One kind's actors can run before another's host has started, or after
+ * it has stopped. Their requests must then wait, because a machine would store `NO_HOST` as the result of its work.
+ */
+export async function whileHosting(
+  { world, cluster, definitions }: Kinds,
+  work: () => Promise<void>,
+): Promise<void> {
+  const { hosted } = subjectsOf(cluster);
+  const pings = definitions.map(({ kind }) =>
+    world.bus.subscribe(hosted(kind.plural).ping, (message) => message.respond(new Uint8Array())),
+  );
+  try {
+    await work();
+  } finally {
+    for (const ping of pings) ping.unsubscribe();
+  }
+}
+
+/**
+ * Hands over the actors of all kinds. Running work can need another kind, so a kind that no other replica would take
+ * over first keeps serving until the replica is idle, for at most half the time of a handover.
+ */
+export function handOver(kinds: Kinds, hosts: readonly Host[]): Promise<void> {
+  const canCallEachOther = hosts.length > 1 && kinds.world.bus.status !== 'closed';
+  if (!canCallEachOther) return allFinished(hosts.map((host) => host.stop()));
+  let idle: Promise<void> | undefined;
+  const stop = async (host: Host) => {
+    if (!host.hasPeers) {
+      idle ??= untilIdle(hosts);
+      await idle;
+    }
+    await host.stop();
+  };
+  return whileHosting(kinds, () => allFinished(hosts.map(stop)));
+}
+
+async function untilIdle(hosts: readonly Host[]): Promise<void> {
+  const { world, limits } = hosts[0]!;
+  const until = world.clock.monotonic() + limits.releaseMs / 2;
+  const isBusy = ({ catalog }: Host) => [...catalog.all].some(({ idle }) => !idle);
+  while (hosts.some(isBusy) && world.clock.monotonic() < until) await world.clock.sleep(IDLE_CHECK_MS);
+}

@@ -1,0 +1,140 @@
+// Serves all watches of the leases bucket in a process from one watch of the store. Each kind watches its own leases,
+// and would otherwise hold a JetStream consumer, of which an account may have few.
+//
+// The bucket keeps one value per key, so the newest entries are its whole history, and a reader that lags needs only
+// those. The memory of this process is therefore bounded by the size of the bucket.
+import type { Bucket, Entry, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { OpenBuckets } from '../../resources/index.ts';
+
+const ALL_GROUPS = '>';
+
+/** The same buckets. A watch of their leases has no filter, or that of one shard group: `<plural>.*`. */
+export function withSharedLeases(opened: OpenBuckets): OpenBuckets {
+  const bucket = opened.buckets.leases;
+  let shared: SharedWatch | undefined;
+  const leases: Bucket = {
+    name: bucket.name,
+    get: (...args) => bucket.get(...args),
+    getRevision: (...args) => bucket.getRevision(...args),
+    history: (...args) => bucket.history(...args),
+    update: (...args) => bucket.update(...args),
+    put: (...args) => bucket.put(...args),
+    delete: (...args) => bucket.delete(...args),
+    trim: (...args) => bucket.trim(...args),
+    usage: () => bucket.usage(),
+    lastRevision: () => bucket.lastRevision(),
+    watch: (options = {}) => ({
+      [Symbol.asyncIterator]() {
+        if (!shared?.isOpen) shared = new SharedWatch(bucket);
+        return shared.read(options);
+      },
+    }),
+  };
+  return { ...opened, buckets: { ...opened.buckets, leases } };
+}
+
+interface Reader {
+  readonly group: string;
+  readonly unread: Map<string, Entry>;
+  wake(): void;
+}
+
+/** One watch of the store. It ends with its last reader, and its failure is that of every reader. */
+class SharedWatch {
+  private readonly bucket: Bucket;
+  private readonly closing = new AbortController();
+  private readonly entries = new Map<string, Entry>();
+  private readonly readers = new Set<Reader>();
+  /** Undefined until the existing entries are loaded. */
+  private revision: number | undefined;
+  private failure: unknown;
+
+  constructor(bucket: Bucket) {
+    this.bucket = bucket;
+    void this.follow();
+  }
+
+  get isOpen(): boolean {
+    return !this.closing.signal.aborted;
+  }
+
+  async *read({ filter = ALL_GROUPS, fromRevision = 1, signal }: WatchOptions): AsyncGenerator<WatchEvent> {
+    const reader = this.addReader(groupOf(filter));
+    const wake = () => reader.wake();
+    signal?.addEventListener('abort', wake);
+    try {
+      await this.checkExists(fromRevision - 1);
+      for (let isCurrent = false; this.isOpen && !signal?.aborted; ) {
+        const [entry] = reader.unread.values();
+        if (entry) {
+          reader.unread.delete(entry.key);
+          if (entry.revision >= fromRevision) yield { type: 'entry', entry };
+        } else if (!isCurrent && this.revision !== undefined) {
+          isCurrent = true;
+          yield { type: 'current', revision: Math.max(this.revision, fromRevision - 1) };
+        } else {
+          await new Promise<void>((resolve) => {
+            reader.wake = resolve;
+          });
+        }
+      }
+      if (this.failure && !signal?.aborted) throw this.failure;
+    } finally {
+      signal?.removeEventListener('abort', wake);
+      this.readers.delete(reader);
+      if (this.readers.size === 0) this.closing.abort();
+    }
+  }
+
+  private addReader(group: string): Reader {
+    const reader: Reader = { group, unread: new Map(), wake() {} };
+    const prefix = group === ALL_GROUPS ? '' : `${group}.`;
+    for (const entry of this.entries.values()) if (entry.key.startsWith(prefix)) append(reader.unread, entry);
+    this.readers.add(reader);
+    return reader;
+  }
+
+  /** A reader that resumes can be ahead of this watch, but ahead of the store only if the bucket was recreated. */
+  private async checkExists(revision: number): Promise<void> {
+    if (revision <= (this.revision ?? 0) || revision <= (await this.bucket.lastRevision())) return;
+    throw new TroupeError('GONE', `bucket "${this.bucket.name}" no longer has revision ${revision}`);
+  }
+
+  private async follow(): Promise<void> {
+    try {
+      for await (const event of this.bucket.watch({ signal: this.closing.signal })) {
+        if (event.type === 'entry') this.add(event.entry);
+        else {
+          this.revision = event.revision;
+          for (const reader of this.readers) reader.wake();
+        }
+      }
+    } catch (error) {
+      this.failure = error;
+    }
+    this.closing.abort();
+    for (const reader of this.readers) reader.wake();
+  }
+
+  private add(received: Entry): void {
+    // The value can be a slice of a network buffer, which it would keep in memory.
+    const entry = { ...received, value: Uint8Array.from(received.value) };
+    const group = groupOf(entry.key);
+    append(this.entries, entry);
+    if (this.revision !== undefined) this.revision = entry.revision;
+    for (const reader of this.readers) {
+      if (reader.group !== group && reader.group !== ALL_GROUPS) continue;
+      append(reader.unread, entry);
+      reader.wake();
+    }
+  }
+}
+
+const groupOf = (key: string) => key.split('.', 1)[0]!;
+
+/** Keeps the map in the order of revisions. */
+function append(entries: Map<string, Entry>, entry: Entry): void {
+  entries.delete(entry.key);
+  entries.set(entry.key, entry);
+}
