@@ -12,6 +12,7 @@ import { idleActors } from './idle-actors.ts';
 import { idleActorsInCluster } from './idle-actors-cluster.ts';
 import { joinTime } from './join.ts';
 import { logsFollow } from './logs.ts';
+import { manyKinds } from './many-kinds.ts';
 import { embeddedReady, hostMemory } from './memory.ts';
 import { nodeFull, probeLoad } from './node-load.ts';
 import { nodeLoss } from './node-loss.ts';
@@ -69,6 +70,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'idle-actors': idleActors,
   'idle-actors-cluster': idleActorsInCluster,
   serve: serveCost,
+  'many-kinds': manyKinds,
   soak,
   // It needs playwright-core, which the installed package lacks.
   dashboard: async () => (await import('./dashboard.ts')).dashboard(),

@@ -29,25 +29,29 @@ const IDLE_MEMORY = `
 await new Promise((resolve) => setTimeout(resolve, ${IDLE_MS}));
 console.log(process.memoryUsage.rss() / 1e6);`;
 
-/** Runs a program that prints one number. */
-async function sample(program: string, variables: NodeJS.ProcessEnv = {}): Promise<number> {
+/** Runs a program that prints one JSON value. */
+export async function sample<T = number>(program: string, variables: NodeJS.ProcessEnv = {}): Promise<T> {
   const args = ['--input-type=module', '--eval', `${program}\nprocess.exit(0);`];
   const options = { cwd: dirname(packageFile('package.json')), env: { ...process.env, ...variables } };
-  return Number((await promisify(execFile)(process.execPath, args, options)).stdout);
+  return JSON.parse((await promisify(execFile)(process.execPath, args, options)).stdout);
 }
 
-async function idleMemory(): Promise<Figure> {
+/** Runs a nats-server during `work`. The variable `NATS` has its connection options as JSON. */
+export async function withServer<T>(work: (variables: NodeJS.ProcessEnv) => Promise<T>): Promise<T> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
   const server = await startNatsServer({ directory });
   try {
-    const NATS = JSON.stringify({ servers: server.url, ...server.credentials });
-    const replica = sample(start('nats: JSON.parse(process.env.NATS)') + IDLE_MEMORY, { NATS });
-    const [value, baseline] = await Promise.all([replica, sample(IDLE_MEMORY)]);
-    return { name: 'serve-idle-memory', value, unit: 'MB', baseline };
+    return await work({ NATS: JSON.stringify({ servers: server.url, ...server.credentials }) });
   } finally {
     await server.stop();
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+async function idleMemory(variables: NodeJS.ProcessEnv): Promise<Figure> {
+  const replica = sample(start('nats: JSON.parse(process.env.NATS)') + IDLE_MEMORY, variables);
+  const [value, baseline] = await Promise.all([replica, sample(IDLE_MEMORY)]);
+  return { name: 'serve-idle-memory', value, unit: 'MB', baseline };
 }
 
 /** `serve`: the baselines are the import of `troupe`, and an empty program. */
@@ -62,7 +66,7 @@ export async function serveCost(): Promise<Figure[]> {
   }
   return [
     { name: 'serve-import-cpu', value: quantile(actors, 0.5), unit: 'ms', baseline: quantile(whole, 0.5) },
-    await idleMemory(),
+    await withServer(idleMemory),
     { name: 'serve-30-days-cpu', value: quantile(month, 0.5), unit: 'ms' },
   ];
 }

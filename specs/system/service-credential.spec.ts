@@ -107,6 +107,13 @@ test('two replicas share the actors, apply children, announce facts and hand ove
       undefined
     );
   });
+  // The host's own watch, and one for all that it relays.
+  await until('the leases have two consumers', async () => {
+    const info = await cluster.nats.bus.request('$JS.API.STREAM.INFO.KV_troupe_spec_leases', encode({}), {
+      timeoutMs: 10_000,
+    });
+    return (decode(info.data) as any).state.consumer_count === 2 || undefined;
+  });
   const metrics = await cluster.nats.bus.request(`troupe.spec.metrics.host.${credential.id}.s2`, encode({}), {
     timeoutMs: 5_000,
   });
