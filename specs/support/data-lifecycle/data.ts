@@ -1,0 +1,329 @@
+// Every sort of data that users store: how to write some more of it, and how to compare it with the model.
+// A new sort of stored data gets an entry in DATA.
+import type { JetStreamManager } from '@nats-io/jetstream';
+import type { Random } from '../../../messaging/ports.ts';
+import type { Service } from './child.ts';
+import { type Clients, eventually, STORE } from './site.ts';
+
+/** More than the 64 values that the store keeps for a key. */
+const MANY_WRITES = 70;
+const ALARM_MS = 8_000;
+const YEAR_MS = 365 * 86_400_000;
+const LABEL = 'lifecycle';
+
+export const emptyModel = () => ({
+  /** What every restore takes back. */
+  records: {
+    configmaps: {} as Record<string, object>,
+    secrets: {} as Record<string, object>,
+    accounts: {} as Record<string, number>,
+    replies: {} as Record<string, number>,
+    deadLetters: [] as number[],
+    saved: 0,
+    rings: 0,
+    distantTimer: undefined as unknown,
+    /** The ConfigMaps whose creation is a stored fact. */
+    facts: [] as string[],
+  },
+  /** What a restore takes back if the backup has the streams. */
+  streams: { orders: [] as string[], acknowledged: 0, carts: {} as Record<string, string> },
+  usage: [] as number[],
+  /** The outside world, which never goes back. */
+  paymentKeys: [] as string[],
+  isDeclared: false,
+});
+export type Model = ReturnType<typeof emptyModel>;
+
+export interface Round extends Clients {
+  /** Unique, also across restores. */
+  readonly number: number;
+  readonly model: Model;
+  readonly random: Random;
+  readonly service: Service;
+  readonly members: number;
+}
+
+interface Data {
+  /** A service without a cluster cannot store it. */
+  readonly needsCluster?: true;
+  write(round: Round): Promise<void>;
+  compare(round: Round): Promise<void>;
+}
+
+const sum = (numbers: number[]) => numbers.reduce((total, one) => total + one, 0);
+
+async function totals({ troupe }: Round, plural: string) {
+  const { items } = await troupe.list(`${plural}.actors.troupe.dev`);
+  return Object.fromEntries(items.map(({ metadata, status }: any) => [metadata.name, status.context.total]));
+}
+
+async function messagesOf({ streams }: JetStreamManager, stream: string, subject = '>') {
+  const messages = [];
+  for (let seq = 1; ; ) {
+    const message = await eventually(() => streams.getMessage(stream, { seq, next_by_subj: subject } as any));
+    if (!message) return messages;
+    messages.push(message);
+    seq = message.seq + 1;
+  }
+}
+
+/** Creates an object, changes one, and deletes one that was written many times. */
+function objects(kind: string, plural: 'configmaps' | 'secrets'): Data {
+  const comparable = ({ metadata, data }: any) => ({ uid: metadata.uid, data });
+  return {
+    needsCluster: true,
+    async write({ troupe, model, random, number }) {
+      const stored = model.records[plural];
+      const put = async (name: string) => {
+        const metadata = { name, namespace: 'default', labels: { [LABEL]: 'yes' } };
+        await troupe.apply({ apiVersion: 'v1', kind, metadata, data: { value: btoa(random.token(12)) } });
+      };
+      for (let count = 0; count < MANY_WRITES; count++) await put(`gone-${number}`);
+      await troupe.delete(plural, `gone-${number}`);
+      for (const name of [`kept-${number}`, 'changed']) {
+        await put(name);
+        stored[name] = comparable(await troupe.get(plural, name));
+      }
+    },
+    async compare({ troupe, model }) {
+      const { items } = await eventually(() => troupe.list(plural, { labelSelector: LABEL }));
+      const found = Object.fromEntries(items.map((one) => [one.metadata.name, comparable(one)]));
+      expect(found).toEqual(model.records[plural]);
+    },
+  };
+}
+
+async function distantTimer({ cluster }: Round) {
+  const last_by_subj = '$KV.troupe_dev.alarms_actors_troupe_dev.default.distant';
+  const record = await eventually(() => cluster.streams.getMessage(STORE, { last_by_subj }));
+  return Object.values(record!.json<any>().actor.deadlines);
+}
+
+const DECLARED = [
+  ['NatsStream', 'orders', { name: 'ORDERS', subjects: ['orders.>'] }],
+  ['NatsConsumer', 'billing', { stream_name: 'ORDERS' }],
+  ['NatsBucket', 'carts', {}],
+] as const;
+
+/** No other condition holds, such as one that reports lost data. */
+async function expectOnlyReady({ troupe }: Round) {
+  for (const [kind, name] of DECLARED) {
+    const { conditions } = (await troupe.get(kind, name)).status as any;
+    expect(conditions.filter(({ status }: any) => status === 'True')).toMatchObject([{ type: 'Ready' }]);
+  }
+}
+
+async function expectReplicated({ streams }: JetStreamManager, name: string, members: number) {
+  await eventually(async () =>
+    expect((await streams.info(name)).config.num_replicas).toBeGreaterThanOrEqual(members),
+  );
+}
+
+export const DATA: Record<string, Data> = {
+  objects: objects('ConfigMap', 'configmaps'),
+  Secrets: objects('Secret', 'secrets'),
+
+  actors: {
+    async write({ service, model, random, number }) {
+      const { accounts } = model.records;
+      for (let count = 0; count < MANY_WRITES; count++)
+        await service.call('Account', `gone-${number}`, 'send', { type: 'add', amount: 1 });
+      await service.call('Account', `gone-${number}`, 'send', { type: 'close' });
+      await eventually(() =>
+        expect(service.call('Account', `gone-${number}`, 'get')).rejects.toThrow('NOT_FOUND'),
+      );
+      for (const id of [`kept-${number}`, 'main']) {
+        const amount = 1 + random.below(1_000);
+        accounts[id] = (accounts[id] ?? 0) + amount;
+        expect(await service.call('Account', id, 'ask', { type: 'add', amount })).toBe(accounts[id]);
+      }
+    },
+    async compare(round) {
+      expect(await eventually(() => totals(round, 'accounts'))).toEqual(round.model.records.accounts);
+    },
+  },
+
+  'request IDs': {
+    async write({ service, model: { records }, number }) {
+      // Enough of them to move the older ones out of the actor's record.
+      for (let count = 0; count < 20; count++) {
+        const requestId = `request-${number}-${count}`;
+        await service.call('Account', 'main', 'ask', { type: 'add', amount: 1 }, { requestId });
+        records.replies[requestId] = ++records.accounts.main!;
+      }
+    },
+    async compare({ service, model: { records } }) {
+      const replies: Record<string, number> = {};
+      for (const requestId of Object.keys(records.replies))
+        replies[requestId] = await eventually(() =>
+          service.call('Account', 'main', 'ask', { type: 'add', amount: 1 }, { requestId }),
+        );
+      expect(replies).toEqual(records.replies);
+    },
+  },
+
+  'idempotency keys': {
+    async write({ service, model }) {
+      model.paymentKeys.push(await service.call('Payer', 'main', 'pay'));
+    },
+    async compare(round) {
+      await this.write(round);
+      expect(round.model.paymentKeys).toEqual([...new Set(round.model.paymentKeys)]);
+    },
+  },
+
+  outboxes: {
+    // The receiver is paused, so the messages are in the outbox during the operation.
+    async write({ service, model, random }) {
+      await service.call('Vault', 'main', 'send', { type: 'add', amount: 0 });
+      await service.call('Vault', 'main', 'pause');
+      for (const amount of [1 + random.below(1_000), 1 + random.below(1_000)]) {
+        await service.call('Account', 'main', 'send', { type: 'save', amount });
+        model.records.saved += amount;
+      }
+    },
+    async compare(round) {
+      await eventually(() => round.service.call('Vault', 'main', 'resume'));
+      await eventually(async () =>
+        expect(await totals(round, 'vaults')).toEqual({ main: round.model.records.saved }),
+      );
+    },
+  },
+
+  'dead letters': {
+    async write(round) {
+      const { service, model, number } = round;
+      await expect(service.call('Account', 'main', 'send', { type: 'break', number })).rejects.toThrow(
+        'broken',
+      );
+      model.records.deadLetters.push(number);
+      await eventually(() => this.compare(round));
+    },
+    async compare({ troupe, model }) {
+      const { items } = await eventually(() => troupe.list('deadletters'));
+      const numbers = items.map(({ spec }: any) => JSON.parse(spec.event).number).sort((a, b) => a - b);
+      expect(numbers).toEqual(model.records.deadLetters);
+    },
+  },
+
+  'stored facts': {
+    needsCluster: true,
+    async write({ model, number }) {
+      model.records.facts.push(`kept-${number}`);
+    },
+    async compare({ cluster, model: { records } }) {
+      await eventually(async () => {
+        const facts = await messagesOf(
+          cluster,
+          'troupe_dev_facts',
+          'troupe.dev.stored.configmaps.default.*.created',
+        );
+        const names = facts.map(({ subject }) => subject.split('.')[5]!);
+        expect(names.filter((name) => records.facts.includes(name))).toEqual(records.facts);
+      });
+    },
+  },
+
+  'declared streams': {
+    needsCluster: true,
+    async write(round) {
+      const { troupe, worker, model, number } = round;
+      if (!model.isDeclared) {
+        for (const [kind, name, spec] of DECLARED)
+          await troupe.apply({ apiVersion: 'jetstream.troupe.dev/v1', kind, metadata: { name }, spec });
+        await eventually(() => expectOnlyReady(round));
+        model.isDeclared = true;
+      }
+      for (let count = 0; count < 5; count++) {
+        const order = `order-${number}-${count}`;
+        const { seq } = await eventually(() => worker.publish('orders.new', order, { msgID: order }));
+        expect(seq).toBe(model.streams.orders.push(order));
+      }
+    },
+    async compare(round) {
+      const { applications, model, members } = round;
+      expect((await messagesOf(applications, 'ORDERS')).map((one) => one.string())).toEqual(
+        model.streams.orders,
+      );
+      await expectReplicated(applications, 'ORDERS', members);
+      await eventually(() => expectOnlyReady(round));
+    },
+  },
+
+  'consumer positions': {
+    needsCluster: true,
+    async write(round) {
+      const { streams } = round.model;
+      const consumer = await eventually(() => round.worker.consumers.get('ORDERS', 'billing'));
+      for (let count = 0; count < 3; count++) {
+        const message = await consumer.next();
+        expect(message?.string()).toBe(streams.orders[streams.acknowledged++]);
+        await message!.ackAck({ timeout: 30_000 });
+      }
+      await eventually(() => this.compare(round));
+    },
+    async compare({ applications, model: { streams } }) {
+      expect(await eventually(() => applications.consumers.info('ORDERS', 'billing'))).toMatchObject({
+        ack_floor: { stream_seq: streams.acknowledged },
+        num_pending: streams.orders.length - streams.acknowledged,
+      });
+    },
+  },
+
+  buckets: {
+    needsCluster: true,
+    async write({ worker, model, random, number }) {
+      for (const key of [`kept-${number}`, 'changed', 'changed']) {
+        const value = random.token(12);
+        await eventually(() => worker.publish(`$KV.carts.${key}`, value));
+        model.streams.carts[key] = value;
+      }
+    },
+    async compare({ applications, model, members }) {
+      const entries = (await messagesOf(applications, 'KV_carts')).map((one) => [
+        one.subject.split('.')[2],
+        one.string(),
+      ]);
+      expect(Object.fromEntries(entries)).toEqual(model.streams.carts);
+      await expectReplicated(applications, 'KV_carts', members);
+    },
+  },
+
+  subscriptions: {
+    async write({ cluster, model, random, number }) {
+      for (let count = 0; count < 3; count++) {
+        const event = { type: 'add', amount: 1 + random.below(1_000) };
+        const msgID = `usage-${number}-${count}`;
+        await eventually(() => cluster.jetstream().publish('usage.main', JSON.stringify(event), { msgID }));
+        model.usage.push(event.amount);
+      }
+    },
+    async compare(round) {
+      const { cluster, model, members } = round;
+      expect((await messagesOf(cluster, 'USAGE')).map((one) => one.json<any>().amount)).toEqual(model.usage);
+      await eventually(async () => expect(await totals(round, 'meters')).toEqual({ main: sum(model.usage) }));
+      await expectReplicated(cluster, 'USAGE', members);
+    },
+  },
+
+  // The last to be written, so that one timer comes due during the operation.
+  timers: {
+    async write(round) {
+      const { service, model } = round;
+      if (!model.records.distantTimer) {
+        await service.call('Alarm', 'distant', 'send', { type: 'set', ms: YEAR_MS });
+        model.records.distantTimer = await distantTimer(round);
+        expect(model.records.distantTimer).toEqual([expect.any(Number)]);
+      }
+      expect(await service.call('Alarm', 'soon', 'send', { type: 'set', ms: ALARM_MS })).toBe(true);
+      model.records.rings += 1;
+    },
+    async compare(round) {
+      const { records } = round.model;
+      expect(await distantTimer(round)).toEqual(records.distantTimer);
+      await eventually(async () =>
+        expect(await totals(round, 'alarms')).toEqual({ distant: 0, soon: records.rings }),
+      );
+    },
+  },
+};

@@ -1,0 +1,66 @@
+// One seeded run: an installation, and the model of what it must hold.
+import { seededRandom } from '../../../messaging/memory/index.ts';
+import type { Random } from '../../../messaging/ports.ts';
+import { DATA, emptyModel } from './data.ts';
+import { eventually, type Site, STORE } from './site.ts';
+
+/** History is kept for 30 s, and a tombstone for another 150 s. */
+const COMPACTED_MS = 360_000;
+
+export class Run {
+  readonly site: Site;
+  readonly random: Random;
+  readonly model = emptyModel();
+  readonly #written = new Set<string>();
+  #rounds = 0;
+
+  constructor(site: Site, seed: number) {
+    this.site = site;
+    this.random = seededRandom(seed).fork('run');
+  }
+
+  pick<T>(choices: readonly T[]): T {
+    return choices[this.random.below(choices.length)]!;
+  }
+
+  /** Compares all that was written with the model, and then writes more of each sort of data. */
+  async round(): Promise<void> {
+    const { site, model, random } = this;
+    await site.startService();
+    await using clients = await site.connect();
+    const members = site.machines.length;
+    const round = { ...clients, model, random, members, service: site.service!, number: ++this.#rounds };
+    const differences: string[] = [];
+    const compare = (name: string) =>
+      DATA[name]!.compare(round).catch(({ message }) => differences.push(`${name}: ${message}`));
+    await Promise.all([...this.#written].map(compare));
+    if (differences.length > 0) throw new Error(differences.join('\n\n'));
+    for (const [name, data] of Object.entries(DATA)) {
+      if (data.needsCluster && members === 0) continue;
+      await data
+        .write(round)
+        .catch(({ message }) => Promise.reject(new Error(`writing ${name}: ${message}`)));
+      this.#written.add(name);
+    }
+  }
+
+  /** Waits until compaction has removed the values and tombstones of what the first round deleted. */
+  async age(): Promise<void> {
+    await using clients = await this.site.connect();
+    const { cluster } = clients;
+    if (this.site.machines.length === 0) {
+      // The last release's `serve` has no option for the retention.
+      const subject = '$KV.troupe_dev.clusters._.dev';
+      const stored = (await cluster.streams.getMessage(STORE, { last_by_subj: subject }))!;
+      const record = stored.json<any>();
+      record.object.spec.historyRetention.maxAgeMs = 30_000;
+      await cluster
+        .jetstream()
+        .publish(subject, JSON.stringify(record), { expect: { lastSubjectSequence: stored.seq } });
+    }
+    const subjects_filter = '$KV.troupe_dev.*.default.gone-1';
+    const subjects = async () =>
+      (await cluster.streams.info(STORE, { subjects_filter })).state.subjects ?? {};
+    await eventually(async () => expect(await subjects()).toEqual({}), COMPACTED_MS);
+  }
+}

@@ -1,0 +1,70 @@
+// A user's service on the built package of a checkout. Arguments: the checkout, and the NATS options as JSON. Its parent
+// calls the actors through it.
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+
+const [checkout, nats] = process.argv.slice(2);
+const require = createRequire(join(checkout, 'package.json'));
+const { actorOf, defineHandlers, defineKind, deleteSelf, serve } = require('troupe/actors');
+const { assign, createMachine, sendTo } = require('xstate');
+
+const add = { actions: assign({ total: ({ context, event }) => context.total + event.amount }) };
+const counter = (on) => createMachine({ context: { total: 0 }, on: { add, ...on } });
+const fail = () => {
+  throw new Error('the account is broken');
+};
+
+const Vault = defineKind({ kind: 'Vault', machine: counter() });
+const Meter = defineKind({
+  kind: 'Meter',
+  machine: counter(),
+  subscribes: [{ stream: 'USAGE', actor: () => 'main' }],
+});
+const Account = defineKind({
+  kind: 'Account',
+  requestIds: { retention: '24h' },
+  machine: counter({
+    save: {
+      actions: sendTo(
+        () => actorOf(Vault, 'main'),
+        ({ event }) => ({ type: 'add', amount: event.amount }),
+      ),
+    },
+    break: { actions: assign(fail) },
+    close: { actions: deleteSelf() },
+  }),
+  replies: { add: ({ context }) => context.total },
+});
+const Alarm = defineKind({
+  kind: 'Alarm',
+  machine: createMachine(
+    {
+      context: { total: 0, ms: 0 },
+      initial: 'off',
+      states: {
+        off: { on: { set: { target: 'set', actions: assign({ ms: ({ event }) => event.ms }) } } },
+        set: {
+          after: { due: { target: 'off', actions: assign({ total: ({ context }) => context.total + 1 }) } },
+        },
+      },
+    },
+    { delays: { due: ({ context }) => context.ms } },
+  ),
+});
+const Payer = defineHandlers({ kind: 'Payer', state: {}, handlers: { pay: async ({ key }) => key } });
+
+const kinds = { Account, Alarm, Meter, Payer, Vault };
+const app = await serve({
+  nats: JSON.parse(nats),
+  kinds: Object.values(kinds),
+  streams: { USAGE: ['usage.>'] },
+});
+process.on('message', ({ call, kind, id, method, args }) => {
+  const actor = kind === 'Payer' ? Payer.of(app, id) : app.actor(kinds[kind], id);
+  actor[method](...args).then(
+    (value) => process.send({ call, value }),
+    (error) => process.send({ call, error: `${error.code}: ${error.message}` }),
+  );
+});
+process.on('disconnect', () => process.exit(1));
+process.send({ call: 'start' });
