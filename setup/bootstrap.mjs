@@ -5,10 +5,11 @@ import { fileURLToPath } from 'node:url';
 import { ensureBuilt } from './build.mjs';
 import { ensurePackages } from './debian.mjs';
 import { commandProblem, exitCodeOf, nodeProblem } from './decide.mjs';
+import { isLts, runOnLts } from './lts.mjs';
 import { ensureModules } from './npm.mjs';
 import { print } from './progress.mjs';
 import { passSignals, runLast, SetupProblem, Stopped } from './run.mjs';
-import { runNodeSuite, runSystemSuite } from './specs.mjs';
+import { BUILT_SUITES, runNodeSuite } from './specs.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, '..');
@@ -19,10 +20,11 @@ async function main(command, args) {
   passSignals();
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
+  if (command === 'test:lts' && !isLts) return runOnLts(root);
   // Installing mostly waits for the network and the disk, so compiling runs beside it.
   const [, isBuilt] = await Promise.all([installPackages(command), ensureBuilt(root)]);
   if (!isBuilt) throw new SetupProblem('the sources do not compile, see above');
-  if (command === 'test:system') return runSystemSuite(root, args);
+  if (command in BUILT_SUITES) return BUILT_SUITES[command](root, args);
   const program =
     command === 'demo' ? [join(root, 'dist/bin/main.js'), 'demo'] : [join(root, 'dist/bench/main.js')];
   return exitCodeOf(await runLast(process.execPath, [...program, ...args]));
@@ -30,7 +32,7 @@ async function main(command, args) {
 
 async function installPackages(command) {
   await (command === 'demo' ? tryDemoPackages() : ensurePackages(here));
-  if (command === 'test:system') await ensurePackages(here, 'debian-specs.json');
+  if (command in BUILT_SUITES) await ensurePackages(here, 'debian-specs.json');
 }
 
 /** The demo falls back to a simulated cluster, so packages that cannot be installed do not stop it. */
@@ -49,7 +51,7 @@ main(command, args)
   .catch((error) => {
     print(error instanceof SetupProblem || error instanceof Stopped ? error.message : error.stack);
     if (error instanceof Stopped) return exitCodeOf({ signal: error.signal });
-    if (command === 'test' || command === 'test:system') process.stdout.write('0 passed, 1 failed\n');
+    if (command === 'test' || command in BUILT_SUITES) process.stdout.write('0 passed, 1 failed\n');
     return 1;
   })
   .then((code) => {

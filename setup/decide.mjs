@@ -2,7 +2,7 @@
 // and run nothing. The syntax must also work on old Node.js versions, because the version check is here.
 
 const NEEDED_NODE = [20, 11];
-export const COMMANDS = ['demo', 'test', 'test:system', 'bench'];
+export const COMMANDS = ['demo', 'test', 'test:core', 'test:lts', 'test:system', 'bench'];
 
 /** Returns an error message if this Node.js version is too old, or undefined. */
 export function nodeProblem(version) {
@@ -16,7 +16,7 @@ export function nodeProblem(version) {
 export function commandProblem(command) {
   if (COMMANDS.includes(command)) return undefined;
   const given = command === undefined ? 'no command given' : `unknown command "${command}"`;
-  return `${given}; use npm run demo, npm test, npm run test:system or npm run bench`;
+  return `${given}; use npm run with one of ${COMMANDS.join(', ')}`;
 }
 
 /**

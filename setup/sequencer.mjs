@@ -10,6 +10,7 @@ const { default: Sequencer } = createRequire(import.meta.url)('@jest/test-sequen
  * that install the package are far apart, so that the first one has saved its installation for the others.
  */
 const FIRST = [
+  'data-lifecycle',
   'lab-volumes',
   'slow-motion',
   'package',

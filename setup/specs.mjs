@@ -1,9 +1,11 @@
-// Runs the two test suites. Each ends with the line `N passed, N failed`.
+// Runs the test suites. Each ends with the line `N passed, N failed`.
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
 //   the long specs (see long-specs.cjs).
 // - `npm run test:system`: the long specs, the real side of specs/conformance, specs/exclusive one file at a time, and
 //   then specs/system. specs/kernel runs beside them in an emulated machine.
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+// - `npm run test:core`: the part of that which selections.json lists.
+// - `npm run test:lts`: the specs of `npm test`, and those of the package. lts.mjs selects the Node.js.
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TOOLS } from './build.mjs';
@@ -15,9 +17,9 @@ import { print, step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
 import { filesUnder } from './tree.mjs';
 
-/** Time limits for all jest runs of a suite. They only catch hangs, and together fit in CI's 90 minutes. */
+/** Time limits for all jest runs of a suite. They only catch hangs. */
 const NODE_TIMEOUT_MS = 10 * 60_000;
-const SYSTEM_TIMEOUT_MS = 78 * 60_000;
+const SYSTEM_TIMEOUT_MS = 110 * 60_000;
 /** The minimum timeout, so that a run that is already out of time still starts and reports its name. */
 const MIN_TIMEOUT_MS = 1_000;
 /** With more, real clusters on two cores miss their heartbeats. */
@@ -39,46 +41,59 @@ const SHORT_FLAGS = [
   '--no-flush-bytecode',
   ...(process.versions.node.startsWith('20.') ? ['--interrupt-budget=400000'] : []),
 ];
+const SELECTIONS = 'setup/selections.json';
 const LONG_FILES = `**/*${LONG_SUFFIX}`;
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
-  const endsAt = performance.now() + NODE_TIMEOUT_MS;
   const parts = [
     await check(root, 'types', [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false']),
     await check(root, 'lint', [TOOLS.biome, 'check', '.']),
   ];
+  return report(parts, [await quickSpecs(root, args)], args);
+}
+
+/** The suites that need a built tree and system packages. They are called like `runNodeSuite`. */
+export const BUILT_SUITES = {
+  'test:system': (root, args) => runSlowerSpecs(root, args, filesUnder(root, 'specs')),
+  'test:core': (root, args) => runSlowerSpecs(root, args, selection(root, 'core')),
+  'test:lts': async (root, args) =>
+    runSlowerSpecs(root, args, selection(root, 'lts'), [await quickSpecs(root, args)]),
+};
+
+function quickSpecs(root, args) {
+  const endsAt = performance.now() + NODE_TIMEOUT_MS;
   const folders = specFolders(filesUnder(root, 'specs')).node;
   const options = ['--testMatch=**/*.spec.ts', `--testMatch=!${LONG_FILES}`];
-  const specs = await jest(root, { folders, side: 'memory', length: 'short', options, args, endsAt });
-  return report(parts, [specs], args);
+  return jest(root, { folders, side: 'memory', length: 'short', options, args, endsAt });
 }
 
-/** The folders and the jest options that select the files with long specs. */
-function longSpecs(root) {
-  const all = filesUnder(root, 'specs');
-  const folders = specFolders(all).node.filter((name) => name !== 'conformance');
-  const files = all.filter((path) => path.endsWith('.spec.ts') && folders.includes(path.split('/')[1]));
-  const isLong = (path) =>
-    path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(LONG_TAG);
-  const options = files.filter(isLong).map((path) => `--testMatch=**/${path}`);
-  return { folders: options.length === 0 ? [] : folders, options };
+function selection(root, name) {
+  const areas = JSON.parse(readFileSync(join(root, SELECTIONS), 'utf8'))[name];
+  const files = Object.values(areas).flatMap((names) => names.map((one) => `specs/${one}.spec.ts`));
+  const missing = files.find((path) => !existsSync(join(root, path)));
+  if (missing) throw new SetupProblem(`${SELECTIONS} lists ${missing}, which does not exist`);
+  return files;
 }
 
-/** Runs `npm run test:system` on a built tree and returns the exit code. `args` go to jest. */
-export async function runSystemSuite(root, args) {
+/** Runs those specs of `files` that `npm test` leaves out, and reports them together with `earlierRuns`. */
+async function runSlowerSpecs(root, args, files, earlierRuns = []) {
   const endsAt = performance.now() + SYSTEM_TIMEOUT_MS;
   if (process.getuid?.() !== 0) print('not root: most system specs need root and will fail');
   const checks = [];
-  const { conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
+  const { node, conformance, system, exclusive, emulated } = specFolders(files);
   // jest refuses --maxWorkers together with the user's --runInBand.
   const isSerial = args.includes('-i') || args.includes('--runInBand');
-  const runs = [];
-  const runFolders = async (folders, workers, { options = [], ...more } = {}) => {
-    if (folders.length === 0) return;
+  const runs = [...earlierRuns];
+  const runFolders = async (folders, workers, { keep = () => true, length } = {}) => {
+    const inFolders = files.filter(
+      (path) => path.endsWith('.spec.ts') && folders.includes(path.split('/')[1]),
+    );
+    const options = inFolders.filter(keep).map((path) => `--testMatch=**/${path}`);
+    if (options.length === 0) return;
     const all = [...(isSerial ? [] : [`--maxWorkers=${workers}`]), ...options];
     const env = { TROUPE_SPEC_TIMEOUT_FACTOR: String(TIMEOUT_FACTOR) };
-    runs.push(await jest(root, { folders, options: all, args, env, endsAt, ...more }));
+    runs.push(await jest(root, { folders, options: all, args, env, endsAt, length }));
   };
   const clusters = async () => {
     const why = await ensureNewerPrograms(root);
@@ -89,8 +104,10 @@ export async function runSystemSuite(root, args) {
     await runFolders(system, CLUSTERS_AT_A_TIME);
   };
   const long = () => {
-    const { folders, options } = longSpecs(root);
-    return runFolders(folders, LONG_SPECS_AT_A_TIME, { options, length: 'long' });
+    const folders = node.filter((name) => name !== 'conformance');
+    const keep = (path) =>
+      path.endsWith(LONG_SUFFIX) || readFileSync(join(root, path), 'utf8').includes(LONG_TAG);
+    return runFolders(folders, LONG_SPECS_AT_A_TIME, { keep, length: 'long' });
   };
   const kernel = async () => {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));

@@ -1,4 +1,4 @@
-# Runs the same commands as .ci/run, in parallel. Each command installs its own dependencies.
+# Runs both tiers of tests in parallel. Each command installs its own dependencies.
 name: CI
 
 on:
@@ -16,19 +16,15 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { command: bash .ci/run, minutes: 45 }
+          - { command: "npm run test:system", minutes: 120 }
+    name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
-      - run: npm test
-
-  system:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: ${{ matrix.minutes }}
     # The specs need root on Debian 12. containerd's overlayfs cannot use the container's own, so /tmp is a volume.
     container:
       image: node:20-bookworm
@@ -37,9 +33,13 @@ jobs:
         - /tmp
         - /lib/modules:/lib/modules:ro
     steps:
+      # The last release is built from the history. The checkout belongs to another user than the container's.
       - uses: actions/checkout@v4
-      # The specs install Helm, Prometheus and Traefik with micromamba.
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # The specs install Helm, Prometheus, Traefik and the current LTS of Node.js with micromamba.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: npm run test:system
+      - run: ${{ matrix.command }}

@@ -32,7 +32,8 @@ test('an unknown command exits with 1 and one line, before anything is installed
   expect({ status, stdout, stderr }).toEqual({
     status: 1,
     stdout: '',
-    stderr: 'unknown command "dance"; use npm run demo, npm test, npm run test:system or npm run bench\n',
+    stderr:
+      'unknown command "dance"; use npm run with one of demo, test, test:core, test:lts, test:system, bench\n',
   });
 });
 

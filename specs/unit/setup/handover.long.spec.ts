@@ -143,6 +143,24 @@ test('long specs run in test:system, and not in test', async () => {
   expect(stdout).toContain('real sim,unit ');
 });
 
+test('`npm run test:core` runs only the selected files, and fails if one does not exist', async () => {
+  const show = `console.log(...process.argv.filter((word) => word.startsWith('--testMatch')));`;
+  await write({
+    [JEST]: show + jestStub(PASSING, 0),
+    'specs/system/other.spec.ts': '',
+    'setup/selections.json': '{ "core": { "area": ["system/b"] } }',
+  });
+  expect(bootstrap('test:core').stdout).toBe(
+    '--testMatch=**/specs/system/b.spec.ts\nreal system --passWithNoTests\n20 passed, 0 failed\n',
+  );
+  await rm(join(root, 'specs/system/b.spec.ts'));
+  expect(bootstrap('test:core')).toEqual({
+    status: 1,
+    stdout: '0 passed, 1 failed\n',
+    stderr: 'setup/selections.json lists specs/system/b.spec.ts, which does not exist\n',
+  });
+});
+
 test('long specs run before the real ones', async () => {
   const stub = `const folder = require('path').basename(process.argv[3]);
     console.log(folder, process.argv.find((word) => word.startsWith('--maxWorkers')));
