@@ -69,8 +69,8 @@ export class Site implements AsyncDisposable {
 
   /** Runs a command for the whole installation. */
   troupe(...args: string[]): Promise<string> {
-    const machine = this.machines[0] ?? this.newMachine();
-    return machine.must([...(this.ownUrl ? ['--server', this.ownUrl] : []), ...args]);
+    const words = [...(this.ownUrl ? ['--server', this.ownUrl] : []), ...args];
+    return this.machines[0]?.must(words) ?? this.newMachine().must(words, { XDG_STATE_HOME: this.root }, '');
   }
 
   async startFirstMachine(): Promise<void> {

@@ -46,7 +46,7 @@ export class Machine {
   /** Runs `troupe`, by default with this machine's state directory. */
   async run(args: readonly string[], env: object = {}, directory = this.directory): Promise<CommandResult> {
     const variables = Object.entries({ ...newerServer, ...env }).map(([name, value]) => `${name}=${value}`);
-    const troupe = [process.execPath, this.main, ...args, '--directory', directory];
+    const troupe = [process.execPath, this.main, ...args, ...(directory ? ['--directory', directory] : [])];
     const [program, ...words] = [...this.enter(), 'env', ...variables, ...troupe];
     const { exitCode: code, stdout, stderr } = await runProgram(program!, words, undefined, COMMAND_MS);
     return { code, stdout, stderr };
