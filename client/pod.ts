@@ -1,8 +1,8 @@
 // A handle on one pod: wait for a condition, read it, delete it, or read its logs. Waiting uses a watch, not polling.
 
 import type { ActorId } from '../messaging/identity.ts';
+import { findKind } from '../schemas/kinds.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
-import { podKind } from '../schemas/pod/kind.ts';
 import type { ContainerStatus } from '../schemas/pod/pod-status.ts';
 import type { Client } from './client.ts';
 import { ObjectRef } from './object-ref.ts';
@@ -13,7 +13,7 @@ export class PodRef extends ObjectRef<Pod> {
   readonly #client: Client;
 
   constructor(client: Client, id: ActorId) {
-    super(client, podKind, id);
+    super(client, findKind('pods')!, id);
     this.#client = client;
   }
 

@@ -3,8 +3,9 @@
 import createRouter from 'find-my-way';
 import type { Discovery } from '../client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
+import { SERVED_KINDS } from '../schemas/built-in-kinds.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
+import type { Kind } from '../schemas/kinds.ts';
 import { componentStatuses } from './component-statuses.ts';
 import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { CONFIGURATION_PATH, KEYS_PATH, openidConfiguration, openidKeys } from './discovery/openid.ts';

@@ -8,7 +8,6 @@ import { JETSTREAM_GROUP } from './jetstream/group.ts';
 import { groupOf, type Kind, resourceOf } from './kind.ts';
 import type { KubeObject } from './object.ts';
 
-export { KINDS, SERVED_KINDS } from './built-in-kinds.ts';
 export type { Kind } from './kind.ts';
 
 /** If a name is ambiguous, the kind that is listed first wins. */

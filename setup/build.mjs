@@ -53,7 +53,8 @@ function sourcesDigest(root) {
     'setup/bundle.mjs',
     'setup/bundle-library.mjs',
     'setup/bundle-vendor.mjs',
-    'setup/library-parts.mjs',
+    'setup/bundle-links.mjs',
+    'setup/bundle-licenses.mjs',
   ];
   const hash = createHash('sha256');
   for (const path of [...settings, ...sourceRoots(root).flatMap((each) => filesUnder(root, each))]) {

@@ -1,65 +1,117 @@
-// Bundles the library into dist/lib, once for Node, Jest and users' bundlers. It is two CommonJS files that evaluate
-// each module on first use: core.cjs has what `troupe/actors` needs, and bundle.cjs the rest. Small modules re-export
-// them, so that all entry points share their classes, with `import` and with `require`.
-import { mkdirSync, writeFileSync } from 'node:fs';
+// Bundles the library into dist/lib, once for Node, Jest and users' bundlers. Each module is in one of two CommonJS
+// files: core.cjs has what `troupe/actors` needs, and bundle.cjs the rest. Small modules re-export them, so that all
+// entry points share their classes, with `import` and with `require`.
+import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { bundledValidators, bundleVendor, vendorFileOf } from './bundle-vendor.mjs';
-import { bundleParts } from './library-parts.mjs';
+import { basename, join, relative } from 'node:path';
+import { deferredLink, links, loaders, loadFrom, namedLink, wholeLink } from './bundle-links.mjs';
+import { bundledValidators, bundleVendor, loadVendor } from './bundle-vendor.mjs';
 
 export const LIBRARY_ENTRIES = { index: 'index', actors: 'library/actors/index', lab: 'lab/index' };
 
-/** Dependencies that an in-memory cluster may never use. Each loads when one of its exports is first read. */
-const DEFERRED =
-  /^(\s*(?:var )?import_\w+ = )(require\("(?:@grpc\/.+|@nats-io\/.+|croner|dns-packet|ipaddr\.js|yaml)"\));$/gm;
+const [CORE, REST] = ['./core.cjs', './bundle.cjs'];
+
+/**
+ * What the core uses only for a cluster's kinds or beside a cluster. Its callers cannot use `import()`, because they
+ * are synchronous or part of a seeded run.
+ */
+const CLUSTER_ONLY = [
+  'schemas/built-in-kinds.ts',
+  'schemas/custom/cel.ts',
+  'actors/access/',
+  'actors/admission/',
+  'actors/cluster/hosting/service-connection.ts',
+];
+
+/** Dependencies that an in-memory cluster may never use. */
+const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'yaml'];
+
+const isIn = (prefixes, path) => prefixes.some((prefix) => path.startsWith(prefix));
 
 /** A user's bundle in the ES module format has no `__dirname`. There, the directory of the program stands in. */
 const BANNER = `"use strict";
-const __directory = typeof __dirname === "string" ? __dirname : require("node:path").dirname(process.argv[1] ?? ".");
-const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= load())[name] });`;
+const __directory = typeof __dirname === "string" ? __dirname : require("node:path").dirname(process.argv[1] ?? ".");`;
 
-/** Resolves to the paths of the bundles, and to the metafiles of the packages in them. */
+const OPTIONS = {
+  format: 'cjs',
+  packages: 'external',
+  // Jest rejects import() unless Node runs with --experimental-vm-modules.
+  supported: { 'dynamic-import': false },
+  define: { 'import.meta.dirname': '__directory' },
+  logOverride: { 'empty-import-meta': 'error' },
+  banner: { js: BANNER },
+};
+
+/** Resolves to the result of `bundleVendor`. */
 export async function bundleLibrary(root, build) {
   const outdir = join(root, 'dist/lib');
-  const options = {
-    absWorkingDir: root,
-    format: 'cjs',
-    packages: 'external',
-    // Jest rejects import() unless Node runs with --experimental-vm-modules.
-    supported: { 'dynamic-import': false },
-    define: { 'import.meta.dirname': '__directory' },
-    logOverride: { 'empty-import-meta': 'error' },
-    banner: { js: BANNER },
+  const require = createRequire(`${outdir}/`);
+  const buildModules = (modules, options, ...plugins) => {
+    const stdin = loaders(root, modules, (path) => `./${path}`);
+    return build({ ...OPTIONS, ...options, stdin, plugins: [bundledValidators('./vendor'), ...plugins] });
   };
-  const buildPart = ({ plugins, ...part }) =>
-    build({ ...part, plugins: [bundledValidators('./vendor'), ...plugins] });
-  const sources = Object.values(LIBRARY_ENTRIES).map((path) => `${path}.ts`);
-  const parts = await bundleParts(buildPart, options, sources, `${LIBRARY_ENTRIES.actors}.ts`);
-  const imports = Object.values(parts.metafile.outputs).flatMap((output) => output.imports);
-  const packages = imports.map(({ path }) => path).filter((path) => !path.startsWith('.'));
-  const { specifiers, metafiles, files } = await bundleVendor(root, build, packages);
-  mkdirSync(outdir, { recursive: true });
-  for (const [file, text] of parts.files) {
-    const code = text
-      .replace(DEFERRED, '$1__defer(() => $2);')
-      .replace(/\brequire\("([^"]+)"\)/g, (call, specifier) =>
-        specifiers.includes(specifier)
-          ? `require("./vendor/${vendorFileOf(specifier)}")["${specifier}"]()`
-          : call,
-      );
-    writeFileSync(join(outdir, file), code);
-    files.push(join(outdir, file));
+  const entries = Object.values(LIBRARY_ENTRIES).map((path) => `${path}.ts`);
+  const { metafile } = await buildModules(entries, { write: false });
+  const { fileOf, exported, packages } = partition(metafile, entries);
+  const vendor = await bundleVendor(root, build, packages);
+
+  const buildFile = (file, linkOf) => {
+    const otherFile = links('link', /^\./, ({ path, resolveDir, kind }) => {
+      const name = relative(root, join(resolveDir, path)).replaceAll('\\', '/');
+      if (fileOf(name) === file) return undefined;
+      const load = loadFrom(fileOf(name), name);
+      return kind === 'dynamic-import'
+        ? { name: `${name}?dynamic`, code: wholeLink(load) }
+        : { name, code: linkOf(load, name) };
+    });
+    const own = exported.filter((path) => fileOf(path) === file);
+    return buildModules(own, { outfile: join(outdir, file) }, otherFile, packageLinks(vendor));
+  };
+  const namesOf = (path) => Object.keys({ ...require(fileOf(path))[path]() });
+  // A named link copies values, so the core must be complete without the rest. Until the rest is built, this checks it.
+  const misuse = 'the core re-exports a module of CLUSTER_ONLY, or reads it at the top level';
+  writeFileSync(join(outdir, REST), `throw new Error('${misuse}');`);
+  await buildFile(CORE, deferredLink);
+  await buildFile(REST, (load, path) => namedLink(load, namesOf(path)));
+  for (const [name, path] of Object.entries(LIBRARY_ENTRIES)) {
+    const source = `${path}.ts`;
+    writeEntryPoint(join(outdir, name), path, loadFrom(fileOf(source), source), namesOf(source).join(', '));
   }
-  for (const [name, path] of Object.entries(LIBRARY_ENTRIES))
-    writeEntryPoint(outdir, name, path, `./${parts.fileOf(`${path}.ts`)}`);
-  return { files, metafiles };
+  return vendor;
+}
+
+/** Returns the file of a module, the modules that are used from outside their file, and the imported packages. */
+function partition({ inputs, outputs }, entries) {
+  const core = new Set([`${LIBRARY_ENTRIES.actors}.ts`]);
+  for (const module of core) {
+    for (const { path, kind, external } of inputs[module].imports) {
+      if (!external && kind === 'import-statement' && !isIn(CLUSTER_ONLY, path)) core.add(path);
+    }
+  }
+  const fileOf = (path) => (core.has(path) ? CORE : REST);
+  const crossing = Object.entries(inputs).flatMap(([importer, { imports }]) =>
+    imports.filter(({ path, external }) => !external && fileOf(path) !== fileOf(importer)),
+  );
+  const external = Object.values(outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
+  return {
+    fileOf,
+    exported: [...new Set([...entries, ...crossing.map(({ path }) => path)])].sort(),
+    packages: [...new Set(external)].filter((path) => !path.startsWith('.')).sort(),
+  };
+}
+
+function packageLinks({ specifiers }) {
+  return links('package', /^[^.]/, ({ path: name }) => {
+    const load = specifiers.includes(name) ? loadVendor('./vendor', name) : undefined;
+    if (isIn(DEFERRED_PACKAGES, name)) return { name, code: deferredLink(load ?? `require('${name}')`) };
+    return load && { name, code: wholeLink(load) };
+  });
 }
 
 /** Node scans a CommonJS file for its exports before it imports it, so the files that users import are small. */
-function writeEntryPoint(outdir, name, path, file) {
-  const write = (extension, text) => writeFileSync(join(outdir, name + extension), `${text}\n`);
-  const names = Object.keys(createRequire(`${outdir}/`)(file)[`${path}.ts`]()).join(', ');
-  write('.cjs', `const { ${names} } = require('${file}')['${path}.ts']();\nmodule.exports = { ${names} };`);
-  write('.js', `import all from './${name}.cjs';\nexport const { ${names} } = all;`);
+function writeEntryPoint(file, path, load, names) {
+  const write = (extension, text) => writeFileSync(file + extension, `${text}\n`);
+  write('.cjs', `const { ${names} } = ${load};\nmodule.exports = { ${names} };`);
+  write('.js', `import all from './${basename(file)}.cjs';\nexport const { ${names} } = all;`);
   write('.d.ts', `export * from './types/${path}.js';`);
 }

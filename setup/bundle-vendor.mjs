@@ -1,8 +1,8 @@
-// Bundles the packages that the library uses but does not install into dist/lib/vendor. Each file there exports a
-// loader for each import specifier, so a package is evaluated on first use.
+// Bundles the packages that the library uses but does not install into dist/lib/vendor. The command uses them too.
 import { readFileSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { join } from 'node:path';
+import { loaders, loadFrom } from './bundle-links.mjs';
 
 /** The arguments with which the sources call `loadPackage`, joined by a space. */
 const VALIDATORS = [
@@ -18,15 +18,16 @@ const VALIDATORS = [
   'jsonpath-rfc9535',
 ];
 
-/** Packages with a file of their own, so that using one does not make Node parse the rest. */
-const OWN_FILES = { yaml: 'yaml', '@opentelemetry/api': 'opentelemetry' };
+/** Each package or scope has a file of its own, so that using one does not make Node parse the rest. */
+const vendorFileOf = (specifier) => `${specifier.replace('@', '').split('/')[0]}.cjs`;
 
-export const vendorFileOf = (specifier) => `${OWN_FILES[specifier] ?? 'cluster'}.cjs`;
+export const loadVendor = (directory, specifier) =>
+  loadFrom(`${directory}/${vendorFileOf(specifier)}`, specifier);
 
 /** A plugin that makes `loadPackage` read the bundled validators. */
 export function bundledValidators(vendorDirectory) {
-  const loaders = `require("${vendorDirectory}/validators.cjs")`;
-  const contents = `export const loadPackage = (...names) => ${loaders}[names.join(' ')]();`;
+  const table = `require("${vendorDirectory}/validators.cjs")`;
+  const contents = `export const loadPackage = (...names) => ${table}[names.join(' ')]();`;
   return {
     name: 'bundled-validators',
     setup({ onLoad, onResolve }) {
@@ -38,27 +39,25 @@ export function bundledValidators(vendorDirectory) {
 
 /**
  * Bundles the validators, and those of `imported` that are not installed.
- * Resolves to the latter, with the files and their metafiles.
+ * Resolves to the latter, and the files that were bundled.
  */
 export async function bundleVendor(root, build, imported) {
   const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const external = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
   const isInstalled = (path) => isBuiltin(path) || external.some((name) => `${path}/`.startsWith(`${name}/`));
-  const specifiers = [...new Set(imported)].filter((path) => !isInstalled(path)).sort();
+  const specifiers = imported.filter((path) => !isInstalled(path));
   const files = { 'validators.cjs': VALIDATORS };
   for (const path of specifiers) files[vendorFileOf(path)] = [...(files[vendorFileOf(path)] ?? []), path];
-  const loader = (key) => `exports['${key}'] = () => require(${JSON.stringify(moduleOf(root, key))});`;
-  const pathOf = (file) => join(root, 'dist/lib/vendor', file);
   const results = Object.entries(files).map(([file, keys]) =>
     build({
-      stdin: { contents: keys.map(loader).join('\n'), resolveDir: root },
-      outfile: pathOf(file),
+      stdin: loaders(root, keys, (key) => moduleOf(root, key)),
+      outfile: join(root, 'dist/lib/vendor', file),
       format: 'cjs',
       external,
     }),
   );
-  const metafiles = (await Promise.all(results)).map(({ metafile }) => metafile);
-  return { specifiers, metafiles, files: Object.keys(files).map(pathOf) };
+  const inputs = (await Promise.all(results)).flatMap(({ metafile }) => Object.keys(metafile.inputs));
+  return { specifiers, inputs };
 }
 
 function moduleOf(root, key) {

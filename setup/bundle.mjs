@@ -1,16 +1,20 @@
 // Bundles the command into dist/bin, the library into dist/lib, and the dashboard's page into dist/web. The package
 // ships these instead of the compiler's output.
 // See docs/decisions/0045-bundling.md.
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { bundleLibrary, LIBRARY_ENTRIES } from './bundle-library.mjs';
-import { withoutLeadingSpreads } from './bundle-spreads.mjs';
-import { bundledValidators } from './bundle-vendor.mjs';
+import { licenses } from './bundle-licenses.mjs';
+import { links, wholeLink } from './bundle-links.mjs';
+import { bundledValidators, loadVendor } from './bundle-vendor.mjs';
 
 const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
 
-/** Lines stay short, because Node prints the line of an uncaught error. The licenses are in dist/lib/LICENSES.txt. */
-const COMPACT = { minifyWhitespace: true, minifySyntax: true, lineLimit: 200, legalComments: 'none' };
+/**
+ * Only white space and comments are removed, so that stack traces have the names of the source. Lines stay short,
+ * because Node prints the line of an uncaught error.
+ */
+const COMPACT = { minifyWhitespace: true, lineLimit: 200, legalComments: 'none' };
 
 /** Example programs that import Troupe's internal modules, by their names in dist/bin. */
 const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
@@ -45,25 +49,19 @@ const NARROW_INDEXES = {
 /** Bundles the sources. Call it after they have compiled. */
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
-  const { build: buildWith, transform, stop } = await import('esbuild');
+  const { build: buildWith, stop } = await import('esbuild');
   const build = (options) => buildWith({ ...SHARED, absWorkingDir: root, ...options });
   for (const folder of ['bin', 'lib']) rmSync(join(root, 'dist', folder), { recursive: true, force: true });
-  const bundles = [bundleCommand, bundleLibrary, bundlePage, bundleBrowser];
-  const [command, library] = await Promise.all(bundles.map((make) => make(root, build)));
-  await Promise.all(library.files.map((file) => minify(file, transform)));
-  const files = [...library.files, ...Object.keys(command.outputs).map((path) => join(root, path))];
-  const rewrite = async (file) =>
-    writeFileSync(file, await withoutLeadingSpreads(readFileSync(file, 'utf8')));
-  await Promise.all(files.map(rewrite));
+  const buildCompact = (options) => build({ ...COMPACT, ...options });
+  const vendor = await bundleLibrary(root, buildCompact);
+  const [inCommand] = await Promise.all([
+    bundleCommand(root, buildCompact, vendor),
+    bundlePage(root, build),
+    bundleBrowser(root, build),
+  ]);
   await stop();
   copyDeclarations(root);
-  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [command, ...library.metafiles]));
-}
-
-/** In a CommonJS file, esbuild keeps the names of top-level functions and of methods, which stack traces show. */
-async function minify(file, transform) {
-  const options = { ...COMPACT, minifyIdentifiers: true, target: 'node20' };
-  writeFileSync(file, (await transform(readFileSync(file, 'utf8'), options)).code);
+  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [...inCommand, ...vendor.inputs]));
 }
 
 /** Copies the declarations that the library's entry points reach from dist/types to dist/lib/types. */
@@ -82,31 +80,12 @@ function copyDeclarations(root) {
   writeFileSync(join(outdir, 'package.json'), '{ "type": "commonjs" }\n');
 }
 
-/** The license texts of the packages whose code is in these bundles. */
-function licenses(root, metafiles) {
-  const inputs = metafiles.flatMap((metafile) => Object.keys(metafile.inputs));
-  const folders = new Set(
-    inputs.flatMap((path) => /^[^:]*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
-  );
-  const packagesByText = new Map();
-  for (const folder of [...folders].sort()) {
-    const read = (file) => readFileSync(join(root, folder, file), 'utf8');
-    const { name, version, license } = JSON.parse(read('package.json'));
-    const files = readdirSync(join(root, folder)).filter((file) =>
-      /^(licen[cs]e|notice|copyright)/i.test(file),
-    );
-    const text = files.map(read).join('\n\n');
-    packagesByText.set(text, `${packagesByText.get(text) ?? ''}${name} ${version} (${license})\n`);
-  }
-  return [...packagesByText].map(([text, packages]) => `${packages}\n${text}`).join('\n\n');
-}
-
-/** The packages whose code is in the page. */
-const IN_PAGE = ['@dagrejs/dagre', '@dagrejs/graphlib', 'fp-ts', 'preact'];
+/** dagre ships with this package bundled in, so the page's inputs do not name it. */
+const IN_DAGRE = 'node_modules/@dagrejs/graphlib/package.json';
 
 async function bundlePage(root, build) {
   const outdir = join(root, 'dist/web');
-  await build({
+  const { metafile } = await build({
     entryPoints: ['main.tsx', 'main.css', 'index.html', 'icon.svg'].map((name) => `dashboard/app/${name}`),
     outdir,
     platform: 'browser',
@@ -116,8 +95,7 @@ async function bundlePage(root, build) {
     legalComments: 'none',
     loader: { '.html': 'copy', '.svg': 'copy' },
   });
-  const license = (name) => `${name}\n\n${readFileSync(join(root, 'node_modules', name, 'LICENSE'), 'utf8')}`;
-  writeFileSync(join(outdir, 'LICENSES.txt'), IN_PAGE.map(license).join('\n\n'));
+  writeFileSync(join(outdir, 'LICENSES.txt'), licenses(root, [...Object.keys(metafile.inputs), IN_DAGRE]));
 }
 
 /** `troupe/browser` is one file without imports, so that a page can also load it without a bundler. */
@@ -128,7 +106,13 @@ async function bundleBrowser(root, build) {
   writeFileSync(join(root, 'dist/lib/browser.d.ts'), "export * from './types/browser/index.js';\n");
 }
 
-async function bundleCommand(root, build) {
+/** Resolves to the files that were bundled. */
+async function bundleCommand(root, build, { specifiers }) {
+  const vendorLinks = links('package', /^[^.]/, ({ path: name, kind }) =>
+    kind !== 'dynamic-import' && specifiers.includes(name)
+      ? { name, code: wholeLink(loadVendor('../lib/vendor', name)) }
+      : undefined,
+  );
   const outdir = join(root, 'dist/bin');
   const { metafile } = await build({
     entryPoints: {
@@ -140,9 +124,8 @@ async function bundleCommand(root, build) {
     outdir,
     splitting: true,
     format: 'esm',
-    ...COMPACT,
     banner: { js: REQUIRE },
-    plugins: [NARROW_INDEXES, bundledValidators('../lib/vendor')],
+    plugins: [NARROW_INDEXES, bundledValidators('../lib/vendor'), vendorLinks],
   });
   chmodSync(join(outdir, 'main.js'), 0o755);
   for (const [name, path] of Object.entries(EXAMPLES)) {
@@ -151,7 +134,7 @@ async function bundleCommand(root, build) {
     writeFileSync(file, `import '${relative(dirname(file), outdir)}/${name}.js';\n`);
   }
   rejectDynamicCommonJs(metafile);
-  return metafile;
+  return Object.keys(metafile.inputs);
 }
 
 /** A split chunk of a CommonJS package has only a default export, so named imports work in specs but not here. */

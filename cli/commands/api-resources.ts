@@ -1,8 +1,9 @@
 // `troupe api-resources`: lists the served kinds with their names and short names.
 
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { resourceOf } from '../../schemas/kind.ts';
-import { KINDS, type Kind } from '../../schemas/kinds.ts';
+import type { Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';

@@ -1,8 +1,9 @@
 // OpenAPI v2, converted from the v3 documents. Terraform reads it as JSON, and client-go as Protocol Buffers.
 
 import type { Discovery } from '../../client/discovery.ts';
+import { SERVED_KINDS } from '../../schemas/built-in-kinds.ts';
 import { fieldSchema, type JsonSchema, PRESERVE } from '../../schemas/custom/json-schema.ts';
-import { type Kind, type KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
+import type { Kind, KindTable } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { GatewayResponse } from '../responses.ts';
 import { openapiDocument } from './documents.ts';

@@ -11,11 +11,12 @@ import { mapItemOf, mappedKinds, storedPlural } from '../../dashboard/model/summ
 import type { FoundObject, Source } from '../../dashboard/server/source.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { ActorInspection, LoggedMessage } from '../../messaging/inspection.ts';
+import { SERVED_KINDS } from '../../schemas/built-in-kinds.ts';
 import { customKind } from '../../schemas/custom/custom-kind.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
-import { KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
+import { KindTable } from '../../schemas/kinds.ts';
 import type { SimResult, TraceEvent } from '../engine/result.ts';
 import { runLanes } from './lanes.ts';
 import { messagesByActor } from './recorded-messages.ts';

@@ -6,8 +6,8 @@
 import { type Cluster, startCluster } from '../../library/cluster.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { KINDS } from '../../schemas/kinds.ts';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { pathOf } from '../engine/objects.ts';

@@ -8,9 +8,9 @@ import {
   findObject,
   forbidden,
 } from '../../actors/resources/index.ts';
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { groupOf } from '../../schemas/kind.ts';
-import { KINDS } from '../../schemas/kinds.ts';
 import { labelErrors, labelValueErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

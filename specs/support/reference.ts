@@ -4,9 +4,9 @@ import { FACT_MESSAGES } from '../../actors/fact-messages.ts';
 import { API_MESSAGES, MAIL_MESSAGES, NODE_MESSAGES } from '../../actors/messages.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { SUBJECTS } from '../../messaging/subjects.ts';
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { markdownOf } from '../../schemas/docs.ts';
 import { ERRORS } from '../../schemas/errors.ts';
-import { KINDS } from '../../schemas/kinds.ts';
 import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 
 /** Markdown by path, relative to `docs/reference`. */

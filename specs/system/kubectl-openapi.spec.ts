@@ -1,7 +1,7 @@
 // The real kubectl reads Troupe's OpenAPI documents, for `explain` and before it sends a manifest.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { KINDS } from '../../schemas/kinds.ts';
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { type RecordingApi, recordingApi } from '../support/recording-api.ts';
 
 let api: RecordingApi;

@@ -1,8 +1,8 @@
 // The real kubectl prints Troupe's tables with the same text as `troupe get`.
 import { Table } from '../../cli/print/table.ts';
 import { tableOf } from '../../gateway/objects/table.ts';
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import { columnsOf } from '../../schemas/columns/columns.ts';
-import { KINDS } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { everyField } from '../support/every-field.ts';
 import { type RecordingApi, recordingApi } from '../support/recording-api.ts';

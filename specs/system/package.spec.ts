@@ -123,6 +123,11 @@ test('a stack trace names the functions of the library', async () => {
   );
 });
 
+test('local names are kept too, because inner functions and type errors show them', async () => {
+  const code = await node('--print', "String(require('troupe').TroupeError)");
+  expect(code).toMatch(/constructor\(code\d*,\s*message\d*,\s*options/);
+});
+
 test('works in Jest with the default configuration', async () => {
   const requires = (IMPORTS + LAB_TESTS).replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
   await write('jest.test.cjs', requires + TESTS);

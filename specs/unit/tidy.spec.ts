@@ -3,7 +3,7 @@
 // tidy-checks.spec.ts shows that each of them can fail.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { KINDS } from '../../schemas/kinds.ts';
+import { KINDS } from '../../schemas/built-in-kinds.ts';
 import * as checks from '../support/tidy/checks.ts';
 import { parseSource } from '../support/tidy/source.ts';
 

@@ -1,7 +1,7 @@
 // Computes the quota usage of one object, and of all stored objects in a namespace.
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';

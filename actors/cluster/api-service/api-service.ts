@@ -1,9 +1,9 @@
 // The APIService kind. Its actor checks the extension API server, and gateways proxy to the available ones.
 
+import { SERVED_KINDS } from '../../../schemas/built-in-kinds.ts';
 import { type CustomResourceDefinition, definitionKind } from '../../../schemas/custom/definition.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import { apiServiceKind, type APIService as ServiceObject } from '../../../schemas/extension/api-service.ts';
-import { SERVED_KINDS } from '../../../schemas/kinds.ts';
 import { endpointsKind } from '../../../schemas/service/endpoints.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';

@@ -2,6 +2,7 @@
 
 import * as t from 'io-ts';
 import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import {
   type CustomResourceDefinition as Definition,
@@ -11,7 +12,7 @@ import {
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { isBuiltInGroup, KINDS } from '../../../schemas/kinds.ts';
+import { isBuiltInGroup } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';

@@ -1,5 +1,5 @@
 // The built-in kinds, with the admission that a process can run itself if its view has every object.
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { RoleBinding } from '../../access/roles.ts';
 import { ADMISSION_POLICIES } from '../../admission/policies/policies.ts';
 import { ResourceQuota } from '../../admission/quota/actor.ts';

@@ -2,9 +2,9 @@
 // through which it reaches the store and other actors.
 import type { Consumers } from '../../../messaging/jetstream.ts';
 import type { World } from '../../../messaging/ports.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
 import { digestIfIdle } from '../../machines/index.ts';
 import {
   type ActorDefinition,

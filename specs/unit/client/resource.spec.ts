@@ -19,7 +19,7 @@ import type * as scheduling from 'kubernetes-types/scheduling/v1.js';
 import type * as storage from 'kubernetes-types/storage/v1.js';
 import { type Cluster, type Kinds, type Manifest, startCluster } from 'troupe';
 import { Order } from '../../../examples/kinds/order.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { bookmark, podOf, ScriptedApi } from './scripted-api.ts';
 
 let cluster: Cluster;

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import protobuf from 'protobufjs/minimal.js';
 import { decodeBody, MAX_BODY_BYTES } from '../../../gateway/bodies/decode.ts';
 import { REVIEWS } from '../../../schemas/access/reviews.ts';
+import { SERVED_KINDS } from '../../../schemas/built-in-kinds.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { SERVED_KINDS } from '../../../schemas/kinds.ts';
 import { type Message, messagesOf, TABLES } from '../../../schemas/protobuf/messages.ts';
 
 const GROUPS = new Map([...TABLES.keys()].map((version) => [version, messagesOf(version)!]));

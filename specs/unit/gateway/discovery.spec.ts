@@ -2,7 +2,7 @@
 
 import { groupDocument, groupsResponse, resourcesDocument } from '../../../gateway/discovery/documents.ts';
 import { resourcesFor } from '../../../gateway/discovery/resources.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 
 const RESOURCES = resourcesFor(KINDS);
 const AGGREGATED = (version: string) =>

@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs/minimal.js';
 import { openapiDocument, openapiIndex } from '../../../gateway/openapi/documents.ts';
 import { encodeSwagger } from '../../../gateway/openapi/v2-protobuf.ts';
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 
 const versions = [...new Set(KINDS.map(({ apiVersion }) => apiVersion))];
 const documentOf = (version: string) => openapiDocument(version, KINDS) as any;

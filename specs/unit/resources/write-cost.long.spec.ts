@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 
 test('the counted work of a write grows in proportion to its lists', async () => {
   const hook = resolve(import.meta.dirname, '../../support/typescript-hook.cjs');

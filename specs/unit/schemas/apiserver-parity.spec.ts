@@ -1,5 +1,5 @@
 // Zero values that kube-apiserver 1.34 accepts, and values that it rejects.
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { validate } from '../../../schemas/validate.ts';
 import { job, statefulSet } from '../../support/workloads.ts';

@@ -1,4 +1,5 @@
-import { findKind, KINDS, kindOf } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
+import { findKind, kindOf } from '../../../schemas/kinds.ts';
 
 test.each([
   ['po', 'Pod'],

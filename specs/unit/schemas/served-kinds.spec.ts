@@ -1,13 +1,7 @@
 // The shortcuts of `ServedKinds` must give the results of a table of all kinds.
+import { KINDS, SERVED_KINDS } from '../../../schemas/built-in-kinds.ts';
 import { groupOf, resourceOf } from '../../../schemas/kind.ts';
-import {
-  KINDS,
-  KindTable,
-  kindOfPlural,
-  SECRET_PLURAL,
-  SERVED_KINDS,
-  ServedKinds,
-} from '../../../schemas/kinds.ts';
+import { KindTable, kindOfPlural, SECRET_PLURAL, ServedKinds } from '../../../schemas/kinds.ts';
 
 test('every built-in kind is found by its type, its plural and its names', () => {
   const whole = new KindTable(SERVED_KINDS);

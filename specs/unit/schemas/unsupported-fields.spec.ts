@@ -2,7 +2,7 @@
 // field counts as read if its name appears in the code, so this catches a forgotten field but not a wrong
 // implementation.
 import { readdirSync, readFileSync } from 'node:fs';
-import { KINDS } from '../../../schemas/kinds.ts';
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { type Description, describe } from '../../../schemas/meta.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { UNSUPPORTED_FIELDS } from '../../../schemas/unsupported-fields.ts';
