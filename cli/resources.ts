@@ -2,7 +2,7 @@
 
 import { type Client, kindNamed } from '../client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { BUILT_IN, type Kind, type KindTable } from '../schemas/kinds.ts';
+import { BUILT_IN, exactPlural, isSharedName, type Kind, type KindTable } from '../schemas/kinds.ts';
 import { errorText, UsageError } from './errors.ts';
 import type { Session } from './session.ts';
 import { suggestionText } from './suggestions.ts';
@@ -13,9 +13,9 @@ export interface Selection {
   readonly names: readonly string[];
 }
 
-/** Returns a kind table that can resolve `words`. Queries the cluster only if one of them is not built in. */
+/** Returns a kind table that can resolve `words`. Queries the cluster only if one of them may be a custom kind. */
 export async function kindsFor(session: Session, words: readonly string[]): Promise<KindTable> {
-  const isBuiltIn = words.every((word) => word === '' || BUILT_IN.find(word));
+  const isBuiltIn = words.every((word) => word === '' || (BUILT_IN.find(word) && !isSharedName(word)));
   return isBuiltIn ? BUILT_IN : (await session.client()).kinds.refresh();
 }
 
@@ -111,7 +111,10 @@ export async function resolveClientPaths(
   }
   if (names.length > 0) return names.map((name) => clientPath(kind, session.namespace, name));
   if (!selector && !all) return undefined;
-  const { items } = await client.list(kind.plural, { namespace: session.namespace, labelSelector: selector });
+  const { items } = await client.list(exactPlural(kind), {
+    namespace: session.namespace,
+    labelSelector: selector,
+  });
   return items.map(({ metadata }) => clientPath(kind, metadata.namespace ?? '', metadata.name));
 }
 

@@ -2,7 +2,7 @@
 
 import { DISCOVERY, discoveredKind, type KindSummary } from '../schemas/discovery.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { BUILT_IN, type Kind, type KindTable, ServedKinds } from '../schemas/kinds.ts';
+import { BUILT_IN, isSharedName, type Kind, type KindTable, ServedKinds } from '../schemas/kinds.ts';
 import { callApi, type Requester } from './request.ts';
 import { kindNamed } from './target.ts';
 
@@ -36,7 +36,14 @@ export class Discovery {
 
   /** Resolves a name such as `po` or `orders.example.dev` to its kind. Errors: `UNSUPPORTED`. */
   async named(kindName: string): Promise<Kind> {
-    return kindNamed(kindName, await this.tableWith((table) => table.find(kindName)));
+    const builtIn = isSharedName(kindName) ? BUILT_IN.find(kindName) : undefined;
+    try {
+      return kindNamed(kindName, await this.tableWith((table) => table.find(kindName) !== builtIn));
+    } catch (error) {
+      // A built-in kind needs no permission for discovery.
+      if (builtIn && hasCode(error, 'FORBIDDEN')) return builtIn;
+      throw error;
+    }
   }
 
   /** A discovered kind with its `jsonSchema`; empty when it is no longer served. */

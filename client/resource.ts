@@ -3,7 +3,7 @@
 import type { ActorId } from '../messaging/identity.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { findKind } from '../schemas/kinds.ts';
+import { findKind, isSharedName } from '../schemas/kinds.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import type { Client } from './client.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
@@ -88,7 +88,8 @@ export class Resource<T extends KubeObject<unknown, unknown>, Ref = ObjectRef<T>
     checkedOptions('resource', options, ['namespace']);
     this.#client = client;
     this.#kindArgument = kind;
-    this.#kind = typeof kind === 'string' ? (findKind(kind) ?? undiscovered(kind)) : kind.kind;
+    this.#kind =
+      typeof kind === 'string' ? (!isSharedName(kind) && findKind(kind)) || undiscovered(kind) : kind.kind;
     this.#namespace = options.namespace;
   }
 

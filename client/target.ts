@@ -3,7 +3,7 @@
 import type { ActorId } from '../messaging/identity.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { groupOf } from '../schemas/kind.ts';
-import { BUILT_IN, type Kind } from '../schemas/kinds.ts';
+import { BUILT_IN, exactPlural, type Kind } from '../schemas/kinds.ts';
 import { missingType } from '../schemas/missing-type.ts';
 import type { KubeObject } from '../schemas/object.ts';
 
@@ -14,7 +14,7 @@ export type KindName = Pick<Kind, 'apiVersion' | 'plural' | 'resource' | 'singul
 
 /** The unambiguous name of a kind: `pods`, `orders.example.dev`. */
 export function qualifiedKindName(kind: KindName): string {
-  return kind.resource ? `${kind.resource}.${groupOf(kind)}` : kind.plural;
+  return kind.resource ? `${kind.resource}.${groupOf(kind)}` : exactPlural(kind);
 }
 
 /** Resolves a name such as `po`, `pod`, `pods` or `Pod` to its kind. Errors: `UNSUPPORTED`. */

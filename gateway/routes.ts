@@ -5,7 +5,7 @@ import type { Discovery } from '../client/discovery.ts';
 import { REVIEWS } from '../schemas/access/reviews.ts';
 import { SERVED_KINDS } from '../schemas/built-in-kinds.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import type { Kind } from '../schemas/kinds.ts';
+import { isSharedName, type Kind } from '../schemas/kinds.ts';
 import { componentStatuses } from './component-statuses.ts';
 import { groupDocument, groupsResponse, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { CONFIGURATION_PATH, KEYS_PATH, openidConfiguration, openidKeys } from './discovery/openid.ts';
@@ -116,7 +116,12 @@ function addDiscoveryRoutes(
   kinds: Discovery,
   aggregation: Aggregation,
 ): void {
-  const served = async () => aggregation.withResources(resourcesFor((await kinds.refresh()).all));
+  // kubectl resolves a name in the first group that has it.
+  const rank = ({ plural }: Kind) => Number(isSharedName(plural));
+  const served = async () =>
+    aggregation.withResources(
+      resourcesFor((await kinds.refresh()).all.toSorted((a, b) => rank(a) - rank(b))),
+    );
   const core = resourcesFor(SERVED_KINDS);
   get('/api', ({ headers }) => groupsResponse(core, true, headers.accept));
   get('/apis', async ({ headers }) => groupsResponse(await served(), false, headers.accept));

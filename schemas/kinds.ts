@@ -61,6 +61,19 @@ export function isBuiltInGroup(group: string): boolean {
   return !group.includes('.') || group.endsWith('.k8s.io') || group === JETSTREAM_GROUP;
 }
 
+/**
+ * True for a name of a built-in kind that means a custom kind if the cluster has one of that name. Programs could use
+ * these names before the built-in kinds existed, so add those of every new kind.
+ */
+export function isSharedName(kindName: string): boolean {
+  return /^((deadletter|nats(stream|consumer|bucket))s?|vac)(\.v1)?$/i.test(kindName);
+}
+
+/** The plural of a kind, with its group if the plural alone could mean another kind. */
+export function exactPlural(kind: Pick<Kind, 'apiVersion' | 'plural'>): string {
+  return kind.apiVersion && isSharedName(kind.plural) ? `${kind.plural}.${groupOf(kind)}` : kind.plural;
+}
+
 /** The group in a name such as `orders.example.dev` or `orders.v1.example.dev`. */
 const groupIn = (kindName: string) => /^[^.]*\.(?:v\d\w*\.)?(.*)$/.exec(kindName.toLowerCase())?.[1] ?? '';
 
@@ -88,7 +101,8 @@ export class ServedKinds extends KindTable {
 
   override find(kindName: string): Kind | undefined {
     if (!isBuiltInGroup(groupIn(kindName))) return super.find(kindName);
-    return ESSENTIAL_TABLE.find(kindName) ?? this.#whole.find(kindName);
+    const custom = isSharedName(kindName) ? new KindTable(this.#custom).find(kindName) : undefined;
+    return custom ?? ESSENTIAL_TABLE.find(kindName) ?? this.#whole.find(kindName);
   }
 
   override of(object: Pick<KubeObject, 'apiVersion' | 'kind'>): Kind | undefined {

@@ -1,6 +1,7 @@
 // `troupe actor redeliver`: lists the dead letters of a namespace, or sends some of them again.
 import { type DeadLetter, deadLetterKind } from '../../schemas/dead-letter.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { AlreadyReportedError, errorText, UsageError } from '../errors.ts';
 import { Table } from '../print/table.ts';
@@ -36,7 +37,7 @@ export const redeliver: CommandDefinition<RedeliverFlags> = {
       throw new UsageError('give names, or --all and --field-selector, but not both', 'actor redeliver');
     if (names.length > 0) return redeliverEach(session, names);
     const { namespace } = session;
-    const { items } = await (await session.client()).list(deadLetterKind.plural, {
+    const { items } = await (await session.client()).list(exactPlural(deadLetterKind), {
       namespace,
       fieldSelector,
     });

@@ -3,6 +3,7 @@
 
 import type { Client } from '../../client/index.ts';
 import { retryOnConflict } from '../../client/retry-on-conflict.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -91,13 +92,13 @@ async function updateObject(
   { pairs, dryRun, overwrite, spec }: MetadataChange,
 ): Promise<void> {
   await retryOnConflict(async () => {
-    const object = await client.get(kind.plural, path);
+    const object = await client.get(exactPlural(kind), path);
     const present: Readonly<Record<string, string>> = object.metadata[spec.field] ?? {};
     if (!overwrite) checkConflicts(present, pairs, spec);
     for (const key of pairs.remove) {
       if (!Object.hasOwn(present, key)) session.print(`${spec.noun} "${key}" not found.`);
     }
-    const isChanged = await patchMetadata(client, kind.plural, path, object, {
+    const isChanged = await patchMetadata(client, exactPlural(kind), path, object, {
       pairs,
       dryRun,
       overwrite,

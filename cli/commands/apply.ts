@@ -3,6 +3,7 @@
 import { asApplied } from '../../actors/resources/index.ts';
 import type { Client, FieldValidation, WriteOptions } from '../../client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { validate } from '../../schemas/validate.ts';
@@ -150,7 +151,7 @@ async function dryRunOnClient(
   if (verb === 'create' || !kind) return { object, result: 'created' };
   const { name, namespace: objectNamespace = namespace } = object.metadata;
   try {
-    await client.get(kind.plural, clientPath(kind, objectNamespace, name));
+    await client.get(exactPlural(kind), clientPath(kind, objectNamespace, name));
     return { object, result: 'configured' };
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return { object, result: 'created' };

@@ -2,6 +2,7 @@
 import type { Client, DeleteOptions } from '../../client/index.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
@@ -214,7 +215,7 @@ class Deletion {
   async #targetsBySelector(kind: Kind): Promise<Target[]> {
     const { allNamespaces, selector } = this.#options;
     const namespace = allNamespaces ? undefined : this.#session.namespace;
-    const { items } = await this.#client.list(kind.plural, { namespace, labelSelector: selector });
+    const { items } = await this.#client.list(exactPlural(kind), { namespace, labelSelector: selector });
     return items.map(({ metadata }) => ({ kind, namespace: metadata.namespace ?? '', name: metadata.name }));
   }
 
@@ -227,7 +228,7 @@ class Deletion {
     };
     let response: KubeObject;
     try {
-      response = await this.#client.delete(kind.plural, clientPath(kind, namespace, name), options);
+      response = await this.#client.delete(exactPlural(kind), clientPath(kind, namespace, name), options);
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND') && this.#options.ignoreNotFound) return;
       throw error;
@@ -274,7 +275,7 @@ class Deletion {
     };
     let exists = false;
     try {
-      for await (const { type, object } of this.#client.watch(kind.plural, criteria)) {
+      for await (const { type, object } of this.#client.watch(exactPlural(kind), criteria)) {
         if (type === 'BOOKMARK' ? !exists : object.metadata.name === name) {
           if (type === 'BOOKMARK' || type === 'DELETED' || object.metadata.uid !== uid) return;
           exists = true;

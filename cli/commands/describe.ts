@@ -4,6 +4,7 @@ import { ownedReplicaSets } from '../../client/rollout/revisions.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { LimitRange } from '../../schemas/limit-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -93,15 +94,16 @@ async function findObjects(
 ): Promise<{ objects: KubeObject[]; missing: TroupeError[] }> {
   const namespace = options.allNamespaces ? undefined : session.namespace;
   const criteria = { namespace, labelSelector: options.selector };
-  if (names.length === 0) return { objects: (await client.list(kind.plural, criteria)).items, missing: [] };
+  if (names.length === 0)
+    return { objects: (await client.list(exactPlural(kind), criteria)).items, missing: [] };
   const objects: KubeObject[] = [];
   const missing: TroupeError[] = [];
   for (const name of names) {
     try {
-      objects.push(await client.get(kind.plural, clientPath(kind, session.namespace, name)));
+      objects.push(await client.get(exactPlural(kind), clientPath(kind, session.namespace, name)));
     } catch (error) {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
-      const { items } = await client.list(kind.plural, criteria);
+      const { items } = await client.list(exactPlural(kind), criteria);
       const found = items.filter(({ metadata }) => metadata.name.startsWith(name));
       objects.push(...found);
       if (found.length === 0) missing.push(error);

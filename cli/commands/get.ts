@@ -6,6 +6,7 @@ import { columnsOf } from '../../schemas/columns/columns.ts';
 import { byLastSeen } from '../../schemas/columns/events.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { groupOf, type Kind, resourceOf } from '../../schemas/kind.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
@@ -112,7 +113,9 @@ export async function getObjects(
     for (const name of names) {
       try {
         objects.push(
-          await client.get(kind.plural, clientPath(kind, session.namespace, name), { asOf: options.asOf }),
+          await client.get(exactPlural(kind), clientPath(kind, session.namespace, name), {
+            asOf: options.asOf,
+          }),
         );
       } catch (error) {
         if (!hasCode(error, 'NOT_FOUND')) throw error;
@@ -128,7 +131,10 @@ export async function getObjects(
 
 async function listAll(session: Session, kind: Kind, options: GetOptions): Promise<KubeObject[]> {
   const client = await session.client();
-  const { items } = await client.list(kind.plural, { ...criteriaOf(session, options), asOf: options.asOf });
+  const { items } = await client.list(exactPlural(kind), {
+    ...criteriaOf(session, options),
+    asOf: options.asOf,
+  });
   return kind.plural === 'events' ? items.sort(byLastSeen) : items;
 }
 
@@ -219,7 +225,7 @@ async function watch(
   const client = await session.client();
   let initial: KubeObject[] | undefined = [];
   const { signal } = session.io;
-  for await (const event of client.watch(kind.plural, { ...criteria, signal })) {
+  for await (const event of client.watch(exactPlural(kind), { ...criteria, signal })) {
     if (initial === undefined) {
       if (event.type !== 'BOOKMARK') show([event.object]);
     } else if (isInitialEnd(event)) {

@@ -1,5 +1,6 @@
 // `troupe history`: prints each retained change of one object, with its cause, state transition and diff.
 import type { FieldChange, ObjectChange } from '../../messaging/history.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { POINT_FORMS, parsePointFlag } from '../point-in-time.ts';
@@ -42,7 +43,7 @@ export const command: CommandDefinition<HistoryFlags> = {
       throw new UsageError('exactly one object is required', 'history');
     const { kind, names } = selection;
     const client = await session.client();
-    const history = await client.history(kind.plural, clientPath(kind, session.namespace, names[0]!), {
+    const history = await client.history(exactPlural(kind), clientPath(kind, session.namespace, names[0]!), {
       since,
     });
     const changes = flags.diff

@@ -2,6 +2,7 @@
 
 import { retryOnConflict } from '../../client/retry-on-conflict.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import { exactPlural } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, parseOutputFormat } from '../print/output.ts';
@@ -61,15 +62,15 @@ export const command: CommandDefinition<ScaleCommandOptions> = {
     }
     return runForEach(session, named, async ({ kind, path }) => {
       const scale = async () => {
-        const current = expected === undefined ? undefined : await client.scale(kind.plural, path);
+        const current = expected === undefined ? undefined : await client.scale(exactPlural(kind), path);
         if (current && current.spec?.replicas !== expected) {
           throw new UsageError(`Expected replicas to be ${expected}, was ${current.spec?.replicas}`);
         }
         const version = resourceVersion ?? current?.metadata.resourceVersion;
-        await client.scale(kind.plural, path, replicas, version ? { resourceVersion: version } : {});
+        await client.scale(exactPlural(kind), path, replicas, version ? { resourceVersion: version } : {});
       };
       await (resourceVersion === undefined ? retryOnConflict(scale) : scale());
-      session.io.stdout.write(changeText(await client.get(kind.plural, path), 'scaled', output));
+      session.io.stdout.write(changeText(await client.get(exactPlural(kind), path), 'scaled', output));
     });
   },
 };

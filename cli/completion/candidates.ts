@@ -1,7 +1,7 @@
 // Answers `troupe __complete WORD...`, which the scripts of `troupe completion` run. The last word is the one to
 // complete. Each line of the answer has a candidate, a tab and a description. Without any, the shell offers files.
 import type { Command } from 'commander';
-import { BUILT_IN } from '../../schemas/kinds.ts';
+import { BUILT_IN, exactPlural } from '../../schemas/kinds.ts';
 import { type CommandLine, optionsOf, readCommandLine, verbsOf } from '../command-line.ts';
 import { kindsFor, resolveKindName } from '../resources.ts';
 import { type CliWorld, Session } from '../session.ts';
@@ -65,7 +65,7 @@ async function objectsFor(
 }
 
 async function namesOf(session: Session, kindName: string): Promise<Candidate[]> {
-  const { plural } = resolveKindName(kindName, await kindsFor(session, [kindName]));
+  const plural = exactPlural(resolveKindName(kindName, await kindsFor(session, [kindName])));
   const client = await session.client();
   const { items } = await client.list(plural, { namespace: session.namespace, limit: MAX_NAMES });
   return items.map(({ metadata }) => [metadata.name]);
