@@ -1,6 +1,8 @@
 // A custom kind keeps a name that a built-in kind took later, and the built-in kind stays reachable with its group.
+
+import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { isSharedName, KINDS } from '../../../schemas/kinds.ts';
+import { isSharedName } from '../../../schemas/kinds.ts';
 import { startSpecGateway } from '../../support/gateway.ts';
 import { Rig } from './rig.ts';
 
