@@ -2,7 +2,7 @@
 
 export type { AuditEvent } from './actors/access/audit/event.ts';
 export type { AuditPolicy } from './actors/access/audit/policy.ts';
-export { type RunningHost, type StartHostOptions, startHost } from './actors/host.ts';
+export type { RunningHost, StartHostOptions } from './actors/host.ts';
 export {
   type ActorTarget,
   type AskInput,
@@ -25,7 +25,7 @@ export {
   type StreamSubscription,
   withRetry,
 } from './actors/machines/index.ts';
-export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
+export type { Agent, AgentOptions } from './actors/node/agent/agent.ts';
 export {
   type ActorDefinition,
   type Admission,
@@ -61,19 +61,27 @@ export type { ObjectRef } from './client/object-ref.ts';
 export type { RefOf, Resource, ResourceOptions } from './client/resource.ts';
 export type * from './client/types.ts';
 export type { AuditOptions } from './daemon/audit/options.ts';
-export { startNatsServer } from './daemon/nats-server/index.ts';
+export {
+  connectNats,
+  memoryNetwork,
+  simulatedDrivers,
+  startAgent,
+  startHost,
+  startNatsServer,
+  startSimulatedNode,
+  systemClock,
+} from './library/building-blocks.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
 export type { ActiveFault, ClusterFaults } from './library/cluster-faults.ts';
 export type { ClusterStreams } from './library/cluster-streams.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
 export type { Dashboard, DashboardClient, DashboardOptions } from './library/dashboard-client.ts';
 export type { Logger } from './library/logger.ts';
-export { type SimulatedNodeOptions, simulatedDrivers, startSimulatedNode } from './library/simulated-node.ts';
+export type { SimulatedNodeOptions } from './library/simulated-node.ts';
 export type { ActorAddress } from './messaging/actor-address.ts';
-export { ManualClock, memoryNetwork, seededRandom } from './messaging/memory/index.ts';
-export { connectNats } from './messaging/nats/index.ts';
+export { ManualClock, seededRandom } from './messaging/memory/index.ts';
 export type { Bus, Clock, Random, Store, Trace, World } from './messaging/ports.ts';
-export { silentTrace, systemClock, systemRandom } from './messaging/system/index.ts';
+export { silentTrace, systemRandom } from './messaging/system/index.ts';
 export { idOf } from './schemas/custom/actor-name.ts';
 export { ERRORS, type ErrorCode, type Status, TroupeError } from './schemas/errors.ts';
 export type { KubeObject, ObjectMeta } from './schemas/object.ts';

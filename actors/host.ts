@@ -165,6 +165,7 @@ export interface StartHostOptions
   readonly extraPlugin?: AdmissionPlugin;
   /** @internal The plurals of the built-in kinds to start. Default: all. */
   readonly builtInKinds?: readonly string[];
+  /** The timing of the checks of nodes' heartbeats. */
   readonly liveness?: Partial<LivenessLimits>;
   /** Address ranges of Services and pods, and node ports. The first host fixes them; others get CONFLICT. */
   readonly services?: Partial<ServiceRanges>;

@@ -1,5 +1,6 @@
 // A handle on an actor behind `app.handler()`, with the `send`, `subscribe` and `getSnapshot` of an xstate actor.
 import type { Plain } from '../schemas/custom/tagged-values.ts';
+import { REMOTE_ACTOR_OPTIONS, type RemoteActorOptions, warnOfUnknown } from './options.ts';
 import { type Fetch, type Follower, follow, poster, RemoteError } from './requests.ts';
 import {
   LOADING,
@@ -10,11 +11,6 @@ import {
   snapshotOf,
   type TypesOf,
 } from './snapshot.ts';
-
-export interface RemoteActorOptions {
-  /** Makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
-  readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
-}
 
 interface Observer<Snapshot> {
   next?(snapshot: Snapshot): void;
@@ -65,8 +61,10 @@ const MAX_WAIT_MS = 60_000;
  */
 export function remoteActor<Kind extends RemoteKind = RemoteKind>(
   url: string,
-  { fetch: given = (...args) => fetch(...args) }: RemoteActorOptions = {},
+  options: RemoteActorOptions = {},
 ): RemoteActor<Kind> {
+  warnOfUnknown('remoteActor', options, Object.keys(REMOTE_ACTOR_OPTIONS));
+  const { fetch: given = (...args) => fetch(...args) } = options;
   const request: Fetch = (path, init) => given(url + path, init);
   let previous: Promise<unknown> = Promise.resolve();
   let waiting = 0;
@@ -84,7 +82,8 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
       const post = poster(request, event);
       return (await inTurn(() => post(() => '/send'))).handled as boolean;
     },
-    async ask(event, { until, withinMs = MAX_WAIT_MS } = {}) {
+    async ask(event, { until, withinMs = MAX_WAIT_MS, ...others } = {}) {
+      warnOfUnknown('ask', others, ['until', 'withinMs']);
       if (!(withinMs > 0 && withinMs <= MAX_WAIT_MS))
         throw new RemoteError(0, {
           code: 'BAD_REQUEST',

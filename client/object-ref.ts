@@ -4,12 +4,22 @@ import type { ActorId } from '../messaging/identity.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { atLeast, checkArgument, fields, must, ofType, tolerated } from '../schemas/options.ts';
 import type { Client } from './client.ts';
 import type { Patch } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { recentEvents } from './recent-events.ts';
 import { type KindName, qualifiedKindName } from './target.ts';
 import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOptions } from './types.ts';
+
+export const UNTIL_OPTIONS = tolerated(
+  fields<UntilOptions>({
+    withinMs: atLeast(0),
+    expected: ofType('string'),
+    signal: must('an AbortSignal', (signal) => signal instanceof AbortSignal),
+  }),
+);
+const GONE_OPTIONS = tolerated(fields({ ...UNTIL_OPTIONS.fields, uid: ofType('string') }));
 
 export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
 
@@ -53,6 +63,7 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
    * with its reason as the `cause`.
    */
   async until(predicate: (object: T) => boolean, options: UntilOptions = {}): Promise<T> {
+    checkArgument(UNTIL_OPTIONS, options, 'until: options');
     const expected = options.expected ?? sourceOf(predicate);
     const found = await this.#wait((object) => object !== undefined && predicate(object), expected, options);
     return found!;
@@ -60,6 +71,7 @@ export class ObjectRef<T extends KubeObject<unknown, unknown>> {
 
   /** Resolves when the object is deleted or replaced by another of the same name. `uid` selects the instance. */
   async untilGone(options: UntilOptions & { readonly uid?: string } = {}): Promise<void> {
+    checkArgument(GONE_OPTIONS, options, 'untilGone: options');
     const { uid, expected = 'deleted' } = options;
     await this.#wait(
       (object) => object === undefined || (uid ?? object.metadata.uid) !== object.metadata.uid,

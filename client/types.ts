@@ -215,5 +215,6 @@ export interface UntilOptions {
   readonly withinMs?: number;
   /** Describes the condition in the timeout message. Default: the predicate's source. */
   readonly expected?: string;
+  /** Ends the wait. */
   readonly signal?: AbortSignal;
 }

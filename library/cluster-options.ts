@@ -27,20 +27,23 @@ import { Findings } from '../schemas/findings.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import {
   atLeast,
+  both,
   checkArgument,
+  described,
   fields,
+  hidden,
   integer,
   mapOf,
   must,
   ofType,
   oneOf,
-  type Rule,
   refuse,
   text,
+  tolerated,
   withMethods,
 } from '../schemas/options.ts';
 import type { Logger } from './logger.ts';
-import type { NatsTarget } from './nats-target.ts';
+import { NATS_TARGET, type NatsTarget, PASSED_ON } from './nats-target.ts';
 import { type NodeGroup, readNodeGroups } from './node-groups.ts';
 
 export interface ClusterOptions {
@@ -91,9 +94,11 @@ export interface ClusterOptions {
   readonly limits?: LimitOverrides;
   /** A `ManualClock` selects virtual time on that clock. */
   readonly clock?: Clock;
+  /** The source of randomness, in place of `seed`. */
   readonly random?: Random;
   /** A pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
+  /** Receives the log, in place of `logger`. */
   readonly trace?: Trace;
   /** Called with each warning of the API, such as an unknown field. Warnings are also logged. */
   readonly onWarning?: (warning: string) => void;
@@ -130,16 +135,19 @@ const IMAGE = fields<SimulatedImage>({
   run: (value, path, findings) => typeof value === 'function' || RUN(value, path, findings),
 });
 
+const NATS_OPTIONS = tolerated(fields({ ...NATS_TARGET.fields, ...PASSED_ON }));
+
 function checkNodeGroups(groups: unknown, path: string): void {
   const findings = new Findings();
   readNodeGroups(groups, path, findings);
   for (const { field, message } of findings.causes) refuse(field, message);
 }
 
-const RULES: Record<keyof ClusterOptions, Rule> = {
+export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   cluster: must(CLUSTER_NAME_RULE, isClusterName),
-  nodes: (value, path, findings) =>
+  nodes: described({ expected: 'a number or an array of groups' }, (value, path, findings) =>
     Array.isArray(value) ? checkNodeGroups(value, path) : integer(0)(value, path, findings),
+  ),
   hosts: integer(1),
   runtime: oneOf('simulated', 'containerd'),
   registryMirrors: mapOf(
@@ -173,12 +181,15 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
   loadBalancerPool: ofType('string'),
   audit: AUDIT_OPTIONS,
-  factRetention: (retention) => checkedFactRetention(retention as Retention),
-  historyRetention: (retention) => checkedRetention(retention as Retention),
+  factRetention: described({ expected: '{ maxAgeMs, maxBytes } or false' }, (retention) =>
+    checkedFactRetention(retention as Retention),
+  ),
+  historyRetention: described({ expected: '{ maxAgeMs, maxBytes }' }, (retention) =>
+    checkedRetention(retention as Retention),
+  ),
   limits: fields({
-    ...Object.fromEntries(
-      Object.keys({ ...KERNEL_LIMITS, ...RENAMED_LIMITS }).map((name) => [name, atLeast(0)]),
-    ),
+    ...Object.fromEntries(Object.keys(KERNEL_LIMITS).map((name) => [name, atLeast(0)])),
+    ...Object.fromEntries(Object.keys(RENAMED_LIMITS).map((name) => [name, both(hidden, atLeast(0))])),
     shards: integer(1),
     terminatedPodThreshold: integer(0),
     heartbeatMs: atLeast(1),
@@ -188,11 +199,12 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   logger: withMethods('debug', 'info', 'warn', 'error'),
   onWarning: ofType('function'),
   trace: withMethods('log', 'with'),
-};
+});
 
 /** Errors: `BAD_REQUEST`, which names the option. */
 export function checkClusterOptions(options: ClusterOptions): void {
-  checkArgument(fields(RULES), options, 'options');
+  checkArgument(CLUSTER_OPTIONS, options, 'options');
+  if (isPlainObject(options.nats)) checkArgument(NATS_OPTIONS, options.nats, 'startCluster: options.nats');
   initialRanges(options.services);
   if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);
   const { time, clock, seed, nats = 'memory', nodes = 1 } = options;

@@ -6,13 +6,27 @@ import type { Client } from '../client/index.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
+import { CLUSTER_NAME_RULE, isClusterName } from '../messaging/subjects.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import {
+  checkArgument,
+  checkedLater,
+  described,
+  fields,
+  hidden,
+  must,
+  ofType,
+  text,
+  tolerated,
+  withMethods,
+} from '../schemas/options.ts';
+import { areKinds, SERVE_OPTIONS } from './actors/options.ts';
 import { Replica } from './actors/replica.ts';
 import { checkClusterRuns, untilClusterAnswers } from './cluster-wait.ts';
 import { DashboardClient } from './dashboard-client.ts';
 import { type Logger, traceOf, warningHandler } from './logger.ts';
-import { type NatsTarget, resolveTarget } from './nats-target.ts';
+import { NATS_TARGET, type NatsTarget, PASSED_ON, resolveTarget } from './nats-target.ts';
 import { applicationTracing } from './tracing.ts';
 
 /** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
@@ -41,6 +55,38 @@ export interface HostKindsOptions extends ConnectOptions {
   readonly withinMs?: number;
 }
 
+const CONNECTION = fields<ConnectOptions>({
+  cluster: must(CLUSTER_NAME_RULE, isClusterName),
+  contextFile: text,
+  logger: withMethods('debug', 'info', 'warn', 'error'),
+  onWarning: ofType('function'),
+  ...NATS_TARGET.fields,
+}).fields;
+
+const UNLISTED = {
+  ...PASSED_ON,
+  nats: described(hidden, (value, path, findings) =>
+    findings.invalid(
+      path,
+      value,
+      'is ignored, so another server may be used; pass servers, context or connection',
+    ),
+  ),
+};
+
+export const CONNECT_OPTIONS = tolerated(fields({ ...CONNECTION, ...UNLISTED, trace: hidden }));
+
+export const HOST_KINDS_OPTIONS = tolerated(
+  fields<HostKindsOptions>({
+    definitions: SERVE_OPTIONS.fields.kinds,
+    name: text,
+    withinMs: checkedLater('a number that is not negative'),
+    trace: withMethods('log', 'with'),
+    ...CONNECTION,
+    ...UNLISTED,
+  }),
+);
+
 /**
  * Connects to a running cluster over NATS. Errors: `UNAVAILABLE` when no server answers, `UNAUTHORIZED`.
  *
@@ -51,6 +97,7 @@ export interface HostKindsOptions extends ConnectOptions {
  * ```
  */
 export async function connect(options: ConnectOptions = {}): Promise<DashboardClient> {
+  checkArgument(CONNECT_OPTIONS, options, 'connect: options');
   const { world, cluster, onWarning, close } = await open(options);
   const tracing = await applicationTracing(cluster, world.trace);
   return new ConnectedClient({ ...world, cluster, onWarning, traceparent: tracing?.traceparent }, close);
@@ -73,11 +120,11 @@ export async function connect(options: ConnectOptions = {}): Promise<DashboardCl
  */
 export async function hostKinds({ withinMs, ...options }: HostKindsOptions): Promise<DashboardClient> {
   const { definitions } = options;
-  if (!definitions?.length || !definitions.every((definition) => definition?.crd)) {
+  if (!areKinds(definitions))
     throw new TroupeError('INVALID', 'hostKinds: definitions must list one or more results of defineKind');
-  }
   if (withinMs !== undefined && !(typeof withinMs === 'number' && withinMs >= 0))
     throw new TroupeError('BAD_REQUEST', 'hostKinds: withinMs must be a number that is not negative');
+  checkArgument(HOST_KINDS_OPTIONS, options, 'hostKinds: options');
   const wait = { clock: systemClock(), trace: traceOf(options), withinMs };
   return untilClusterAnswers(wait, (onExists) => connectAndJoin(options, onExists));
 }

@@ -8,7 +8,7 @@ import { checkArgument, fields, must, ofType, text } from '../schemas/options.ts
 
 export type { Dashboard, DashboardOptions };
 
-const OPTIONS = fields<DashboardOptions>({
+export const DASHBOARD_OPTIONS = fields<DashboardOptions>({
   port: must(
     'an integer from 0 to 65535',
     (port) => Number.isInteger(port) && Number(port) >= 0 && Number(port) < 65_536,
@@ -28,7 +28,7 @@ export class DashboardClient extends Client {
    * const { url } = await cluster.dashboard();
    */
   async dashboard(options: DashboardOptions = {}): Promise<Dashboard> {
-    checkArgument(OPTIONS, options, 'options');
+    checkArgument(DASHBOARD_OPTIONS, options, 'options');
     const { signal } = this.raw.requester;
     const { openDashboard } = await import('../dashboard/server/cluster-source.ts');
     const dashboard = signal.aborted ? undefined : await openDashboard(await this.dashboardReader(), options);

@@ -1,8 +1,9 @@
-// Resolves the NATS options of `connect`, `hostKinds` and `startCluster`.
+// Declares and resolves the NATS options of `serve`, `connect`, `hostKinds` and `startCluster`.
 import { loadNatsContext, type NatsContext } from '../daemon/nats-context.ts';
 import type { NatsOptions } from '../messaging/nats/index.ts';
 import { mergeSettings, type NatsSettings, readCaFile } from '../messaging/nats/settings.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { fields, hidden, must, ofType, tolerated, withMethods } from '../schemas/options.ts';
 
 /** How to reach NATS: by `servers`, by `context` or over an existing `connection`. */
 export interface NatsTarget extends NatsSettings {
@@ -15,6 +16,40 @@ export interface NatsTarget extends NatsSettings {
   /** Path of the servers' CA certificate, in place of `ca`. */
   readonly caFile?: string;
 }
+
+const string = tolerated(ofType('string'));
+
+export const NATS_TARGET = fields<NatsTarget>({
+  servers: tolerated(
+    must('a URL or an array of URLs', (urls) => [urls].flat().every((url) => typeof url === 'string')),
+  ),
+  context: string,
+  connection: tolerated(withMethods('publish', 'subscribe')),
+  caFile: string,
+  user: string,
+  token: string,
+  creds: string,
+  nkey: string,
+  pass: string,
+  ca: string,
+  certFile: string,
+  keyFile: string,
+  tlsFirst: tolerated(ofType('boolean')),
+  jsDomain: string,
+  jsApiPrefix: string,
+  inboxPrefix: string,
+});
+
+// COMPAT(0.4.0): all but `serve` pass these on to `connectNats`, although their types omit them.
+export const PASSED_ON = {
+  signedUser: hidden,
+  tls: hidden,
+  currentCa: hidden,
+  connectTimeoutMs: hidden,
+  writeTimeoutMs: hidden,
+  system: hidden,
+  syncAlways: hidden,
+};
 
 type ResolvedTarget = NatsSettings &
   Pick<NatsOptions, 'servers' | 'connection'> & { readonly cluster?: string };

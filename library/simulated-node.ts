@@ -33,6 +33,7 @@ export interface SimulatedNodeOptions {
   readonly cluster: string;
   readonly node: string;
   readonly shards: number;
+  /** The node's IP address. Default `127.0.0.1`. */
   readonly address?: string;
   readonly capacity?: NodeCapacity;
   readonly labels?: Readonly<Record<string, string>>;
@@ -40,7 +41,9 @@ export interface SimulatedNodeOptions {
   readonly taints?: NodeGroup['taints'];
   /** Behaviour of images. Containers of unlisted images run until stopped, except in a pod that is a Helm hook. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
+  /** How long each call of the container runtime takes. */
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
+  /** Returns a fault to inject into a call of the container runtime. */
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
   /** Receives Kubernetes Events. */
   readonly recordEvent?: RecordEvent;

@@ -1,11 +1,31 @@
 // Readers for options: those of API verbs, of library functions and of scenario files. They are the `Read` functions
 // that shapes are made of and report into the same Findings, but an unknown field is an error.
+//
+// A public function has one table of `fields`, which the compiler matches with the type of its options. The table
+// validates them, and docs/reference/options.md is generated from it and from the comments of that type.
 import { TroupeError } from './errors.ts';
 import { child, Findings } from './findings.ts';
 import { isPlainObject } from './json.ts';
 import type { Read } from './shape.ts';
 
-export type Rule = Read<unknown>;
+/** What the reference says about a value. */
+export interface RuleDescription {
+  /** Completes "must be". */
+  readonly expected?: string;
+  readonly isRequired?: boolean;
+  /** Accepted, but listed nowhere. */
+  readonly isHidden?: boolean;
+  /** The options of the object, or of each item if `itemPath` is set. */
+  readonly fields?: Readonly<Record<string, Rule>>;
+  readonly itemPath?: string;
+}
+
+export type Rule = Read<unknown> & RuleDescription;
+export type Table<T> = Rule & { readonly fields: Readonly<Record<keyof T, Rule>> };
+
+/** `read` must be a new function, because it gets the description. */
+export const described = (description: RuleDescription, read: Read<unknown>): Rule =>
+  Object.assign(read, description);
 
 export interface Field {
   readonly read: Rule;
@@ -43,20 +63,72 @@ export function closedObject<T>(knownFields: Fields, nameOf = (key: string) => k
   };
 }
 
-/** An options argument: every field is optional, and a field that is undefined counts as absent. */
-export function fields<T>(rules: Record<keyof T, Rule>): Rule {
-  const knownFields = Object.entries<Rule>(rules).map(([name, read]) => [name, { read }]);
-  const read = closedObject(Object.fromEntries(knownFields));
-  return (value, path, findings) => {
-    if (!isPlainObject(value)) return read(value, path, findings);
-    const defined = Object.entries(value).filter(([, given]) => given !== undefined);
-    return read(Object.fromEntries(defined), path, findings);
+/** An options argument. A field is optional unless it is `mandatory`, and one that is undefined counts as absent. */
+export function fields<T>(rules: Record<keyof T, Rule>): Table<T> {
+  const entries = Object.entries<Rule>(rules);
+  const names = entries.filter(([, rule]) => !rule.isHidden).map(([name]) => name);
+  const read: Rule = (value, path, findings) => {
+    if (!isPlainObject(value))
+      return findings.wrongType(path, value, `must be an object with the fields ${names.join(', ')}`);
+    const given = Object.keys(value).filter((name) => value[name] !== undefined);
+    for (const name of given) if (!Object.hasOwn(rules, name)) findings.unsupportedField(path, name, names);
+    for (const [name, rule] of entries)
+      if (given.includes(name)) rule(value[name], child(path, name), findings);
+    for (const [name, { isRequired, expected }] of entries)
+      if (isRequired && value[name] === undefined)
+        findings.required(child(path, name), `must be ${expected}`);
+    return value;
   };
+  return Object.assign(read, { expected: 'an object', fields: rules });
+}
+
+export const mandatory = (rule: Rule): Rule =>
+  described({ ...rule, isRequired: true }, (...args) => rule(...args));
+
+/** A value that the code which uses it checks. */
+export const checkedLater = (expected: string): Rule => described({ expected }, (value) => value);
+
+export const hidden: Rule = described({ isHidden: true }, (value) => value);
+
+/** Warns instead of failing. For what a release has accepted, because a program that passes it must keep working. */
+export const tolerated = (rule: Rule): Rule =>
+  described(rule, (value, path, findings) =>
+    rule(value, path, findings instanceof OptionFindings ? findings.asWarnings() : findings),
+  );
+
+/** Applies `rule` only to some values, and accepts the others. */
+export const when = (applies: (value: unknown) => boolean, rule: Rule): Rule =>
+  described(rule, (value, path, findings) => (applies(value) ? rule(value, path, findings) : value));
+
+export const nullable = (rule: Rule): Rule => when((value) => value !== null, rule);
+
+/** Applies both rules. The description of the first takes precedence. */
+export const both = (first: Rule, second: Rule): Rule =>
+  described({ ...second, ...first }, (...args) => {
+    first(...args);
+    return second(...args);
+  });
+
+export function arrayOf(itemRule: Rule, expected = 'an array'): Rule {
+  return described({ expected, fields: itemRule.fields, itemPath: '[]' }, (items, path, findings) => {
+    if (!Array.isArray(items)) return findings.wrongType(path, items, `must be ${expected}`);
+    for (const [index, item] of items.entries()) itemRule(item, `${path}[${index}]`, findings);
+    return items;
+  });
+}
+
+/** The values of an object whose keys the user chooses. Combine it with a rule for the object itself. */
+export function eachValue(rule: Rule): Rule {
+  return described({ fields: rule.fields, itemPath: '.NAME' }, (map, path, findings) => {
+    for (const [name, value] of Object.entries(map ?? {})) rule(value, child(path, name), findings);
+    return map;
+  });
 }
 
 /** An object with any keys. */
 export function mapOf(valueRule: Rule, keyRule?: Rule): Rule {
-  return (map, path, findings) => {
+  const description = { expected: 'an object', fields: valueRule.fields, itemPath: '.NAME' };
+  return described(description, (map, path, findings) => {
     if (!isPlainObject(map)) return findings.wrongType(path, map, 'must be an object');
     for (const [key, value] of Object.entries(map)) {
       const at = `${path}[${JSON.stringify(key)}]`;
@@ -64,31 +136,34 @@ export function mapOf(valueRule: Rule, keyRule?: Rule): Rule {
       valueRule(value, at, findings);
     }
     return map;
-  };
+  });
 }
 
 /** Reads a scalar with `parse`, which returns undefined for an invalid value. */
 export function scalar<T>(expected: string, parse: (value: unknown) => T | undefined): Read<T> {
-  return (value, path, findings) => {
+  const read: Read<T> = (value, path, findings) => {
     const parsed = parse(value);
     if (parsed === undefined) findings.invalid(path, value, `must be ${expected}`);
     return parsed as T;
   };
+  return Object.assign(read, { expected });
 }
 
 /** A value that `isValid` accepts. It is returned unchanged. */
 export function must(expected: string, isValid: (value: unknown) => boolean): Rule {
-  return (value, path, findings) => {
+  return described({ expected }, (value, path, findings) => {
     if (!isValid(value)) findings.invalid(path, value, `must be ${expected}`);
     return value;
-  };
+  });
 }
 
+const quotedChoices = (choices: readonly string[]) => `"${choices.join('" or "')}"`;
+
 export function oneOf(...choices: string[]): Rule {
-  return (value, path, findings) => {
+  return described({ expected: quotedChoices(choices) }, (value, path, findings) => {
     if (!choices.includes(value as string)) findings.unsupported(path, value, choices);
     return value;
-  };
+  });
 }
 
 export function integer(min: number, max = Number.POSITIVE_INFINITY): Read<number> {
@@ -100,13 +175,17 @@ export function integer(min: number, max = Number.POSITIVE_INFINITY): Read<numbe
 
 export const text: Rule = must('a non-empty string', (value) => typeof value === 'string' && value !== '');
 
+export const anyObject: Rule = must('an object', isPlainObject);
+
 export const percent: Rule = must(
   'a number greater than 0 and at most 100',
   (value) => typeof value === 'number' && value > 0 && value <= 100,
 );
 
 export const ofType = (...types: string[]): Rule =>
-  must(`a ${types.join(' or a ')}`, (value) => types.includes(typeof value));
+  must(types.map((type) => `${type === 'object' ? 'an' : 'a'} ${type}`).join(' or '), (value) =>
+    types.includes(typeof value),
+  );
 
 export const atLeast = (min: number): Rule =>
   must(`a number of at least ${min}`, (value) => typeof value === 'number' && value >= min);
@@ -121,30 +200,90 @@ export function refuse(path: string, reason: string): never {
   throw new TroupeError('BAD_REQUEST', `${path}: ${reason}`);
 }
 
-/** Throws at the first finding. It never quotes the value, which may be a credential. */
-class ArgumentFindings extends Findings {
+/** A function can be called often, so each text is emitted once, and only this many. */
+const MAX_WARNINGS = 1_000;
+const warned = new Set<string>();
+
+function warnOnce(message: string): void {
+  if (warned.has(message) || warned.size >= MAX_WARNINGS) return;
+  warned.add(message);
+  process.emitWarning(message, { code: 'TROUPE_OPTION' });
+}
+
+interface Wording {
+  invalid(path: string, detail: string): string;
+  required(path: string, detail: string): string;
+  unknown(path: string, name: string, supported: string): string;
+}
+
+const ARGUMENT_WORDING: Wording = {
+  invalid: (path, detail) => `${path}: ${detail}`,
+  required: (path) => `${path}: is required`,
+  unknown: (path, name, supported) => `${child(path, name)}: unknown option; supported options: ${supported}`,
+};
+
+const definitionWording = (owner: string): Wording => ({
+  invalid: (path, detail) => `${owner}: ${path || 'the options'} ${detail}`,
+  required: (path, detail) => `${owner}: ${path} ${path.includes('.') ? detail : 'is required'}`,
+  unknown(path, name, supported) {
+    const [item, option] = path.endsWith(']') ? [`${path}: `, name] : ['', child(path, name)];
+    return `${owner}: ${item}unknown option "${option}"; the options are ${supported}`;
+  },
+});
+
+/** Reports each finding at once. It never quotes the value, which may be a credential. */
+class OptionFindings extends Findings {
+  private readonly wording: Wording;
+  private readonly report: (message: string) => void;
+
+  constructor(wording: Wording, report: (message: string) => void) {
+    super();
+    this.wording = wording;
+    this.report = report;
+  }
+
+  asWarnings(): Findings {
+    return new OptionFindings(this.wording, warnOnce);
+  }
+
   override invalid(path: string, _value: unknown, detail: string): void {
-    refuse(path, detail);
+    this.report(this.wording.invalid(path, detail));
   }
 
-  override wrongType(path: string, _value: unknown, detail: string): void {
-    refuse(path, detail);
+  override wrongType(path: string, value: unknown, detail: string): void {
+    this.invalid(path, value, detail);
   }
 
-  override required(path: string): void {
-    refuse(path, 'is required');
+  override required(path: string, detail = ''): void {
+    this.report(this.wording.required(path, detail));
   }
 
-  override unsupported(path: string, _value: unknown, supported: readonly string[]): void {
-    refuse(path, `must be "${supported.join('" or "')}"`);
+  override unsupported(path: string, value: unknown, supported: readonly string[]): void {
+    this.invalid(path, value, `must be ${quotedChoices(supported)}`);
   }
 
   override unsupportedField(path: string, name: string, supported: readonly string[]): void {
-    refuse(child(path, name), `unknown option; supported options: ${supported.join(', ')}`);
+    this.report(this.wording.unknown(path, name, supported.join(', ')));
   }
 }
 
 /** Validates an argument of a library function, which `path` names. Errors: `BAD_REQUEST`. */
 export function checkArgument(rule: Rule, value: unknown, path: string): void {
-  rule(value, path, new ArgumentFindings());
+  const fail = (message: string) => {
+    throw new TroupeError('BAD_REQUEST', message);
+  };
+  rule(value, path, new OptionFindings(ARGUMENT_WORDING, fail));
+}
+
+/** Validates the options that define a kind or a part of its machine, which `owner` names. Errors: `INVALID`. */
+export function checkDefinition(
+  rule: Rule,
+  options: unknown,
+  owner: string,
+  errorOf = (message: string): Error => new TroupeError('INVALID', message),
+): void {
+  const fail = (message: string) => {
+    throw errorOf(message);
+  };
+  rule(options, '', new OptionFindings(definitionWording(owner), fail));
 }

@@ -4,7 +4,7 @@ import type { AuditEvent } from '../../actors/access/audit/event.ts';
 import type { AuditPolicy } from '../../actors/access/audit/policy.ts';
 import { checkedPolicy, parsePolicy } from '../../actors/access/audit/read-policy.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { fields, integer, ofType, type Rule, refuse, text } from '../../schemas/options.ts';
+import { described, fields, integer, ofType, type Rule, refuse, text } from '../../schemas/options.ts';
 
 export const DEFAULT_MAX_SIZE_MB = 100;
 export const DEFAULT_MAX_BACKUPS = 5;
@@ -34,18 +34,18 @@ const FIELDS = fields<AuditOptions>({
   maxBackups: integer(0, MOST_BACKUPS),
   nats: ofType('boolean'),
   onEvent: ofType('function'),
-  policy: checkedPolicy,
+  policy: described({ expected: 'an object' }, (policy, path) => checkedPolicy(policy, path)),
   policyFile: text,
 });
 
-export const AUDIT_OPTIONS: Rule = (value, path, findings) => {
+export const AUDIT_OPTIONS: Rule = described(FIELDS, (value, path, findings) => {
   const options = FIELDS(value, path, findings) as AuditOptions;
   if (!options.path && !options.nats && !options.onEvent) refuse(path, 'requires path, nats or onEvent');
   if (options.policy && options.policyFile) refuse(`${path}.policyFile`, 'cannot be combined with policy');
   for (const name of ['maxSizeMb', 'maxBackups'] as const)
     if (options[name] !== undefined && !options.path) refuse(`${path}.${name}`, 'requires path');
   return options;
-};
+});
 
 /** Errors: `BAD_REQUEST`, `TOO_LARGE`. */
 export function readPolicyFile(file: string): AuditPolicy {

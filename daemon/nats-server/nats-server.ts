@@ -73,11 +73,13 @@ export interface NatsServerOptions {
   readonly cluster?: ClusterSettings;
   /** Syncs each write to disk before acknowledging it. Needs nats-server 2.10. */
   readonly syncAlways?: boolean;
+  /** Accepts leaf nodes on this port. */
   readonly leafnodePort?: ConfigurationInput['leafnodePort'];
   /** If true, the server outlives this process, even if the whole process group is signalled. */
   readonly detached?: boolean;
   /** Listens on a temporary port that the usual clients do not know, and is never adopted. */
   readonly maintenance?: boolean;
+  /** The variables with which nats-server is found. Default: those of this process. */
   readonly environment?: NodeJS.ProcessEnv;
   readonly clock?: Clock;
 }

@@ -28,24 +28,33 @@ const duration = must(
   (value) => Number.isFinite(toMs(value)) && toMs(value) >= 0,
 );
 
+interface AlwaysOptions {
+  /** How long the condition may be false at a time. Default: 0. */
+  maxGap?: Duration;
+}
+
+interface EventuallyOptions {
+  /** The time after the end of the fault phase in which the condition must hold. Default: 10m. */
+  within?: Duration;
+}
+
+export const ALWAYS_OPTIONS = fields<AlwaysOptions>({ maxGap: duration });
+export const EVENTUALLY_OPTIONS = fields<EventuallyOptions>({ within: duration });
+
 /**
  * The condition must hold after every change and at every second, except for gaps of up to `maxGap`.
  *
  * @example
  * always('two replicas serve', (cluster) => cluster.readyPods({ selector: 'app=shop' }).length >= 2);
  */
-export function always(name: string, condition: Condition, options: { maxGap?: Duration } = {}): Invariant {
-  checkArgument(fields({ maxGap: duration }), options, 'always: options');
+export function always(name: string, condition: Condition, options: AlwaysOptions = {}): Invariant {
+  checkArgument(ALWAYS_OPTIONS, options, 'always: options');
   return invariantOf('always', name, condition, toMs(options.maxGap ?? 0));
 }
 
 /** The condition must hold at some time between the end of the fault phase and `within` later. Default: 10m. */
-export function eventually(
-  name: string,
-  condition: Condition,
-  options: { within?: Duration } = {},
-): Invariant {
-  checkArgument(fields({ within: duration }), options, 'eventually: options');
+export function eventually(name: string, condition: Condition, options: EventuallyOptions = {}): Invariant {
+  checkArgument(EVENTUALLY_OPTIONS, options, 'eventually: options');
   return invariantOf('eventually', name, condition, toMs(options.within ?? '10m'));
 }
 

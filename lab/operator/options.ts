@@ -1,7 +1,17 @@
 // The options of `testOperator` and their validation.
 import type { ClusterOptions } from '../../library/cluster-options.ts';
 import { isPlainObject } from '../../schemas/json.ts';
-import { checkArgument, fields, integer, mapOf, must, ofType, refuse, text } from '../../schemas/options.ts';
+import {
+  checkArgument,
+  checkedLater,
+  fields,
+  integer,
+  mapOf,
+  must,
+  ofType,
+  refuse,
+  text,
+} from '../../schemas/options.ts';
 import { OPERATOR_FAULT_TYPES, parseFault } from './faults.ts';
 
 /** Multi-document YAML or JSON text, or objects. */
@@ -12,6 +22,7 @@ export type OperatorStep = { readonly apply: OperatorManifests } | { readonly de
 export interface OperatorTestOptions {
   /** The program and its arguments. It gets `KUBECONFIG`, and the same path in place of `{kubeconfig}`. */
   readonly command: readonly string[];
+  /** The program's working directory. */
   readonly cwd?: string;
   /** Added to this process's environment. */
   readonly env?: Readonly<Record<string, string | undefined>>;
@@ -19,6 +30,7 @@ export interface OperatorTestOptions {
   readonly manifests?: OperatorManifests;
   /** Each step runs when the operator is idle. States are compared after the start and after each step. */
   readonly steps?: readonly OperatorStep[];
+  /** `nodes`, `images`, `disabledControllers` and `loadBalancerPool`, as for `startCluster`. */
   readonly cluster?: Pick<ClusterOptions, 'nodes' | 'images' | 'disabledControllers' | 'loadBalancerPool'>;
   /**
    * `NAMESPACE/NAME` of the ServiceAccount whose permissions the operator gets, or `none` for an administrator's.
@@ -39,7 +51,9 @@ export interface OperatorTestOptions {
   readonly timeoutMs?: number;
   /** The number of runs at a time. Default 4. */
   readonly parallel?: number;
+  /** Ends the test. */
   readonly signal?: AbortSignal;
+  /** Receives a line of progress. */
   readonly onProgress?: (text: string) => void;
 }
 
@@ -53,9 +67,9 @@ const isStep = (step: unknown): boolean =>
 const strings = (expected: string, isValid: (item: string) => boolean) =>
   must(expected, (all) => Array.isArray(all) && all.every((one) => typeof one === 'string' && isValid(one)));
 /** `startCluster` validates the values. */
-const unchecked = (value: unknown): unknown => value;
+const unchecked = checkedLater('as for startCluster');
 
-const RULE = fields<OperatorTestOptions>({
+export const OPERATOR_OPTIONS = fields<OperatorTestOptions>({
   command: strings('an array of strings', () => true),
   cwd: text,
   env: mapOf(ofType('string', 'undefined')),
@@ -87,7 +101,7 @@ const RULE = fields<OperatorTestOptions>({
 
 /** Errors: `BAD_REQUEST`, which names the option. */
 export function settingsOf(options: OperatorTestOptions): Settings {
-  checkArgument(RULE, options, 'options');
+  checkArgument(OPERATOR_OPTIONS, options, 'options');
   if (!options.command?.[0]) refuse('options.command', 'must name a program');
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const settings = { ...DEFAULTS, ...Object.fromEntries(given) } as Settings;

@@ -5,7 +5,20 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts';
-import { type Fields, integer, must, oneOf, optional, required } from '../../schemas/options.ts';
+import {
+  anyObject,
+  arrayOf,
+  checkArgument,
+  type Fields,
+  fields,
+  integer,
+  must,
+  ofType,
+  oneOf,
+  optional,
+  required,
+  tolerated,
+} from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { anyText } from '../../schemas/scalars.ts';
 import { map, type Read } from '../../schemas/shape.ts';
@@ -51,6 +64,14 @@ export interface ScenarioOptions {
   /** Replaces the profile of the scenario. */
   readonly profile?: ProfileName;
 }
+
+export const SCENARIO_OPTIONS = tolerated(
+  fields<ScenarioOptions>({
+    readFile: ofType('function'),
+    nodes: arrayOf(anyObject),
+    profile: ofType('string'),
+  }),
+);
 
 const labels = optional(map(anyText).read);
 
@@ -177,6 +198,7 @@ export function parseScenario(
   file = 'scenario',
   options: ScenarioOptions = {},
 ): Scenario {
+  checkArgument(SCENARIO_OPTIONS, options, 'parseScenario: options');
   if (typeof source !== 'string')
     return readScenario({ ...HEADER, metadata: { name: file }, spec: source }, options);
   const document = scenarioDocument(source, file);

@@ -1,17 +1,33 @@
 // Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the faults that it needs.
-import { refuse } from '../../schemas/options.ts';
+import { checkArgument, described, fields, hidden, refuse, tolerated } from '../../schemas/options.ts';
 import type { ReplayFile, SimResult } from '../engine/result.ts';
 import { isSameFailure } from '../engine/summary.ts';
-import { execute, runSeed, type SeedOptions } from './run.ts';
+import { execute, runSeed, SEED_OPTIONS, type SeedOptions } from './run.ts';
 import type { UserCode } from './user-code.ts';
 
 export type ReplayOptions = UserCode & Pick<SeedOptions, 'record'>;
+
+const fromFile = tolerated(
+  described(hidden, (value, path, findings) =>
+    findings.invalid(path, value, 'is ignored, because the file has it'),
+  ),
+);
+
+export const REPLAY_OPTIONS = fields<SeedOptions>({
+  ...SEED_OPTIONS.fields,
+  objects: fromFile,
+  scenario: fromFile,
+  seed: fromFile,
+  skip: fromFile,
+  snapshot: hidden,
+});
 
 /** Repeats a run. The result has a `divergence` if the trace differs. Errors: as for `runSeed`. */
 export async function replay(file: ReplayFile, options: ReplayOptions = {}): Promise<SimResult> {
   const isReplay = file?.kind === 'Replay' && file.apiVersion === 'lab.troupe.dev/v1';
   if (!isReplay || typeof file.stepHashes !== 'string' || !file.requires?.kinds || !file.requires.invariants)
     refuse('replay', 'not a complete file of kind Replay in lab.troupe.dev/v1');
+  checkArgument(REPLAY_OPTIONS, { ...options }, 'options');
   const { objects, scenario, seed, skip } = file;
   return (await execute({ ...options, objects, scenario, seed, skip }, file)).result;
 }

@@ -1,7 +1,7 @@
 // Runs one seed of a scenario in the simulation.
 
 import type { KubeObject } from '../../schemas/object.ts';
-import { checkArgument, fields, must, ofType, type Rule, refuse } from '../../schemas/options.ts';
+import { checkArgument, fields, mandatory, must, ofType, refuse } from '../../schemas/options.ts';
 import { explain, formatMs } from '../engine/explanation.ts';
 import type {
   ClusterSnapshot,
@@ -23,7 +23,9 @@ import { SimWorld } from './world.ts';
 export interface SeedOptions extends UserCode {
   /** The values of Secrets are replaced with placeholders before the run. */
   readonly objects: readonly KubeObject[];
+  /** The cluster, its faults and the steps of its users. */
   readonly scenario: Scenario;
+  /** The same seed repeats the same run. */
   readonly seed: Seed;
   /** Ids of steps to leave out, as in the `steps` of a result. */
   readonly skip?: readonly string[];
@@ -35,18 +37,20 @@ export interface SeedOptions extends UserCode {
 
 export const isSeed = (seed: unknown): boolean => typeof seed === 'string' || Number.isFinite(seed);
 
-const RULES: Record<keyof SeedOptions, Rule> = {
+export const SEED_OPTIONS = fields<SeedOptions>({
   ...CODE_RULES,
-  objects: must('an array of objects', Array.isArray),
-  scenario: must('a result of parseScenario', (value) => {
-    const { cluster, images, steps, invariants, durationMs } = (value ?? {}) as Scenario;
-    return [cluster?.nodes, images, steps, invariants].every(Array.isArray) && durationMs > 0;
-  }),
-  seed: must('a number or a string', isSeed),
+  objects: mandatory(must('an array of objects', Array.isArray)),
+  scenario: mandatory(
+    must('a result of parseScenario', (value) => {
+      const { cluster, images, steps, invariants, durationMs } = (value ?? {}) as Scenario;
+      return [cluster?.nodes, images, steps, invariants].every(Array.isArray) && durationMs > 0;
+    }),
+  ),
+  seed: mandatory(must('a number or a string', isSeed)),
   skip: must('an array of step ids', Array.isArray),
   record: ofType('boolean'),
   snapshot: ofType('boolean'),
-};
+});
 
 /**
  * A violated invariant is part of the result. Errors: `BAD_REQUEST` for an option; those of the API for a manifest,
@@ -61,9 +65,9 @@ export async function execute(
   options: SeedOptions,
   expected?: ReplayFile,
 ): Promise<{ result: SimResult; file: ReplayFile }> {
-  checkArgument(fields(RULES), options, 'options');
-  for (const name of ['objects', 'scenario', 'seed'] as const)
-    checkArgument(RULES[name], options[name], `options.${name}`);
+  for (const [name, rule] of Object.entries(SEED_OPTIONS.fields))
+    if (rule.isRequired) checkArgument(rule, options?.[name as keyof SeedOptions], `options.${name}`);
+  checkArgument(SEED_OPTIONS, options, 'options');
   const { seed, skip = [], record } = options;
   const objects = withoutSecretValues(options.objects);
   const scenario = { ...options.scenario, steps: stepsWithoutSecretValues(options.scenario.steps) };

@@ -2,7 +2,7 @@
 
 import { parseObjects } from '../../client/inputs.ts';
 import type { AnyManifest } from '../../client/kind-types.ts';
-import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
+import { checkArgument, fields, must, ofType } from '../../schemas/options.ts';
 import type { Divergence, Seed, SimResult } from '../engine/result.ts';
 import { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from '../engine/summary.ts';
 import { defaultScenario, parseScenario } from '../scenarios/parse.ts';
@@ -34,7 +34,7 @@ export interface Simulation {
   readonly results: readonly SimResult[];
 }
 
-const RULES: Record<keyof SimulateOptions, Rule> = {
+export const SIMULATE_OPTIONS = fields<SimulateOptions>({
   ...CODE_RULES,
   manifests: ofType('string', 'object'),
   scenario: ofType('string', 'object'),
@@ -44,7 +44,7 @@ const RULES: Record<keyof SimulateOptions, Rule> = {
       : Number.isInteger(seeds) && Number(seeds) > 0,
   ),
   shrink: ofType('boolean'),
-};
+});
 
 /**
  * With kinds or invariants of your own, the first seed runs twice to detect nondeterminism. Errors: as for `runSeed`.
@@ -54,7 +54,7 @@ const RULES: Record<keyof SimulateOptions, Rule> = {
  * assertPassed(await simulate({ manifests: await readFile('shop.yaml', 'utf8'), scenario, seeds: 20 }));
  */
 export async function simulate(options: SimulateOptions): Promise<Simulation> {
-  checkArgument(fields(RULES), options, 'options');
+  checkArgument(SIMULATE_OPTIONS, options, 'options');
   const { manifests = [], scenario: source, seeds = 10, shrink: shrinks = true, ...code } = options;
   const [objects, scenario] = [parseObjects(manifests), scenarioOf(source)];
   const results: SimResult[] = [];

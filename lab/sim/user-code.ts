@@ -11,7 +11,9 @@ import { FIRST_RELEASE } from '../scenarios/kind-schema.ts';
 import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';
 
 export interface RunCode {
+  /** Your own kinds. */
   readonly definitions?: readonly ActorDefinition[];
+  /** Checked besides those of the scenario. */
   readonly invariants?: readonly Invariant[];
   /** Other versions of all `definitions`, by the name that a `deploy` step uses. */
   readonly releases?: Readonly<Record<string, readonly ActorDefinition[]>>;

@@ -1,12 +1,12 @@
 // The options of `serve` and their validation, which runs before anything is started.
 
 import type { ActorDefinition } from '../../actors/resources/index.ts';
-import { SETTING_NAMES } from '../../messaging/nats/settings.ts';
 import { CLUSTER_NAME_RULE, isClusterName } from '../../messaging/subjects.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import {
   checkArgument,
   fields,
+  mandatory,
   mapOf,
   must,
   oneOf,
@@ -15,14 +15,14 @@ import {
   withMethods,
 } from '../../schemas/options.ts';
 import type { Logger } from '../logger.ts';
-import type { NatsTarget } from '../nats-target.ts';
+import { NATS_TARGET, type NatsTarget } from '../nats-target.ts';
 
 type Connection = NonNullable<NatsTarget['connection']>;
 /** Options often come from `process.env`, so they accept undefined under `exactOptionalPropertyTypes` too. */
 type ConnectionOptions = { readonly [Name in keyof NatsTarget]?: NatsTarget[Name] | undefined };
 
 export interface ServeOptions {
-  /** Results of `defineKind`. */
+  /** Results of `defineKind` or `defineHandlers`. */
   readonly kinds: readonly ActorDefinition[];
   /**
    * One or more URLs, connection options, or your own connection from `@nats-io/transport-node` 3, which stays open.
@@ -31,35 +31,30 @@ export interface ServeOptions {
   readonly nats?: string | readonly string[] | ConnectionOptions | Connection | undefined;
   /** Names the buckets and subjects. Programs with the same name share their actors. Default `dev`. */
   readonly cluster?: string | undefined;
-  /** Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors. */
+  /**
+   * Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors.
+   * Default: random.
+   */
   readonly name?: string | undefined;
   /** JetStream streams to create unless they exist, as subjects by stream name. */
   readonly streams?: Readonly<Record<string, readonly string[]>> | undefined;
   /** A pino-compatible logger. Default: warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger | undefined;
-  /** Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. */
+  /**
+   * Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. It cannot be
+   * used with `nats`.
+   */
   readonly time?: 'real' | 'virtual' | undefined;
-  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. */
+  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. Not with `nats`. */
   readonly seed?: number | string | undefined;
 }
 
+export const areKinds = (all: unknown): boolean =>
+  Array.isArray(all) && all.length > 0 && all.every((one) => one?.crd);
 const isUrl = (url: unknown) => typeof url === 'string' && url !== '';
 
-/** The values are checked when the connection is opened. */
-const NATS_OPTIONS = fields(
-  Object.fromEntries(
-    ['servers', 'context', 'connection', 'caFile', ...SETTING_NAMES].map((name) => [
-      name,
-      (value: unknown) => value,
-    ]),
-  ),
-);
-
-const OPTIONS = fields<ServeOptions>({
-  kinds: must(
-    'an array of one or more results of defineKind',
-    (all) => Array.isArray(all) && all.length > 0 && all.every((one) => one?.crd),
-  ),
+export const SERVE_OPTIONS = fields<ServeOptions>({
+  kinds: mandatory(must('an array of one or more results of defineKind', areKinds)),
   nats: must('a URL, an array of URLs, options such as { servers }, or a NATS connection', (nats) =>
     Array.isArray(nats) ? nats.length > 0 && nats.every(isUrl) : isUrl(nats) || isPlainObject(nats),
   ),
@@ -73,10 +68,9 @@ const OPTIONS = fields<ServeOptions>({
 
 /** Errors: `BAD_REQUEST`, which names the option. */
 export function checkServeOptions(options: ServeOptions): void {
-  checkArgument(OPTIONS, options, 'options');
-  if (!options.kinds) refuse('options.kinds', 'is required');
+  checkArgument(SERVE_OPTIONS, options, 'options');
   if (options.nats === undefined) return;
-  checkArgument(NATS_OPTIONS, natsTargetOf(options.nats), 'options.nats');
+  checkArgument(NATS_TARGET, natsTargetOf(options.nats), 'options.nats');
   if (options.time === 'virtual') refuse('options.nats', 'cannot be used in virtual time');
   if (options.seed !== undefined)
     refuse('options.seed', 'cannot be used with nats, because a restart would repeat stored UIDs');

@@ -1,7 +1,16 @@
 // The options of `app.handler()`, with their defaults and validation.
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { labelErrors } from '../../schemas/names.ts';
-import { checkArgument, fields, integer, must, ofType, refuse } from '../../schemas/options.ts';
+import {
+  checkArgument,
+  fields,
+  integer,
+  mandatory,
+  must,
+  ofType,
+  type Rule,
+  refuse,
+} from '../../schemas/options.ts';
 
 /** An event as the caller sent it. Only its `type` has been checked. */
 export interface UncheckedEvent {
@@ -25,8 +34,9 @@ export interface HandlerOptions {
   readonly basePath?: string;
   /** Default: all kinds of the app. */
   readonly kinds?: readonly ActorDefinition[];
-  /** The namespace of the actors. Default `default`. */
+  /** The namespace of the actors. A caller cannot choose one. Default `default`. */
   readonly namespace?: string;
+  /** Sizes and counts. */
   readonly limits?: Partial<HandlerLimits>;
 }
 
@@ -45,11 +55,10 @@ const LIMITS: HandlerLimits = { bodyBytes: 65_536, requests: 1_000, streams: 2_0
 
 export type Settings = Required<Omit<HandlerOptions, 'limits'>> & { readonly limits: HandlerLimits };
 
-/** Errors: `BAD_REQUEST`, which names the option. */
-export function settingsOf(options: HandlerOptions, served: readonly ActorDefinition[]): Settings {
+export function handlerOptions(served: readonly ActorDefinition[]): Rule {
   const positive = integer(1);
-  const rules = fields<HandlerOptions>({
-    authorize: ofType('function'),
+  return fields<HandlerOptions>({
+    authorize: mandatory(ofType('function')),
     basePath: must(
       'a path such as /actors',
       (path) => typeof path === 'string' && /^\/[\w.~/-]*$/.test(path),
@@ -69,8 +78,11 @@ export function settingsOf(options: HandlerOptions, served: readonly ActorDefini
       streamMs: positive,
     }),
   });
-  checkArgument(rules, options ?? {}, 'options');
-  if (!options?.authorize) refuse('options.authorize', 'is required');
+}
+
+/** Errors: `BAD_REQUEST`, which names the option. */
+export function settingsOf(options: HandlerOptions, served: readonly ActorDefinition[]): Settings {
+  checkArgument(handlerOptions(served), options ?? {}, 'options');
   const { authorize, basePath = '/actors', kinds = served, namespace = 'default' } = options;
   for (const names of [kinds.map(pluralOf), kinds.map(({ kind }) => kind.kind)]) {
     const twice = names.find((name, index) => names.indexOf(name) !== index);

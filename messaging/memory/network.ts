@@ -19,9 +19,11 @@ import { SubjectTree } from './subject-tree.ts';
 export interface MemoryNetworkOptions {
   readonly clock: Clock;
   readonly random: Random;
+  /** Decides which messages and store operations are lost or delayed. */
   readonly faults?: NetworkFaults;
   /** Logs errors thrown by message handlers. Without it, they become uncaught exceptions. */
   readonly trace?: Trace;
+  /** The size of the largest message, like a server's `max_payload`. */
   readonly maxPayloadBytes?: number;
   /** After this long without a reply, a write fails with UNSURE and a read with TIMEOUT. Default 2000. */
   readonly writeTimeoutMs?: number;

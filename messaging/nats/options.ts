@@ -24,12 +24,14 @@ export interface NatsOptions extends NatsSettings {
   readonly connection?: NatsConnection;
   /** A user that was signed in this process, in place of a `.creds` file. */
   readonly signedUser?: { readonly jwt: string; readonly seed: string };
+  /** TLS options of the NATS client. */
   readonly tls?: TlsOptions;
   /** Replaces `ca` at each reconnect, so that a running process follows a rotation of the CA. */
   readonly currentCa?: () => string | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
+  /** The timeout for connecting to a server. */
   readonly connectTimeoutMs?: number;
   /** After this long without an acknowledgement, a write is UNSURE and a read fails. Default 2000. */
   readonly writeTimeoutMs?: number;

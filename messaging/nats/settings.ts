@@ -4,8 +4,11 @@ import { unescape as percentDecode } from 'node:querystring';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface NatsSettings {
+  /** A user name. Requires `pass`. */
   readonly user?: string;
+  /** The user's password. */
   readonly pass?: string;
+  /** An authentication token. */
   readonly token?: string;
   /** Path of a `.creds` file. Re-read at each connection, to pick up renewed credentials. */
   readonly creds?: string;
@@ -15,6 +18,7 @@ export interface NatsSettings {
   readonly ca?: string;
   /** Path of a TLS client certificate. Requires `keyFile`. */
   readonly certFile?: string;
+  /** Path of the client certificate's private key. */
   readonly keyFile?: string;
   /** Starts TLS before the server's greeting, for servers with `handshake_first`. */
   readonly tlsFirst?: boolean;

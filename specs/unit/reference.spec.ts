@@ -3,6 +3,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { cliReference } from '../support/cli-reference.ts';
+import { optionsReference } from '../support/options-reference.ts';
 import { apiReference, type Pages } from '../support/reference.ts';
 import { statecharts } from '../support/statecharts.ts';
 import { Rig } from './cli/rig.ts';
@@ -29,7 +30,12 @@ test('the generated reference matches the code', async () => {
   const rig = await Rig.start();
   const help = async (command: string): Promise<string> => (await rig.run(`${command} --help`.trim())).out;
   const cli = await cliReference(help).finally(() => rig.stop());
-  const pages = { ...apiReference(), ...cli, 'statecharts.md': statecharts() };
+  const pages = {
+    ...apiReference(),
+    ...cli,
+    'options.md': optionsReference(),
+    'statecharts.md': statecharts(),
+  };
   if (process.env.UPDATE_REFERENCE === '1') write(pages);
   expect(generatedFiles().sort()).toEqual(Object.keys(pages).sort());
   for (const [path, text] of Object.entries(pages)) expect(read(path)).toBe(NOTICE + text);

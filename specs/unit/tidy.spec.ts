@@ -100,6 +100,7 @@ const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/'
 
 /** What may print to the console. */
 const PRINTERS = [
+  'browser/options.ts',
   'messaging/system/standard-error.ts',
   'examples/booking/',
   'examples/kinds/',

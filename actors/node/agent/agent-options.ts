@@ -30,10 +30,15 @@ import type { RecordEvent } from './scope.ts';
 export interface AgentOptions extends DeprecatedAgentOptions {
   readonly world: World;
   readonly cluster: string;
+  /** Name of the node. */
   readonly node: string;
+  /** The container runtime. */
   readonly runtime: Runtime;
+  /** The pods' directories and logs. */
   readonly files: Files;
+  /** Sets up the pods' volumes. */
   readonly volumes: Volumes;
+  /** Provisions and mounts persistent volumes. */
   readonly storage: Storage;
   /** Runs network probes against containers. */
   readonly prober: Prober;
@@ -43,6 +48,7 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly disk?: DiskUsage;
   /** Disk usage thresholds for image garbage collection. Default: kubelet's 85 and 80 percent. */
   readonly imageThresholds?: ImageThresholds;
+  /** The resources of the node. */
   readonly capacity: NodeCapacity;
   /** Measures the computer's available resources. Default: the node is never under pressure. */
   readonly levels?: ComputerLevels;
@@ -54,9 +60,11 @@ export interface AgentOptions extends DeprecatedAgentOptions {
   readonly addresses: readonly NodeAddress[];
   /** The cluster's number of shards. */
   readonly shards: number;
+  /** Labels of the Node. */
   readonly labels?: Readonly<Record<string, string>>;
   /** The taints with which the Node is created. An existing Node keeps its own. */
   readonly taints?: readonly Taint[];
+  /** Fields of the Node's `status.nodeInfo`. */
   readonly info?: Partial<NodeInfo>;
   /** Distinguishes this computer from another with the same node name. */
   readonly identity?: ComputerIdentity;

@@ -1,0 +1,186 @@
+// Generates the reference of options. Names and values come from each function's table, and meanings from the comments
+// of the interfaces that the table is typed with.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { REMOTE_ACTOR_OPTIONS } from '../../browser/options.ts';
+import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
+import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
+import { OPERATOR_OPTIONS } from '../../lab/operator/options.ts';
+import { SCENARIO_OPTIONS } from '../../lab/scenarios/parse.ts';
+import { REPLAY_OPTIONS } from '../../lab/sim/replay.ts';
+import { SEED_OPTIONS } from '../../lab/sim/run.ts';
+import { SIMULATE_OPTIONS } from '../../lab/sim/simulate.ts';
+import { SERVE_OPTIONS } from '../../library/actors/options.ts';
+import * as blocks from '../../library/building-blocks.ts';
+import { CLUSTER_OPTIONS } from '../../library/cluster-options.ts';
+import { CONNECT_OPTIONS, HOST_KINDS_OPTIONS } from '../../library/connect.ts';
+import { DASHBOARD_OPTIONS } from '../../library/dashboard-client.ts';
+import { handlerOptions } from '../../library/http/options.ts';
+import { NATS_TARGET } from '../../library/nats-target.ts';
+import { checkedLater, fields, type Rule } from '../../schemas/options.ts';
+
+const INTRODUCTION = `# Options
+
+An invalid or unknown option fails with an error that names it: \`INVALID\` in the definition of a kind, and \`BAD_REQUEST\` elsewhere.
+If an earlier release accepted it, the call continues as it did then, and emits one process warning with the code \`TROUPE_OPTION\`.
+In a browser, the warning goes to the console. The client's verbs take the options of the [NATS API](subjects.md).
+`;
+
+interface Section {
+  readonly title: string;
+  readonly table: Rule;
+  /** Interfaces, each as `FILE NAME`, or as `FILE NAME OPTION` for the fields of that option. */
+  readonly types: readonly string[];
+  /** An earlier section whose rows are not repeated. */
+  readonly base?: string;
+}
+
+const TARGET = ['library/nats-target.ts NatsTarget', 'messaging/nats/settings.ts NatsSettings'];
+const CODE = ['lab/sim/user-code.ts RunCode', 'lab/sim/user-code.ts UserCode'];
+const SEED = ['lab/sim/run.ts SeedOptions', ...CODE];
+const AGENT = 'actors/node/agent/agent-options.ts AgentOptions';
+const REMOTE = fields(
+  Object.fromEntries(
+    Object.entries(REMOTE_ACTOR_OPTIONS).map(([name, value]) => [name, checkedLater(value)]),
+  ),
+);
+
+const SECTIONS: readonly Section[] = [
+  { title: 'serve', table: SERVE_OPTIONS, types: ['library/actors/options.ts ServeOptions'] },
+  {
+    title: 'app.handler',
+    table: handlerOptions([]),
+    types: ['library/http/options.ts HandlerOptions', 'library/http/options.ts HandlerLimits limits'],
+  },
+  {
+    title: 'dashboard',
+    table: DASHBOARD_OPTIONS,
+    types: ['dashboard/server/cluster-source.ts DashboardOptions'],
+  },
+  { title: 'until, untilGone, untilComplete', table: UNTIL_OPTIONS, types: ['client/types.ts UntilOptions'] },
+  { title: 'remoteActor', table: REMOTE, types: ['browser/options.ts RemoteActorOptions'] },
+  {
+    title: 'startCluster',
+    table: CLUSTER_OPTIONS,
+    types: [
+      'library/cluster-options.ts ClusterOptions',
+      'daemon/audit/options.ts AuditOptions audit',
+      'actors/runtime/limits.ts RuntimeLimits limits',
+      'actors/resources/limits.ts KernelLimits limits',
+    ],
+  },
+  { title: 'nats', table: NATS_TARGET, types: TARGET },
+  { title: 'connect', table: CONNECT_OPTIONS, types: ['library/connect.ts ConnectOptions'], base: 'nats' },
+  {
+    title: 'hostKinds',
+    table: HOST_KINDS_OPTIONS,
+    types: ['library/connect.ts HostKindsOptions'],
+    base: 'connect',
+  },
+  { title: 'simulate', table: SIMULATE_OPTIONS, types: ['lab/sim/simulate.ts SimulateOptions', ...CODE] },
+  { title: 'runSeed, checkDeterminism', table: SEED_OPTIONS, types: SEED },
+  { title: 'replay, shrink', table: REPLAY_OPTIONS, types: SEED },
+  {
+    title: 'parseScenario, defaultScenario',
+    table: SCENARIO_OPTIONS,
+    types: ['lab/scenarios/parse.ts ScenarioOptions'],
+  },
+  { title: 'always', table: ALWAYS_OPTIONS, types: ['lab/engine/user-invariants.ts AlwaysOptions'] },
+  {
+    title: 'eventually',
+    table: EVENTUALLY_OPTIONS,
+    types: ['lab/engine/user-invariants.ts EventuallyOptions'],
+  },
+  { title: 'testOperator', table: OPERATOR_OPTIONS, types: ['lab/operator/options.ts OperatorTestOptions'] },
+  {
+    title: 'startHost',
+    table: blocks.HOST_OPTIONS,
+    types: ['actors/host.ts StartHostOptions', 'actors/resources/host-options.ts HostOptions'],
+  },
+  { title: 'startAgent', table: blocks.AGENT_OPTIONS, types: [AGENT] },
+  {
+    title: 'startSimulatedNode, simulatedDrivers',
+    table: blocks.SIMULATED_NODE_OPTIONS,
+    types: ['library/simulated-node.ts SimulatedNodeOptions', AGENT],
+  },
+  {
+    title: 'connectNats',
+    table: blocks.NATS_OPTIONS,
+    types: ['messaging/nats/options.ts NatsOptions', ...TARGET],
+  },
+  {
+    title: 'memoryNetwork',
+    table: blocks.NETWORK_OPTIONS,
+    types: ['messaging/memory/network.ts MemoryNetworkOptions'],
+  },
+  {
+    title: 'startNatsServer',
+    table: blocks.SERVER_OPTIONS,
+    types: ['daemon/nats-server/nats-server.ts NatsServerOptions'],
+  },
+  {
+    title: 'systemClock',
+    table: blocks.CLOCK_OPTIONS,
+    types: ['messaging/system/clock.ts SystemClockOptions'],
+  },
+];
+
+/** For the options that mean the same in every building block. */
+const COMMON = {
+  world: 'The ports: `bus`, `store`, `clock`, `random` and `trace`.',
+  cluster: 'Name of the cluster.',
+  clock: 'The source of time.',
+  random: 'The source of randomness.',
+  trace: 'Receives the log.',
+  limits: 'Overrides the default limits.',
+};
+
+/** The members with a comment, as pairs of path and text. */
+function commentsOf(type: string): [string, string][] {
+  const [file, name, option] = type.split(' ');
+  const source = readFileSync(join(import.meta.dirname, '../..', file!), 'utf8');
+  const body = new RegExp(`interface ${name}\\b.*?\\n}`, 's').exec(source)?.[0];
+  if (!body) throw new Error(`${file} has no interface ${name}`);
+  const members = body.matchAll(
+    /^ {2}\/\*\*((?:(?!\*\/).)*)\*\/\n(?: *\/\/[^\n]*\n)* *(?:readonly )?(\w+)/gms,
+  );
+  return [...members].map(([, text, member]) => [
+    option ? `${option}.${member}` : member!,
+    text!.replace(/\n *\*?/g, '').trim(),
+  ]);
+}
+
+const listed = (rule: Rule) => Object.entries(rule.fields ?? {}).filter(([, { isHidden }]) => !isHidden);
+
+function rowsOf(path: string, rule: Rule, comments: ReadonlyMap<string, string>): string[] {
+  if (!rule.expected) throw new Error(`the rule of the option ${path} has no description`);
+  if (!comments.has(path)) throw new Error(`the option ${path} has no comment in its interface`);
+  const prefix = `${path}${rule.itemPath ?? ''}.`;
+  const hasRows = [...comments.keys()].some((key) => key.startsWith(prefix));
+  const names = hasRows
+    ? ''
+    : listed(rule)
+        .map(([name]) => `\`${name}\``)
+        .join(', ');
+  const value = `${rule.isRequired ? 'Required: ' : ''}${rule.expected}${names && `${rule.itemPath ? ' of items' : ''} with ${names}`}`;
+  const cells = [`\`${path}\``, value[0]!.toUpperCase() + value.slice(1), comments.get(path)!];
+  return [
+    `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`,
+    ...(hasRows ? listed(rule).flatMap(([name, one]) => rowsOf(prefix + name, one, comments)) : []),
+  ];
+}
+
+function sectionOf({ title, table, types, base }: Section): string {
+  const comments = new Map([...Object.entries(COMMON), ...types.toReversed().flatMap(commentsOf)]);
+  const inherited = SECTIONS.find((one) => one.title === base)?.table.fields ?? {};
+  const own = listed(table).filter(([name, rule]) => inherited[name] !== rule);
+  return [
+    `## ${title.replace(/[\w.]+/g, '`$&`')}\n`,
+    ...(base ? [`It also takes the options of [\`${base}\`](#${base.toLowerCase()}) directly.\n`] : []),
+    '| Option | Value | Meaning |\n| --- | --- | --- |',
+    ...own.flatMap(([name, rule]) => rowsOf(name, rule, comments)),
+    '',
+  ].join('\n');
+}
+
+export const optionsReference = (): string => [INTRODUCTION, ...SECTIONS.map(sectionOf)].join('\n');
