@@ -76,7 +76,7 @@ async function superviseProcesses(options: SupervisorOptions, member: MemberSupe
     loops.push(
       runBackupSchedule(series, {
         ...options,
-        backUp: backUpInChildProcess(paths, series.keys, options.signal),
+        backUp: backUpInChildProcess(paths, series, options),
       }),
     );
   const files = [...['up', 'host', 'node'].map(paths.log), join(paths.node, 'containerd', 'containerd.log')];

@@ -1,21 +1,23 @@
-// `troupe backup FILE`: saves one consistent snapshot of a running cluster. `troupe backup verify FILE` checks one.
+// `troupe backup FILE`: saves the objects and streams of a running cluster. `troupe backup verify FILE` checks one.
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
 import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
-import { statePaths } from '../../daemon/state-directory.ts';
-import { readBackup, writeBackup } from '../../daemon/store/backup-file.ts';
+import { readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { readBackup } from '../../daemon/store/backup-file.ts';
 import { readBackupKeys } from '../../daemon/store/backup-keys.ts';
-import { usableCheckpoint } from '../../daemon/store/checkpoint.ts';
-import { takeVerifiedSnapshot } from '../../daemon/store/verified-snapshot.ts';
+import { streamSummary } from '../../daemon/store/saved-stream.ts';
+import { takeBackup } from '../../daemon/store/take-backup.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
+import { withTransfer } from '../up/transfer.ts';
 
 interface BackupFlags {
   readonly directory?: string;
   readonly encryptionKeyFile?: string;
   readonly keys?: boolean;
+  readonly streams?: boolean;
 }
 
 export const command: CommandDefinition<BackupFlags> = {
@@ -25,12 +27,13 @@ export const command: CommandDefinition<BackupFlags> = {
       .argument('[existing]', 'verify: the backup file to check')
       .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
       .option('--keys', "include the cluster's keys, so that kubeconfigs and nodes work after a restore")
+      .option('--no-streams', 'save only the objects: no streams, buckets, consumers or stored facts')
       .option(
         '--encryption-key-file <path>',
         "the key that encrypts the file (default: the store's key, if it has one)",
       ),
   run: async (session, [file, existing], flags) => {
-    const { globals, io, clock } = session;
+    const { globals, io } = session;
     const { directory, encryptionKeyFile, keys: withKeys } = flags;
     if (existing !== undefined && file !== 'verify')
       throw new UsageError(`unexpected argument: ${existing}`, 'backup');
@@ -44,17 +47,22 @@ export const command: CommandDefinition<BackupFlags> = {
     const key = encryptionKeyFile === undefined ? ownKey() : readKeyFile(encryptionKeyFile);
     const home = directory ?? (contextFile ? dirname(contextFile) : defaultStateDirectory(cluster, io.env));
     const keys = withKeys ? readBackupKeys(statePaths(home), cluster) : undefined;
-    const expected = credentials.creds
-      ? await usableCheckpoint(dirname(credentials.creds), cluster)
-      : undefined;
-    const servers = { url: server, credentials };
-    const { snapshot, warnings } = await takeVerifiedSnapshot({ cluster, clock }, servers, expected);
-    for (const warning of warnings) session.warn(`WARNING: ${warning}`);
-    await writeBackup(file!, { ...snapshot, keys }, key);
-    const { records, revision } = snapshot;
+    const options = {
+      cluster,
+      servers: { url: server, credentials },
+      withStreams: flags.streams !== false,
+      signer: readPlan(statePaths(home))?.natsSigner,
+      keys,
+      encryptionKey: key,
+    };
+    const { backup, streams } = await withTransfer(session, 'listing the streams', (transfer) =>
+      takeBackup(file!, { ...options, ...transfer }),
+    );
+    const { records, revision } = backup;
     session.print(
       `saved ${records.length} records of cluster "${cluster}" at revision ${revision} to ${file}`,
     );
+    if (streams.length > 0) session.print(`saved ${streamSummary(streams)}`);
     const secrets = keys ? "Secrets and the cluster's keys" : 'Secrets';
     session.print(
       key ? `The file is encrypted with ${key.file}.` : `The file includes ${secrets} and is not encrypted.`,
@@ -67,10 +75,15 @@ async function verify(session: Session, file: string, flags: BackupFlags): Promi
   const { globals, io } = session;
   const { directory, encryptionKeyFile } = flags;
   if (flags.keys) throw new UsageError('--keys does not apply to "troupe backup verify"', 'backup');
+  if (flags.streams === false)
+    throw new UsageError('--no-streams does not apply to "troupe backup verify"', 'backup');
   const named = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   const { nats } = statePaths(directory ?? defaultStateDirectory(named, io.env));
   const key = encryptionKeyFile === undefined ? storeKey(nats) : readKeyFile(encryptionKeyFile);
-  const { cluster, records, revision, keys } = await readBackup(file, key);
+  const { cluster, records, revision, keys, streams } = await withTransfer(session, `reading ${file}`, () =>
+    readBackup(file, key),
+  );
   const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
   session.print(`${file} is valid: ${contents}${keys ? ', and its keys' : ''}`);
+  if (streams?.length) session.print(`It holds ${streamSummary(streams)}.`);
 }

@@ -1,4 +1,4 @@
-// `troupe restore FILE`: replaces all objects of a stopped cluster, or of running members, with those of a backup.
+// `troupe restore FILE`: replaces the objects and streams of a stopped cluster, or of running members.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
@@ -17,22 +17,26 @@ import {
   statePaths,
 } from '../../daemon/state-directory.ts';
 import { checkNamesAreFree } from '../../daemon/state-files.ts';
+import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
 import { type BackupKeys, restoreKeys } from '../../daemon/store/backup-keys.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
-import { isStandalone, loadSnapshot } from '../../daemon/store/snapshot.ts';
+import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
+import { type SavedStream, streamList, streamSummary } from '../../daemon/store/saved-stream.ts';
+import { isStandalone, loadSnapshot, refuseRunningHosts } from '../../daemon/store/snapshot.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
 import { confirm, isInteractive } from '../confirm.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { Progress } from '../up/progress.ts';
+import { withTransfer } from '../up/transfer.ts';
 
 interface RestoreFlags {
   readonly directory?: string;
   readonly encryptionKeyFile?: string;
   readonly dryRun?: boolean;
+  readonly streams?: boolean;
   readonly yes?: boolean;
 }
 
@@ -42,17 +46,28 @@ export const command: CommandDefinition<RestoreFlags> = {
       .argument('<file>', 'a file written by "troupe backup"')
       .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
+      .option('--no-streams', 'restore only the objects, and leave the live streams and buckets alone')
       .option('--dry-run', 'only verify the file')
       .option('-y, --yes', 'on a member: do not ask for confirmation'),
-  run: async (session, [file], { directory, encryptionKeyFile, dryRun, yes }) => {
+  run: async (session, [file], { directory, encryptionKeyFile, dryRun, streams: withStreams, yes }) => {
     const { globals, io, clock } = session;
     const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
     const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
     const key = encryptionKeyFile === undefined ? storeKey(paths.nats) : readKeyFile(encryptionKeyFile);
-    const { keys, ...snapshot } = await readBackup(file!, key);
+    const { keys, ...saved } = await withTransfer(session, `reading ${file}`, () => readBackup(file!, key));
+    let streams = withStreams === false ? [] : (saved.streams ?? []);
+    const snapshot = { ...saved, streams };
     const { cluster, records, revision } = snapshot;
     const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
-    if (dryRun) return session.print(`${file} is valid: ${contents}${keys ? ', and its keys' : ''}`);
+    if (dryRun) {
+      session.print(`${file} is valid: ${contents}${keys ? ', and its keys' : ''}`);
+      if (streams.length > 0) session.print(`It holds ${streamSummary(streams)}.`);
+      return;
+    }
+    const report = (next: string) => {
+      session.print(`restored ${contents}; ${next}`);
+      if (streams.length > 0) session.print(`restored ${streamSummary(streams)}`);
+    };
     const plan = readPlan(paths);
     const external = await externalServer(session, paths);
     const target = external?.cluster ?? plan?.cluster ?? named ?? DEFAULT_CLUSTER;
@@ -62,16 +77,22 @@ export const command: CommandDefinition<RestoreFlags> = {
     if (membership?.replicated) {
       const store = { directory: paths.nats, cluster, clock, signal: io.signal };
       await checkQuorum(store, membership);
-      if (!yes) await confirmRestore(session, cluster);
-      const step = new Progress(io.stderr, clock).step('restoring on all members');
-      await restoreMembers(store, membership, snapshot).finally(() => step.done());
+      if (!yes) await confirmRestore(session, cluster, streams);
+      await withTransfer(session, 'restoring on all members', (transfer) =>
+        restoreMembers(store, membership, snapshot, transfer),
+      );
       if (keys) await applyKeys(session, paths, keys);
-      return session.print(`restored ${contents}; the members are starting their hosts again`);
+      return report('the members are starting their hosts again');
     }
     if (external) {
-      await withConnection({ cluster, clock }, external, (access) =>
-        loadSnapshot(access, snapshot, plan?.replicas),
-      );
+      await withConnection({ cluster, clock }, external, async (access) => {
+        await refuseRunningHosts(access);
+        await using accounts = new BackupAccounts(access, external, plan?.natsSigner);
+        streams = await withTransfer(session, 'restoring', (transfer) =>
+          restoreMissingStreams(accounts, streams, transfer),
+        );
+        await loadSnapshot(access, snapshot, plan?.replicas);
+      });
       // Only the API's secret applies to servers that Troupe does not run.
       if (keys?.['api.key'] && !keys['nats/trust.json'])
         await applyKeys(session, createStateDirectory(paths.directory), keys);
@@ -86,17 +107,22 @@ export const command: CommandDefinition<RestoreFlags> = {
       if (plan) await recoverStoreChange(store);
       if (isNew) await prepareStore(store, { encryptionKeyFile });
       if (keys) await applyKeys(session, paths, keys);
-      await restoreStore(store, snapshot);
+      await withTransfer(session, 'restoring', (transfer) => restoreStore(store, snapshot, transfer));
     }
     // "troupe up" would adopt the store of an application, which cannot be undone.
     const next =
       external && isStandalone(snapshot) ? "your application's replicas" : 'the cluster with "troupe up"';
-    session.print(`restored ${contents}; start ${next}`);
+    report(`start ${next}`);
   },
 };
 
-async function confirmRestore({ io }: Session, cluster: string): Promise<void> {
-  const effect = `this replaces all objects of the running cluster "${cluster}"`;
+async function confirmRestore(
+  { io }: Session,
+  cluster: string,
+  streams: readonly SavedStream[],
+): Promise<void> {
+  const more = streams.length > 0 ? `, and its streams ${streamList(streams)}` : '';
+  const effect = `this replaces all objects of the running cluster "${cluster}"${more}`;
   if (!isInteractive(io)) throw new UsageError(`${effect}: pass --yes`, 'restore');
   if (!(await confirm(io, `Warning: ${effect}. Continue?`)))
     throw new TroupeError('SETUP', 'nothing was restored');

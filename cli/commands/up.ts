@@ -19,6 +19,7 @@ import { logWarnings } from '../../daemon/reporting.ts';
 import { isAlive, roleProcesses } from '../../daemon/roles.ts';
 import { bringUp, type StartedCluster } from '../../daemon/start.ts';
 import { type ClusterPlan, readPlan, statePaths } from '../../daemon/state-directory.ts';
+import { scheduleWarnings } from '../../daemon/store/backup-schedule.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { checkCanInstallUnit, hasInstalledUnit } from '../../daemon/systemd-unit.ts';
@@ -170,7 +171,7 @@ export const command: CommandDefinition<UpFlags> = {
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
     const tracing = tracingSettings(env);
-    logWarnings(progress, [...up.warnings, ...tracing.warnings]);
+    logWarnings(progress, [...up.warnings, ...scheduleWarnings(up.plan.backups), ...tracing.warnings]);
     if (wasRunning && tracing.exporter)
       progress.log('OTEL_* variables apply only to new processes: to change them, run "troupe stop" first');
     if (up.wasAlreadyUp) return 0;
@@ -264,8 +265,9 @@ async function startFromFlags(session: Session, given: StartOptions): Promise<St
   if (keys && external)
     throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
   const leafnodePort = parseLeafnodePort(flags.leafnodePort, listen);
+  const runtime = flags.apiOnly ? 'simulated' : parseRuntime(flags.runtime);
   const settings = {
-    ...parseSettings(flags, 'up', flags.apiOnly ? 'simulated' : parseRuntime(flags.runtime)),
+    ...parseSettings(flags, 'up', runtime, readPlan(statePaths(directory))),
     ...(flags.apiOnly && { apiOnly: true as const }),
     listen,
     leafnodePort,

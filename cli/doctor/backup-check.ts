@@ -1,7 +1,13 @@
 // Checks that scheduled backups are being taken.
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
-import { backupSeries, latestBackup } from '../../daemon/store/backup-schedule.ts';
+import {
+  type BackupSeries,
+  backupSeries,
+  CHOOSE_STREAMS,
+  LACKS_STREAMS,
+  latestBackup,
+} from '../../daemon/store/backup-schedule.ts';
 
 /** Allows for a backup in progress, and for the wait after a start. */
 const GRACE_MS = 600_000;
@@ -11,10 +17,16 @@ export async function backupChecks(directory: string, now: number): Promise<Chec
   const plan = readPlan(paths);
   const series = plan && backupSeries(paths, plan);
   if (!series) return [];
+  const contents =
+    series.streams === undefined ? [warning('backup contents', LACKS_STREAMS, CHOOSE_STREAMS)] : [];
+  return [await checkLatest(series, paths.log('up'), now), ...contents];
+}
+
+async function checkLatest(series: BackupSeries, log: string, now: number): Promise<Check> {
   const latest = await latestBackup(series, now);
-  const fix = `the cluster must be running; see ${paths.log('up')} for errors`;
-  if (!latest) return [warning('backups', `none in ${series.directory} yet`, fix)];
+  const fix = `the cluster must be running; see ${log} for errors`;
+  if (!latest) return warning('backups', `none in ${series.directory} yet`, fix);
   const found = `the latest is ${latest.path}`;
   const isOverdue = now > latest.takenAt + series.intervalMs + GRACE_MS;
-  return [isOverdue ? warning('backups', `overdue: ${found}`, fix) : ok('backups', found)];
+  return isOverdue ? warning('backups', `overdue: ${found}`, fix) : ok('backups', found);
 }

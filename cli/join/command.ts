@@ -63,7 +63,7 @@ export async function runJoinCommand(
       ? await givenNodeConnection(session, token?.cluster ?? previous?.cluster ?? cluster, hasContext)
       : undefined;
   const plan = {
-    ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role)),
+    ...parseSettings(merged.flags, role, parseRuntime(merged.flags, role), previous),
     flags: merged.saved,
   };
   await checkRuntime(plan);

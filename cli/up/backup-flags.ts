@@ -4,16 +4,18 @@ import type { Command } from 'commander';
 import type { BackupSchedule } from '../../daemon/store/backup-schedule.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
+import type { ForgetFlags } from './remembered-flags.ts';
 
 const DEFAULT_RETENTION = '7';
 /** File names have a resolution of one second. */
 const MIN_INTERVAL_MS = 1_000;
 
-export interface BackupFlags {
+export interface BackupFlags extends ForgetFlags {
   readonly backupInterval?: string;
   readonly backupRetention?: string;
   readonly backupDirectory?: string;
   readonly backupKeys?: boolean;
+  readonly backupStreams?: boolean;
 }
 
 export function declareBackups(on: Command): Command {
@@ -28,11 +30,16 @@ export function declareBackups(on: Command): Command {
         (path: string) => resolve(path),
       )
       .option('--backup-keys', "include the cluster's keys in scheduled backups")
+      .option('--backup-streams', 'include streams and buckets in them (default: on for a new schedule)')
   );
 }
 
-/** Undefined if no backups are scheduled. Errors: a UsageError. */
-export function parseBackupFlags(flags: BackupFlags, command: string): BackupSchedule | undefined {
+/** Undefined if no backups are scheduled. A `previous` schedule keeps its contents. Errors: a UsageError. */
+export function parseBackupFlags(
+  flags: BackupFlags,
+  command: string,
+  previous?: BackupSchedule,
+): BackupSchedule | undefined {
   const {
     backupInterval: interval,
     backupRetention: count,
@@ -42,9 +49,9 @@ export function parseBackupFlags(flags: BackupFlags, command: string): BackupSch
   const invalid = (flag: string, value: string | undefined, expected: string) =>
     new UsageError(`invalid argument "${value}" for "${flag}" flag: must be ${expected}`, command);
   if (interval === undefined) {
-    if (count === undefined && directory === undefined && !keys) return undefined;
+    if (count === undefined && directory === undefined && !keys && !flags.backupStreams) return undefined;
     throw new UsageError(
-      '--backup-retention, --backup-directory and --backup-keys require --backup-interval',
+      '--backup-retention, --backup-directory, --backup-streams and --backup-keys require --backup-interval',
       command,
     );
   }
@@ -54,5 +61,7 @@ export function parseBackupFlags(flags: BackupFlags, command: string): BackupSch
   if (intervalMs === 0) return undefined;
   if (intervalMs < MIN_INTERVAL_MS)
     throw invalid('--backup-interval', interval, '0 or a duration of at least 1s, such as 6h');
-  return { intervalMs, retention: Number(count ?? DEFAULT_RETENTION), directory, keys };
+  const isKept = previous !== undefined && !flags.forget?.includes('backupStreams');
+  const streams = flags.backupStreams ?? (isKept ? previous.streams : true);
+  return { intervalMs, retention: Number(count ?? DEFAULT_RETENTION), directory, keys, streams };
 }

@@ -63,9 +63,12 @@ export function mergeFlags<Flags extends ForgetFlags>(
   const saved = Object.fromEntries(
     Object.entries<unknown>(flags).filter(([name, value]) => !ONE_SHOT.has(name) && value !== false),
   ) as SavedFlags;
-  // Syncing can be on without its flag.
-  const inEffect: SavedFlags =
-    'syncAlways' in given && previous?.syncAlways ? { ...before, syncAlways: true } : before;
+  // These can be on without their flags.
+  const inEffect: SavedFlags = {
+    ...before,
+    ...('syncAlways' in given && previous?.syncAlways && { syncAlways: true }),
+    ...('backupStreams' in given && previous?.backups?.streams && { backupStreams: true }),
+  };
   const changed = Object.keys({ ...inEffect, ...saved }).filter(
     (name) => JSON.stringify(inEffect[name]) !== JSON.stringify(saved[name]),
   );

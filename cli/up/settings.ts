@@ -49,6 +49,7 @@ export function parseSettings(
   flags: SettingFlags,
   command: string,
   runtime: PlanSettings['runtime'],
+  previous?: Pick<PlanSettings, 'backups'>,
 ): PlanSettings {
   return {
     runtime,
@@ -66,7 +67,7 @@ export function parseSettings(
     audit: parseAuditFlags(flags, command),
     replicas: parseReplicasFlag(flags.replicas, command),
     liveness: parseLivenessFlags(flags, command),
-    backups: parseBackupFlags(flags, command),
+    backups: parseBackupFlags(flags, command, previous?.backups),
     factRetention: parseFactRetention(flags, command),
     historyRetention: parseHistoryRetention(flags, command),
     clusterLimits: parseClusterLimits(flags, command),

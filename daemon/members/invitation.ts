@@ -29,9 +29,10 @@ export const CLUSTER_FLAGS = [
 /** Further flags that a joining member inherits, unless it has its own. */
 const DEFAULT_FLAGS = ['backupInterval', 'backupRetention', 'backupDirectory', 'backupKeys'];
 
-function inheritedFlags({ flags = {} }: ClusterPlan): MemberList['flags'] {
+function inheritedFlags({ flags = {}, backups }: ClusterPlan): MemberList['flags'] {
   const names = [...CLUSTER_FLAGS, ...DEFAULT_FLAGS];
-  return Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
+  const inherited = Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
+  return backups && !backups.streams ? { ...inherited, backupStreams: false } : inherited;
 }
 
 /** The plan with a new address, remembered like `--listen`. Errors: `SETUP` if the server could not listen there. */

@@ -2,8 +2,12 @@
 // host and agent meanwhile. If the restore is interrupted, the mark stays until it is run again.
 import { retry } from '../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { Backup } from '../store/backup-file.ts';
+import { StoreAccounts } from '../store/inventory.ts';
 import { type PrivateStore, withConnection } from '../store/maintenance.ts';
-import { loadSnapshot, refuseRunningHosts, type Snapshot } from '../store/snapshot.ts';
+import { replaceStreams, verifyStreams } from '../store/restore-streams.ts';
+import type { Transfer } from '../store/saved-stream.ts';
+import { loadSnapshot, refuseRunningHosts } from '../store/snapshot.ts';
 import { type Membership, serverUrls } from './list.ts';
 import { connectAdmin, credentialsFor, readList, unlessRefused, writeList } from './list-store.ts';
 
@@ -12,11 +16,15 @@ const HOSTS_MS = 60_000;
 const LOAD_ATTEMPTS = 5;
 const LOAD_PAUSE_MS = 3_000;
 
-/** Errors: `CONFLICT` while a member is joining or another host runs, before any change; those of the store. */
+/**
+ * Errors: before any change, `SETUP` while a member is joining or for a stream that cannot be restored, and `CONFLICT`
+ * while another host runs; those of the store.
+ */
 export async function restoreMembers(
   store: PrivateStore & { readonly signal: AbortSignal },
   membership: Membership,
-  snapshot: Snapshot,
+  snapshot: Backup,
+  transfer: Transfer = { ...store, warn: () => {} },
 ): Promise<void> {
   const { directory, cluster, clock, signal } = store;
   const urls = serverUrls(membership);
@@ -35,6 +43,10 @@ export async function restoreMembers(
       return list.restoring;
     });
   const servers = { url: urls.join(','), credentials: credentialsFor(directory, urls, 'admin') };
+  const { streams = [] } = snapshot;
+  await using accounts = new StoreAccounts(store, urls);
+  if (streams.length > 0) await verifyStreams(store, streams, await accounts.inventory(), transfer);
+  transfer.step?.update('stopping the hosts of all members');
   const wasInterrupted = await mark(true);
   try {
     await retry(unlessRefused(clock, HOSTS_MS), signal, () =>
@@ -46,12 +58,16 @@ export async function restoreMembers(
     const fix = 'stop the hosts that are not members, and upgrade members of earlier releases';
     throw new TroupeError('CONFLICT', `a host of cluster "${cluster}" is still running: ${fix}`, { cause });
   }
-  // A load starts by emptying the bucket, so it can be repeated after an election.
-  await retry({ clock, delayMs: LOAD_PAUSE_MS, maxAttempts: LOAD_ATTEMPTS }, signal, () =>
-    withConnection(store, servers, (access) => loadSnapshot(access, snapshot)),
-  ).catch((cause: Error) => {
-    const text = `${cause.message}. The hosts stay stopped until a restore succeeds: run it again`;
+  try {
+    await replaceStreams(accounts, streams, membership.list.members.length, transfer);
+    transfer.step?.update('restoring the records on all members');
+    // A load starts by emptying the bucket, so it can be repeated after an election.
+    await retry({ clock, delayMs: LOAD_PAUSE_MS, maxAttempts: LOAD_ATTEMPTS }, signal, () =>
+      withConnection(store, servers, (access) => loadSnapshot(access, snapshot)),
+    );
+  } catch (cause) {
+    const text = `${(cause as Error).message}. The hosts stay stopped until a restore succeeds: run it again`;
     throw new TroupeError('UNAVAILABLE', text, { cause });
-  });
+  }
   await mark(undefined);
 }

@@ -1,16 +1,19 @@
 // Writes private files that must survive a power cut.
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { open, readdir, rename, rm } from 'node:fs/promises';
+import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 
 /** Replaces `path` atomically with a file of mode 0600, and syncs it and its directory. */
-export async function writeDurably(path: string, content: string | Uint8Array): Promise<void> {
+export async function writeDurably(
+  path: string,
+  content: string | Uint8Array | ((file: FileHandle) => Promise<void>),
+): Promise<void> {
   const draft = `${path}.${process.pid}.new`;
   try {
     await rm(draft, { force: true });
     const file = await open(draft, 'wx', 0o600);
     try {
-      await file.writeFile(content);
+      await (typeof content === 'function' ? content(file) : file.writeFile(content));
       await file.sync();
     } finally {
       await file.close();

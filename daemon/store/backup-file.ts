@@ -1,29 +1,55 @@
 // The backup file: a JSON header line, gzipped JSON lines (optionally AES-256-GCM), and a SHA-256 of both.
-// docs/operations/backup.md specifies the format.
-import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
-import { open, readFile, stat } from 'node:fs/promises';
+// A backup with streams embeds that in frames. docs/operations/backup.md specifies the format.
+import { createCipheriv, createDecipheriv, createHash, createHmac, randomBytes } from 'node:crypto';
+import { type FileHandle, open, readFile, stat } from 'node:fs/promises';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { checkKey } from '../../messaging/checks.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { writeDurably } from '../nats-server/durable-file.ts';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
+import {
+  CHECKSUM_BYTES,
+  CIPHER,
+  FrameReader,
+  FrameWriter,
+  NONCE_BYTES,
+  type Segment,
+  TAG_BYTES,
+  verifiedHeader,
+} from './backup-frames.ts';
 import { type BackupKeys, isBackupKeyFile } from './backup-keys.ts';
 import { clusterKey } from './object-stream.ts';
+import type { SavedStream, StreamDescription } from './saved-stream.ts';
 import type { Snapshot, StoredRecord } from './snapshot.ts';
 
 const FORMAT = 1;
 /** Releases that read only format 1 refuse this one, instead of restoring without the keys. */
 const FORMAT_WITH_KEYS = 2;
+const FORMAT_WITH_STREAMS = 3;
+const ID_BYTES = 16;
 const MAGIC = Buffer.from('{"troupeBackup":');
-const CIPHER = 'aes-256-gcm';
-const NONCE_BYTES = 12;
-const TAG_BYTES = 16;
-const CHECKSUM_BYTES = 32;
 /** The largest file that Node.js reads into one buffer. */
 const MAX_FILE_BYTES = 2 ** 31 - 1;
 
 export interface Backup extends Snapshot {
   readonly keys?: BackupKeys;
+  readonly streams?: readonly SavedStream[];
+}
+
+export type Append = FrameWriter['append'];
+
+export interface IndexedStream extends StreamDescription {
+  readonly segment: Segment;
+}
+
+export interface FramedContents {
+  readonly backup: Backup;
+  readonly streams: readonly IndexedStream[];
+}
+
+interface Index {
+  readonly records: Segment;
+  readonly streams: readonly IndexedStream[];
 }
 
 interface Header {
@@ -35,22 +61,73 @@ interface Header {
 }
 
 /** Replaces an earlier backup or an empty file, but no other file. Errors: `SETUP`. */
-export async function writeBackup(path: string, snapshot: Backup, key?: EncryptionKey): Promise<void> {
+export async function writeBackup(path: string, backup: Backup, key?: EncryptionKey): Promise<void> {
+  if (!backup.streams?.length)
+    return replaceBackup(path, (file) => file.writeFile(encodeBackup(backup, key)));
+  await writeFramedBackup(path, key, async (append) => {
+    const streams: IndexedStream[] = [];
+    for (const { chunks, ...stream } of backup.streams!)
+      streams.push({ ...stream, segment: await append(chunks()) });
+    return { backup, streams };
+  });
+}
+
+/** Like {@link writeBackup}, for streams that `fill` appends as it receives them. Errors: also those of `fill`. */
+export async function writeFramedBackup(
+  path: string,
+  key: EncryptionKey | undefined,
+  fill: (append: Append) => Promise<FramedContents>,
+): Promise<FramedContents> {
+  const id = randomBytes(ID_BYTES).toString('hex');
+  const header = jsonLine({
+    troupeBackup: FORMAT_WITH_STREAMS,
+    id,
+    encryption: key && { fingerprint: key.fingerprint },
+  });
+  let contents!: FramedContents;
+  await replaceBackup(path, async (file) => {
+    const writer = new FrameWriter(file, header, key && frameKey(key, header));
+    contents = await fill((chunks) => writer.append(chunks));
+    const records = await writer.append([encodeBackup(contents.backup, undefined)]);
+    await writer.finish({ records, streams: contents.streams } satisfies Index);
+  });
+  return contents;
+}
+
+/** Random nonces are safe only for a limited number of frames, so each file has its own key. */
+const frameKey = (key: EncryptionKey, header: Buffer): Buffer =>
+  createHmac('sha256', key.derive('backup')).update(header).digest();
+
+async function replaceBackup(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
   try {
     const existing = await stat(path).catch(() => undefined);
     const isEmpty = !existing || (existing.isFile() && existing.size === 0);
     if (!isEmpty && !(await isBackup(path))) throw new Error('it exists and is not a Troupe backup');
-    await writeDurably(path, encodeBackup(snapshot, key));
+    await writeDurably(path, write);
   } catch (cause) {
+    if (cause instanceof TroupeError) throw cause;
     throw new TroupeError('SETUP', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
   }
 }
 
-/** Reads and validates the whole file. Errors: `SETUP`. */
+/** Validates the whole file. The streams' chunks are read from it again when they are used. Errors: `SETUP`. */
 export async function readBackup(path: string, key?: EncryptionKey): Promise<Backup> {
   try {
     if (!(await isBackup(path))) throw new Error('it is not a Troupe backup');
-    return decodeBackup(await readFile(path), key);
+    const line = await verifiedHeader(path);
+    const { troupeBackup, encryption } = JSON.parse(line.toString()) as Header;
+    if (![FORMAT, FORMAT_WITH_KEYS, FORMAT_WITH_STREAMS].includes(troupeBackup))
+      throw new Error(`it has format ${troupeBackup}, and this version of Troupe reads formats 1 to 3`);
+    if (encryption && !key) throw new Error('it is encrypted; pass its key with --encryption-key-file');
+    if (encryption && key!.fingerprint !== encryption.fingerprint)
+      throw new Error(`it was not encrypted with ${key!.file}; pass its key with --encryption-key-file`);
+    if (troupeBackup !== FORMAT_WITH_STREAMS) return decodeBackup(await readFile(path), key);
+    const reader = new FrameReader(path, line, encryption && frameKey(key!, line));
+    const { records, streams } = (await reader.index()) as Index;
+    return {
+      ...decodeBackup(await reader.whole(records), undefined),
+      streams: streams.map(({ segment, ...stream }) => ({ ...stream, chunks: () => reader.read(segment) })),
+    };
   } catch (cause) {
     throw new TroupeError('SETUP', `cannot restore ${path}: ${reasonOf(cause)}`);
   }
@@ -92,14 +169,13 @@ function encodeBackup({ cluster, revision, records, keys }: Backup, key: Encrypt
     body = Buffer.concat([cipher.update(body), cipher.final(), cipher.getAuthTag()]);
   }
   const content = Buffer.concat([header, body]);
-  if (content.length + CHECKSUM_BYTES > MAX_FILE_BYTES) throw new Error('a backup is limited to 2 GiB');
+  if (content.length + CHECKSUM_BYTES > MAX_FILE_BYTES)
+    throw new Error('the records of a backup are limited to 2 GiB');
   return Buffer.concat([content, checksumOf(content)]);
 }
 
 function decodeBackup(bytes: Buffer, key: EncryptionKey | undefined): Backup {
   const content = bytes.subarray(0, -CHECKSUM_BYTES);
-  if (!checksumOf(content).equals(bytes.subarray(-CHECKSUM_BYTES)))
-    throw new Error('its checksum does not match, so it is truncated or damaged');
   const line = content.subarray(0, content.indexOf('\n') + 1);
   const {
     troupeBackup,
@@ -108,14 +184,9 @@ function decodeBackup(bytes: Buffer, key: EncryptionKey | undefined): Backup {
     records: count,
     encryption,
   } = JSON.parse(line.toString()) as Header;
-  if (troupeBackup !== FORMAT && troupeBackup !== FORMAT_WITH_KEYS)
-    throw new Error(`it has format ${troupeBackup}, and this version of Troupe reads formats 1 and 2`);
   let body = content.subarray(line.length);
   if (encryption) {
-    if (!key) throw new Error('it is encrypted; pass its key with --encryption-key-file');
-    if (key.fingerprint !== encryption.fingerprint)
-      throw new Error(`it was not encrypted with ${key.file}; pass its key with --encryption-key-file`);
-    const decipher = createDecipheriv(CIPHER, key.derive('backup'), Buffer.from(encryption.nonce, 'hex'));
+    const decipher = createDecipheriv(CIPHER, key!.derive('backup'), Buffer.from(encryption.nonce, 'hex'));
     decipher.setAAD(line).setAuthTag(body.subarray(-TAG_BYTES));
     body = Buffer.concat([decipher.update(body.subarray(0, -TAG_BYTES)), decipher.final()]);
   }

@@ -10,7 +10,9 @@ import { isBackup } from './backup-file.ts';
 
 /** The longest wait before the first backup, between looks at the clock, and before a retry. */
 const MAX_PAUSE_MS = 60_000;
-const BACKUP_TIMEOUT_MS = 3_600_000;
+const BACKUP_TIMEOUT_MS = 12 * 3_600_000;
+const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
+const PROGRESS_LINE = /^.* … \d+ s\n/gm;
 /** The part of a name after its prefix: the time in UTC, and the suffix of a file that is still being written. */
 const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.\d+\.new)?$/;
 
@@ -21,6 +23,16 @@ export interface BackupSchedule {
   /** An absolute path. Default: `backups` in the state directory. */
   readonly directory?: string;
   readonly keys: boolean;
+  // COMPAT(0.4.0): absent in a schedule of that release, whose disk may have no room for streams.
+  readonly streams?: boolean;
+}
+
+export const LACKS_STREAMS = 'scheduled backups lack streams, buckets, consumers and stored facts';
+export const CHOOSE_STREAMS =
+  'restart with --backup-streams to include them, or with --no-backup-streams to keep it so';
+
+export function scheduleWarnings(schedule: BackupSchedule | undefined): string[] {
+  return schedule && schedule.streams === undefined ? [`${LACKS_STREAMS}: ${CHOOSE_STREAMS}`] : [];
 }
 
 /** The backups of one computer. Other computers and clusters can share the directory. */
@@ -111,10 +123,15 @@ async function prune(series: BackupSeries, newest: string): Promise<void> {
 /** Runs `troupe backup` as a process, because it holds all records in memory and blocks to compress them. */
 export function backUpInChildProcess(
   paths: StateDirectory,
-  keys: boolean,
-  signal: AbortSignal,
+  { keys, streams }: BackupSchedule,
+  { signal, log }: Pick<ScheduleOptions, 'signal' | 'log'>,
 ): ScheduleOptions['backUp'] {
-  const flags = ['--directory', paths.directory, ...(keys ? ['--keys'] : [])];
+  const flags = [
+    '--directory',
+    paths.directory,
+    ...(keys ? ['--keys'] : []),
+    ...(streams ? [] : ['--no-streams']),
+  ];
   // The context file alone selects the cluster.
   const env = { ...process.env, TROUPE_SERVER: undefined, TROUPE_CLUSTER: undefined };
   return (file) =>
@@ -123,8 +140,13 @@ export function backUpInChildProcess(
       execFile(
         process.execPath,
         args,
-        { env, signal, timeout: BACKUP_TIMEOUT_MS },
-        (error, _stdout, stderr) => (error ? reject(new Error(stderr.trim() || error.message)) : resolve()),
+        { env, signal, timeout: BACKUP_TIMEOUT_MS, maxBuffer: MAX_OUTPUT_BYTES },
+        (error, _stdout, stderr) => {
+          const output = stderr.replace(PROGRESS_LINE, '').trim();
+          if (error) return reject(new Error(output || error.message));
+          for (const warning of output.split('\n').filter(Boolean)) log(warning);
+          resolve();
+        },
       );
     });
 }

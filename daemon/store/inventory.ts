@@ -68,7 +68,7 @@ export function inventoryOf(
 /** A consumer without a durable name is kept until it has been idle for its threshold, which defaults to 5 s. */
 const LASTING_IDLE_NS = 3_600e9;
 
-function isDurable({ config }: ConsumerInfo): boolean {
+export function isDurable({ config }: ConsumerInfo): boolean {
   return Boolean(config.durable_name) || (config.inactive_threshold || LASTING_IDLE_NS) >= LASTING_IDLE_NS;
 }
 

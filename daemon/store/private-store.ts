@@ -6,7 +6,7 @@ import { mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isReplicated } from '../members/list.ts';
-import { syncPath } from '../nats-server/durable-file.ts';
+import { syncPath, syncTree } from '../nats-server/durable-file.ts';
 import {
   type EncryptionKey,
   previousStoreKey,
@@ -14,8 +14,9 @@ import {
   recordStoreKey,
   storeKey,
 } from '../nats-server/encryption.ts';
+import { serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
-import { readBackup, writeBackup } from './backup-file.ts';
+import { type Backup, readBackup, writeBackup } from './backup-file.ts';
 import {
   type Checkpoint,
   checkpointOf,
@@ -25,8 +26,11 @@ import {
 } from './checkpoint.ts';
 import { convertStore } from './conversion.ts';
 import { findLoss } from './damage.ts';
+import { StoreAccounts } from './inventory.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
+import { replaceStreams, verifyStreams } from './restore-streams.ts';
+import type { Transfer } from './saved-stream.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from './snapshot.ts';
 
 export interface PrepareOptions {
@@ -62,7 +66,8 @@ export async function prepareStore(store: PrivateStore, options: PrepareOptions 
   const warnings: string[] = [];
   await convertStore(directory);
   if (existsSync(journalPath(directory))) {
-    await applyJournal(store, await readBackup(journalPath(directory), current ?? given));
+    const transfer = { clock: store.clock, warn: (warning: string) => warnings.push(warning) };
+    await applyJournal(store, await readBackup(journalPath(directory), current ?? given), transfer);
     warnings.push('an interrupted restore, repair or encryption of the store was completed');
   }
   // The supervisor checks a replica, because it may have to wait for the other members.
@@ -83,7 +88,11 @@ export async function ensurePrepared(store: PrivateStore): Promise<string[]> {
 }
 
 /** Replaces the contents of a stopped store, which may be damaged or absent. Errors: `SETUP`. */
-export async function restoreStore(store: PrivateStore, snapshot: Snapshot): Promise<void> {
+export async function restoreStore(
+  store: PrivateStore,
+  snapshot: Backup,
+  transfer = unreported(store),
+): Promise<void> {
   const { directory, cluster } = store;
   checkIsStandalone(store);
   if (isServing(directory, store.environment))
@@ -92,8 +101,30 @@ export async function restoreStore(store: PrivateStore, snapshot: Snapshot): Pro
   const revision = Math.max(snapshot.revision, typeof checkpoint === 'object' ? checkpoint.revision : 0);
   await mkdir(directory, { recursive: true, mode: 0o700 });
   await convertStore(directory);
+  if (snapshot.streams?.length) {
+    const live = await withAccounts(store, (accounts) => accounts.inventory());
+    await verifyStreams(store, snapshot.streams, live, transfer);
+  }
+  transfer.step?.update(`writing ${journalPath(directory)}`);
   await writeBackup(journalPath(directory), { ...snapshot, revision }, storeKey(directory));
-  await applyJournal(store, { ...snapshot, revision });
+  await applyJournal(store, { ...snapshot, revision }, transfer);
+}
+
+const unreported = ({ clock }: PrivateStore): Transfer => ({ clock, warn: () => {} });
+
+async function withAccounts<T>(
+  store: PrivateStore,
+  work: (accounts: StoreAccounts) => Promise<T>,
+): Promise<T> {
+  const { directory, cluster, clock, environment } = store;
+  const trust = { cluster, members: [] };
+  const server = await startNatsServer({ directory, clock, environment, trust, maintenance: true });
+  try {
+    await using accounts = new StoreAccounts(store, [server.url]);
+    return await work(accounts);
+  } finally {
+    await server.stop();
+  }
 }
 
 /** Rejects a key file inside the server's directory, because it would be copied and deleted together with the data. */
@@ -150,8 +181,18 @@ async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
   await applyJournal(store, before);
 }
 
-async function applyJournal(store: PrivateStore, snapshot: Snapshot): Promise<void> {
+async function applyJournal(
+  store: PrivateStore,
+  snapshot: Backup,
+  transfer = unreported(store),
+): Promise<void> {
   const { directory, clock } = store;
+  const { streams = [] } = snapshot;
+  if (streams.length > 0) {
+    await withAccounts(store, (accounts) => replaceStreams(accounts, streams, 1, transfer));
+    await syncTree(serverPaths(directory).store);
+  }
+  transfer.step?.update('restoring the records');
   const loaded = await withMaintenanceServer(store, async (access) => {
     const unreadable = (await existingBucket(access)) ? undefined : await streamFolder(store);
     if (unreadable) await rename(unreadable, join(directory, `unreadable-${clock.now()}`));

@@ -5,6 +5,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 export const JS_ERROR = {
   streamNotFound: 10059,
   streamNameInUse: 10058,
+  snapshotFailed: 10064,
   restoreNameInUse: 10130,
   subjectsOverlap: 10065,
   messageNotFound: 10037,

@@ -1,0 +1,162 @@
+// Finds the streams that belong in a backup, and connects to their accounts. With the cluster's keys, the servers are
+// Troupe's, and every stream belongs to the cluster. Other servers may be shared, so only what Troupe created does.
+import { dirname } from 'node:path';
+import { APPLICATION_API } from '../../messaging/application-account.ts';
+import type { Account } from '../../messaging/jetstream.ts';
+import { NatsAdmin } from '../../messaging/nats/admin.ts';
+import { isNoLeaderError } from '../../messaging/nats/jetstream-errors.ts';
+import type { NatsOptions } from '../../messaging/nats/options.ts';
+import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
+import { applicationJwt, newUser } from '../../messaging/nats/trust.ts';
+import { retry } from '../../messaging/retry.ts';
+import { bucketsOf, factStreamOf } from '../../messaging/subjects.ts';
+import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { readSigningKey } from '../application-signing.ts';
+import { listStream } from '../members/list-store.ts';
+import { type NatsServer, readSeeds } from '../nats-server/index.ts';
+import type { ClusterPlan } from '../state-directory.ts';
+import { StoreAccounts } from './inventory.ts';
+import type { PrivateStore } from './maintenance.ts';
+import { infoIfExists, type StreamName } from './saved-stream.ts';
+
+const ACCOUNTS = ['Cluster', 'Application'] as const;
+const ELECTION = { delayMs: 500, withinMs: 15_000 };
+
+export interface ListedStream extends StreamName {
+  /** Absent if no server that has the stream responded. */
+  readonly config?: StreamConfig;
+}
+
+export interface Listing {
+  readonly streams: readonly ListedStream[];
+  /** The streams that are left out, each with a clause that says why. */
+  readonly excluded: readonly { readonly name: string; readonly because: string }[];
+}
+
+type Servers = Pick<NatsServer, 'url' | 'credentials'>;
+
+export class BackupAccounts implements AsyncDisposable {
+  readonly #store: Pick<PrivateStore, 'cluster' | 'clock'>;
+  readonly #servers: Servers;
+  readonly #signer: ClusterPlan['natsSigner'];
+  readonly #own: StoreAccounts | undefined;
+  readonly #connections = new Map<Account, NatsAdmin>();
+
+  constructor(
+    store: Pick<PrivateStore, 'cluster' | 'clock'>,
+    servers: Servers,
+    signer?: ClusterPlan['natsSigner'],
+  ) {
+    this.#store = store;
+    this.#servers = servers;
+    this.#signer = signer;
+    // The administrator's credentials are in the directory of the keys.
+    const directory = servers.credentials.creds && dirname(servers.credentials.creds);
+    if (directory && readSeeds(directory))
+      this.#own = new StoreAccounts({ ...store, directory }, servers.url.split(','));
+  }
+
+  /** Errors: `FORBIDDEN` if this computer has no key of the account; `UNAVAILABLE`. */
+  async admin(account: Account): Promise<NatsAdmin> {
+    if (this.#own) return this.#own.admin(account);
+    if (!this.#connections.has(account))
+      this.#connections.set(
+        account,
+        await this.#connect(account === 'Cluster' ? {} : await this.#applicationUser()),
+      );
+    return this.#connections.get(account)!;
+  }
+
+  /** Errors: `FORBIDDEN` if the user may not list streams; `UNAVAILABLE`; `TIMEOUT`. */
+  list(): Promise<Listing> {
+    const retryIf = (error: unknown) => hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || isNoLeaderError(error);
+    return retry({ ...ELECTION, clock: this.#store.clock, retryIf }, undefined, () =>
+      this.#own ? this.#listAll(this.#own) : this.#listCreated(),
+    );
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const one of [this.#own, ...this.#connections.values()]) await one?.[Symbol.asyncDispose]();
+  }
+
+  async #listAll(accounts: StoreAccounts): Promise<Listing> {
+    const inventory = await accounts.inventory();
+    const streams: ListedStream[] = [];
+    for (const account of ACCOUNTS) {
+      const stored = inventory.filter((one) => one.account === account);
+      for (const name of await this.#names(account))
+        streams.push({ account, name, config: stored.find((one) => one.name === name)?.config });
+    }
+    const foreign = inventory.filter(({ account }) => account === 'Other');
+    return {
+      streams,
+      excluded: foreign.map(({ name }) => ({ name, because: 'Troupe did not create their account' })),
+    };
+  }
+
+  async #listCreated(): Promise<Listing> {
+    const { cluster } = this.#store;
+    const streams: ListedStream[] = [];
+    const unsigned = this.#signer ? [] : await this.#importedNames();
+    const excluded = unsigned.map((name) => ({ name, because: NO_KEY }));
+    for (const account of this.#signer ? ACCOUNTS : (['Cluster'] as const)) {
+      for (const name of await this.#names(account)) {
+        const info = await infoIfExists(await this.admin(account), name).catch(() => undefined);
+        if (info && isCreatedBy(cluster, info.config)) streams.push({ account, name, config: info.config });
+        else
+          excluded.push({
+            name,
+            because: info ? 'this cluster did not create them' : 'they could not be read',
+          });
+      }
+    }
+    return { streams, excluded };
+  }
+
+  async #names(account: Account): Promise<string[]> {
+    const names = await (await this.admin(account)).streamNames();
+    return names.filter((name) => !isStoreStream(this.#store.cluster, { account, name }));
+  }
+
+  /** The import of the application account's API can list its streams, but does not deliver snapshots. */
+  async #importedNames(): Promise<string[]> {
+    await using admin = await this.#connect({ jsDomain: undefined, jsApiPrefix: APPLICATION_API });
+    return await admin.streamNames().catch(() => []);
+  }
+
+  async #applicationUser(): Promise<Partial<NatsOptions>> {
+    if (!this.#signer) throw new TroupeError('FORBIDDEN', NO_KEY);
+    const signer = readSigningKey(this.#signer, { server: this.#servers.url, ...this.#servers.credentials });
+    const { publicKey, seed } = newUser();
+    const jwt = await applicationJwt(signer, { name: 'backup', publicKey, permissions: undefined });
+    return { creds: undefined, jsApiPrefix: undefined, signedUser: { jwt, seed } };
+  }
+
+  #connect(options: Partial<NatsOptions>): Promise<NatsAdmin> {
+    const { url, credentials } = this.#servers;
+    const ports = { clock: this.#store.clock, random: systemRandom(), trace: silentTrace };
+    return NatsAdmin.connect({
+      ...credentials,
+      servers: url.split(','),
+      name: 'troupe-store',
+      ...ports,
+      ...options,
+    });
+  }
+}
+
+const NO_KEY = 'this machine has no key of the application account';
+
+/** True for the buckets of the objects, leases, Events and members. */
+export function isStoreStream(
+  cluster: string,
+  { account, name }: { account: string; name: string },
+): boolean {
+  const names = [listStream(cluster), ...Object.values(bucketsOf(cluster)).map((bucket) => `KV_${bucket}`)];
+  return account === 'Cluster' && names.includes(name);
+}
+
+function isCreatedBy(cluster: string, { name, description }: StreamConfig): boolean {
+  return name === factStreamOf(cluster) || String(description).includes(`[managed by Troupe: ${cluster} `);
+}

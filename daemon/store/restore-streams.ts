@@ -1,0 +1,256 @@
+// Restores the streams of a backup. JetStream cannot rename a stream, so a live one must be deleted before its snapshot
+// is restored. Each snapshot is therefore restored on a temporary server first. That proves nothing about servers that
+// Troupe does not run, so there a stream that has had messages is never deleted.
+import { type Account, subjectsOverlap } from '../../messaging/jetstream.ts';
+import { NatsAdmin } from '../../messaging/nats/admin.ts';
+import { compareVersions } from '../../messaging/nats/features.ts';
+import { isJetStreamError, isNoLeaderError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
+import type { ConsumerInfo, StreamConfig } from '../../messaging/nats/stream-api.ts';
+import { poll, type RetryPolicy, retry } from '../../messaging/retry.ts';
+import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { quorumOf } from '../members/list.ts';
+import { currentReplicas } from '../members/replication.ts';
+import { startNatsServer } from '../nats-server/index.ts';
+import { describeStream, type StoredStream } from './inventory.ts';
+import type { PrivateStore } from './maintenance.ts';
+import {
+  infoIfExists,
+  isNatsError,
+  type SavedConsumer,
+  type SavedStream,
+  type Transfer,
+  withProgress,
+} from './saved-stream.ts';
+import { withScratchDirectory } from './scratch-directory.ts';
+
+const TIMEOUT_MS = 30_000;
+/** nats-server abandons a transfer after 5 s without a chunk, and accepts no other restore of the stream until then. */
+const TRANSFER = { delayMs: 6_000, maxAttempts: 4 };
+const ELECTION = { delayMs: 250, withinMs: 30_000 };
+/** A cluster assigns the consumers of a restored stream shortly after it has confirmed the restore. */
+const ASSIGNMENT = { delayMs: 100, withinMs: 5_000 };
+/** Replicas copy a stream at this speed or faster. */
+const CATCH_UP_BYTES_PER_MS = 1_000;
+const RESETS_CONSUMERS = '2.14.0';
+/** Older servers cannot read the snapshots of this version. */
+const NEW_SNAPSHOTS = '2.15.0';
+
+interface Accounts {
+  admin(account: Account): Promise<NatsAdmin>;
+}
+
+const isTransient = (error: unknown) => hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || isNoLeaderError(error);
+
+/** Changes nothing in the store, whose streams are `live`. Errors: `SETUP`, which names the stream. */
+export async function verifyStreams(
+  store: PrivateStore,
+  streams: readonly SavedStream[],
+  live: readonly StoredStream[],
+  transfer: Transfer,
+): Promise<void> {
+  const { clock, environment } = store;
+  const isSame = (a: SavedStream, b: StoredStream) => a.account === b.account && a.name === b.name;
+  const kept = live.filter((one) => !streams.some((stream) => isSame(stream, one)));
+  await withScratchDirectory(store, async (directory) => {
+    const { url, credentials } = await startNatsServer({ directory, clock, environment, maintenance: true });
+    const ports = { clock, random: systemRandom(), trace: silentTrace };
+    await using admin = await NatsAdmin.connect({
+      servers: [url],
+      ...credentials,
+      name: 'troupe-store',
+      ...ports,
+    });
+    for (const stream of streams) {
+      try {
+        checkSubjectsAreFree(stream, kept);
+        checkCanRead(admin, stream);
+        const policy = { ...TRANSFER, clock, retryIf: isTransient };
+        const shortfall = await retry(policy, transfer.signal, async (attempt) => {
+          if (attempt > 0) await admin.deleteIfExists(stream.name, TIMEOUT_MS);
+          return load(admin, stream, 1, { ...transfer, warn: () => {} }, 'verifying');
+        });
+        if (shortfall && live.some((one) => isSame(stream, one) && one.state.messages > 0))
+          throw new Error(`${shortfall}. To restore it anyway, delete the live stream`);
+        await admin.deleteIfExists(stream.name, TIMEOUT_MS);
+      } catch (cause) {
+        const text = `${cannotRestore(stream, cause)}. Nothing was restored; --no-streams restores only the objects`;
+        throw new TroupeError('SETUP', text, { cause });
+      }
+    }
+  });
+}
+
+const cannotRestore = (stream: SavedStream, cause: unknown): string =>
+  `cannot restore ${describeStream(stream)}: ${(cause as Error).message}`;
+
+function checkSubjectsAreFree({ account, config }: SavedStream, kept: readonly StoredStream[]): void {
+  const overlaps = (subject: string) => config.subjects?.some((own) => subjectsOverlap(own, subject));
+  const other = kept.find((one) => one.account === account && one.config.subjects?.some(overlaps));
+  if (other)
+    throw new Error(`its subjects overlap those of stream "${other.name}", which is not in the backup`);
+}
+
+function checkCanRead({ connectedServer: { version } }: NatsAdmin, { serverVersion }: SavedStream): void {
+  if (compareVersions(serverVersion, NEW_SNAPSHOTS) >= 0 && compareVersions(version, NEW_SNAPSHOTS) < 0)
+    throw new TroupeError('UNSUPPORTED', `nats-server ${version} cannot read a snapshot of ${serverVersion}`);
+}
+
+/** Call after {@link verifyStreams}. It can be repeated. Errors: `UNAVAILABLE`, which names the stream. */
+export async function replaceStreams(
+  accounts: Accounts,
+  streams: readonly SavedStream[],
+  members: number,
+  transfer: Transfer,
+): Promise<void> {
+  const policy: RetryPolicy = { ...TRANSFER, clock: transfer.clock, retryIf: isNatsError };
+  const forEach = async (work: (admin: NatsAdmin, stream: SavedStream) => Promise<void>) => {
+    // Mirrors were saved first.
+    for (const stream of streams.toReversed())
+      await retry(policy, transfer.signal, async () =>
+        work(await accounts.admin(stream.account), stream),
+      ).catch((cause) => {
+        throw new TroupeError('UNAVAILABLE', cannotRestore(stream, cause), { cause });
+      });
+  };
+  // Otherwise a live stream could have the subjects of a restored one, or feed it newer messages.
+  await forEach((admin, { name }) => deleteStream(admin, name));
+  await forEach(async (admin, stream) => {
+    // A client may have created it again, or an attempt left a part of it.
+    await deleteStream(admin, stream.name);
+    const shortfall = await load(admin, stream, Math.min(members, stream.config.num_replicas), transfer);
+    if (shortfall) transfer.warn(`${describeStream(stream)} is incomplete: ${shortfall}`);
+  });
+}
+
+/** A deletion is applied without a reply if the stream's only server is down. */
+async function deleteStream(admin: NatsAdmin, name: string): Promise<void> {
+  await admin.deleteIfExists(name, TIMEOUT_MS).catch(async (error) => {
+    if (await infoIfExists(admin, name)) throw error;
+  });
+}
+
+/** For servers that Troupe does not run. Resolves to the restored streams, and warns of each other one. */
+export async function restoreMissingStreams(
+  accounts: Accounts,
+  streams: readonly SavedStream[],
+  transfer: Transfer,
+): Promise<SavedStream[]> {
+  const restored: SavedStream[] = [];
+  for (const stream of streams.toReversed()) {
+    const { account, name, config, state } = stream;
+    try {
+      const admin = await accounts.admin(account);
+      const live = await infoIfExists(admin, name);
+      if (live && (live.state.last_seq > 0 || state.last_seq === 0)) {
+        const ends = `It ends at sequence ${live.state.last_seq}, and the backup's at ${state.last_seq}`;
+        transfer.warn(
+          `kept the live ${describeStream(stream)}. ${ends}: to replace it, delete it and restore again`,
+        );
+        continue;
+      }
+      checkCanRead(admin, stream);
+      if (live) await deleteStream(admin, name);
+      const shortfall = await load(
+        admin,
+        stream,
+        admin.connectedServer.isClustered ? config.num_replicas : 1,
+        transfer,
+      );
+      if (shortfall) transfer.warn(`${describeStream(stream)} is incomplete: ${shortfall}`);
+      restored.push(stream);
+    } catch (cause) {
+      if (hasCode(cause, 'FORBIDDEN')) transfer.warn(cannotRestore(stream, cause));
+      else {
+        const text = `${cannotRestore(stream, cause)}. The objects are unchanged; --no-streams restores only them`;
+        throw new TroupeError('SETUP', text, { cause });
+      }
+    }
+  }
+  return restored;
+}
+
+/** Creates the stream and its consumers. Resolves to a description of the messages that it lacks, if any. */
+async function load(
+  admin: NatsAdmin,
+  stream: SavedStream,
+  replicas: number,
+  transfer: Transfer,
+  verb = 'restoring',
+): Promise<string | undefined> {
+  const { clock, signal } = transfer;
+  const { name, state } = stream;
+  const { isClustered } = admin.connectedServer;
+  const config: StreamConfig = {
+    ...stream.config,
+    num_replicas: replicas,
+    ...(!isClustered && { placement: undefined }),
+  };
+  // Without its consumers, an interest stream would drop every message.
+  const awaitsConsumers = config.retention === 'interest' && !stream.hasConsumerState;
+  const first = awaitsConsumers ? { ...config, retention: 'limits' } : config;
+  const chunks = withProgress(transfer, verb, stream, stream.chunks());
+  const found = await admin.restoreSnapshot({ config: first, state }, chunks, TIMEOUT_MS);
+  const policy = { ...ELECTION, clock, retryIf: isTransient };
+  if (replicas > 1) {
+    transfer.step?.update(`replicating ${describeStream(stream)}`);
+    const withinMs = ELECTION.withinMs + state.bytes / CATCH_UP_BYTES_PER_MS;
+    await retry({ ...policy, withinMs }, signal, async () => {
+      if (currentReplicas(await admin.info(name)).length < quorumOf(replicas))
+        throw new TroupeError('TIMEOUT', 'its replicas did not catch up');
+    });
+  }
+  for (const consumer of stream.consumers)
+    await retry(policy, signal, () => ensureConsumer(admin, { ...stream, config }, consumer, transfer));
+  if (awaitsConsumers) await retry(policy, signal, () => admin.update(config));
+  const mayExpire = config.max_age > 0 || config.allow_msg_ttl === true;
+  if (found.last_seq >= state.last_seq && (mayExpire || found.messages >= stream.minMessages))
+    return undefined;
+  const counts = (of: typeof state) => `${of.messages} messages up to sequence ${of.last_seq}`;
+  return `it had ${counts(state)}, but its snapshot has ${counts(found)}`;
+}
+
+/**
+ * Before nats-server 2.15, a snapshot lacks the consumers in memory or on another server, and the others can be
+ * ahead of its messages. Such a consumer starts again after its last acknowledged message.
+ */
+async function ensureConsumer(
+  admin: NatsAdmin,
+  stream: SavedStream,
+  { name, config: saved, ackFloor }: SavedConsumer,
+  { clock, signal, warn }: Transfer,
+): Promise<void> {
+  const { version, isClustered } = admin.connectedServer;
+  let found: ConsumerInfo | undefined;
+  await poll({ ...ASSIGNMENT, clock }, signal, async () => {
+    found = await admin.consumerInfo(stream.name, name).catch((error) => {
+      if (!isJetStreamError(error, JS_ERROR.consumerNotFound)) throw error;
+      return undefined;
+    });
+    return found !== undefined || !isClustered || !stream.hasConsumerState;
+  });
+  if (found) {
+    const position = found.delivered.stream_seq;
+    const { last_seq: last } = (await admin.info(stream.name)).state;
+    if (stream.hasConsumerState && position <= Math.max(last, ackFloor)) return;
+    await admin.deleteConsumer(stream.name, name);
+  }
+  const config = { ...saved, num_replicas: Math.min(saved.num_replicas ?? 0, stream.config.num_replicas) };
+  const isFromStart = saved.deliver_policy === 'all';
+  // A work queue has only unacknowledged messages, and allows no other deliver policy.
+  const isInPlace = isFromStart && (ackFloor === 0 || stream.config.retention === 'workqueue');
+  if (isInPlace || (isFromStart && compareVersions(version, RESETS_CONSUMERS) >= 0)) {
+    await admin.saveConsumer(stream.name, { name, config });
+    if (!isInPlace) await admin.resetConsumer(stream.name, name, ackFloor + 1);
+    return;
+  }
+  const start = {
+    deliver_policy: 'by_start_sequence',
+    opt_start_seq: ackFloor + 1,
+    opt_start_time: undefined,
+  };
+  await admin.saveConsumer(stream.name, { name, config: { ...config, ...start } });
+  warn(
+    `consumer "${name}" of ${describeStream(stream)} now has deliver policy by_start_sequence, to keep its position`,
+  );
+}

@@ -1,0 +1,47 @@
+// A temporary server directory beside a private store, for reading a copy of its files or trying a restore. It has the
+// store's encryption key, so no data is written in the clear.
+import { existsSync, readdirSync } from 'node:fs';
+import { copyFile, mkdir, rm } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { isAlive, serverProcesses, terminateProcesses } from '../roles.ts';
+import type { PrivateStore } from './maintenance.ts';
+
+const STOP_MS = 5_000;
+const PREFIX = 'check-';
+
+/** The latest use of each store's directory in this process. */
+const uses = new Map<string, Promise<unknown>>();
+
+/** The server directories of running or interrupted checks. Each is named after the process that uses it. */
+export function checkDirectories(nats: string): string[] {
+  const names = existsSync(nats) ? readdirSync(nats) : [];
+  return names.filter((name) => /^check-\d+$/.test(name)).map((name) => join(nats, name));
+}
+
+/** Calls run one at a time. Afterwards, the directory and its servers are removed. */
+export function withScratchDirectory<T>(
+  { directory: nats, clock }: PrivateStore,
+  work: (directory: string) => Promise<T>,
+): Promise<T> {
+  const directory = join(nats, `${PREFIX}${process.pid}`);
+  const remove = async (path: string) => {
+    await terminateProcesses(serverProcesses(path), { clock, withinMs: STOP_MS });
+    await rm(path, { recursive: true, force: true });
+  };
+  const run = async (): Promise<T> => {
+    try {
+      for (const path of checkDirectories(nats))
+        if (path === directory || !isAlive(Number(basename(path).slice(PREFIX.length)))) await remove(path);
+      await mkdir(directory, { mode: 0o700 });
+      if (existsSync(join(nats, 'encryption.json')))
+        await copyFile(join(nats, 'encryption.json'), join(directory, 'encryption.json'));
+      return await work(directory);
+    } finally {
+      await remove(directory);
+      if (uses.get(nats) === use) uses.delete(nats);
+    }
+  };
+  const use = (uses.get(nats) ?? Promise.resolve()).then(run, run);
+  uses.set(nats, use);
+  return use;
+}

@@ -1,0 +1,48 @@
+// Takes a backup of a running cluster: its records, and its streams unless they are left out.
+
+import { dirname } from 'node:path';
+import type { EncryptionKey } from '../nats-server/encryption.ts';
+import type { NatsServer } from '../nats-server/index.ts';
+import type { ClusterPlan } from '../state-directory.ts';
+import { BackupAccounts } from './backup-accounts.ts';
+import { type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';
+import type { BackupKeys } from './backup-keys.ts';
+import { saveStreams, streamsToSave } from './backup-streams.ts';
+import { usableCheckpoint } from './checkpoint.ts';
+import { streamList, type Transfer } from './saved-stream.ts';
+import { takeVerifiedSnapshot } from './verified-snapshot.ts';
+
+export interface BackupOptions extends Transfer {
+  readonly cluster: string;
+  readonly servers: Pick<NatsServer, 'url' | 'credentials'>;
+  readonly withStreams: boolean;
+  readonly signer?: ClusterPlan['natsSigner'];
+  readonly keys?: BackupKeys;
+  readonly encryptionKey?: EncryptionKey;
+}
+
+/** Errors: those of {@link takeVerifiedSnapshot} and {@link writeBackup}. */
+export async function takeBackup(path: string, options: BackupOptions): Promise<FramedContents> {
+  const { cluster, servers, withStreams, keys, encryptionKey, warn } = options;
+  const takeRecords = async () => {
+    options.step?.update('saving the records');
+    const { creds } = servers.credentials;
+    const expected = creds ? await usableCheckpoint(dirname(creds), cluster) : undefined;
+    const { snapshot, warnings } = await takeVerifiedSnapshot(options, servers, expected);
+    for (const warning of warnings) warn(warning);
+    return { ...snapshot, keys };
+  };
+  await using accounts = new BackupAccounts(options, servers, options.signer);
+  // This fails at once if no server responds.
+  await accounts.admin('Cluster');
+  const streams = await streamsToSave(accounts, withStreams ? options : { ...options, warn: () => {} });
+  if (withStreams && streams.length > 0)
+    return await writeFramedBackup(path, encryptionKey, (append) =>
+      saveStreams({ ...options, accounts, append, takeRecords }, streams),
+    );
+  if (streams.length > 0)
+    warn(`the backup holds only objects, and lacks these streams: ${streamList(streams)}`);
+  const backup = await takeRecords();
+  await writeBackup(path, backup, encryptionKey);
+  return { backup, streams: [] };
+}
