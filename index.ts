@@ -15,7 +15,6 @@ export {
   invocationOf,
   type OutboxFailed,
   type PerformEffect,
-  type Publication,
   publish,
   type RetryPolicy,
   refuse,
@@ -47,7 +46,7 @@ export {
   type UserScope,
   type UserWatch,
 } from './actors/resources/index.ts';
-export type { ActorLimits, RecordUpgrade, Retention } from './actors/runtime/index.ts';
+export type { ActorLimits, Publication, RecordUpgrade, Retention } from './actors/runtime/index.ts';
 export * as toolkit from './actors/workload/toolkit.ts';
 export type { ActorRef, TypedKind } from './client/handle.ts';
 export {

@@ -45,7 +45,7 @@ import { callsOf } from './outbox/calls.ts';
 import { Outbox } from './outbox/outbox.ts';
 import { maxRecordBytesOn } from './outbox/progress.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
-import { outboxOf, outboxPosition, stateOf, wantedInvocations } from './record/stored-machine.ts';
+import { outboxOf, stateOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkTimer, checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion, withMoves } from './releases/rollback.ts';
@@ -59,7 +59,9 @@ export function durableMachine(definition: MachineDefinition, host: MachineHost)
     name: kind.kind,
     limits,
     codec: {
-      ...{ upgrades, packing, isModifiedInPlace: true },
+      upgrades,
+      packing,
+      isModifiedInPlace: true,
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
     attach: (actor) => new DurableActor(definition, host, actor),
@@ -68,7 +70,6 @@ export function durableMachine(definition: MachineDefinition, host: MachineHost)
     effectsToResume: (record) => stepper!.resume(stateOf(record, definition)).effects,
     dueBefore: (message, actor, clock) => eventsDueBefore(message, actor, definition, clock),
     needsActivation: (record) => wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined,
-    outboxPosition,
     groupCommit: {
       accepts: mayJoinGroup,
       endsWith,
@@ -191,8 +192,11 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
     return decision;
   }
 
-  hold(message: ActorMessage, error: unknown): boolean {
-    return isDeferral(error) && this.openDeferrals().hold(message);
+  fail(message: ActorMessage, error: TroupeError): void {
+    if (isDeferral(error) && this.openDeferrals().hold(message)) return;
+    message.answer({ ok: false, error });
+    this.stuck.onFailed(message, error);
+    storeIfDropped(this.host, this.actor.id, message, error);
   }
 
   private openDeferrals(): Deferrals {
@@ -227,11 +231,6 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
     if (message.event.type === UPGRADE) return sent;
     const maxRecordBytes = maxRecordBytesOn(host.world.bus);
     return withAsks(sent, actor.current?.record, { id: actor.id, definition, maxRecordBytes, traceparent });
-  }
-
-  onFailed(message: ActorMessage, error: TroupeError): void {
-    this.stuck.onFailed(message, error);
-    storeIfDropped(this.host, this.actor.id, message, error);
   }
 
   private contextAt(nowMs: number): DecideContext {

@@ -47,7 +47,6 @@ export {
   type State,
   stateOf,
 } from './record/stored-machine.ts';
-export type { Publication } from './record/stored-outbox.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
 export { checkSubscriptions, startSubscriptions } from './subscriptions/subscriber.ts';
 export { ambiguousInvokes } from './upgrades/match-invokes.ts';

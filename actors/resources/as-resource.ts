@@ -68,10 +68,6 @@ export function asResource(
     attach: (actor) => new ResourceActor(definition, inner.attach(actor), host, actor),
     repeatReply: (request, { record, revision }) =>
       inner.repeatReply(request, record) ?? presentRecord(record, revision),
-    repeatDeletion: ({ name }, revision) => {
-      const metadata = { name, resourceVersion: String(revision) };
-      return { apiVersion: 'v1', kind: 'Status', metadata, status: 'Success' };
-    },
     present: withResourceVersion,
     mayPresumeAbsent: ({ event, options }) => event.type === CREATE && !options?.dryRun && !allocates,
     markQuarantined,
@@ -179,26 +175,21 @@ class ResourceActor implements Decider {
     this.reconciler?.track(effect, running, isCommitted);
   }
 
-  hold(message: ActorMessage, error: unknown): boolean {
-    return this.inner.hold?.(message, error) === true;
+  fail(message: ActorMessage, error: TroupeError): void {
+    if (this.inner.fail) this.inner.fail(message, error);
+    else message.answer({ ok: false, error });
   }
 
-  onFailed(message: ActorMessage, error: TroupeError): void {
-    this.inner.onFailed?.(message, error);
+  onStepFailed({ object }: ActorRecord, text: string, quarantine?: Quarantine): void {
+    const reason = quarantine ? 'Quarantined' : 'StepFailed';
+    const message = quarantine ? `quarantined after repeated failures on ${text}` : text;
+    this.host.recordEvent(object, { type: 'Warning', reason, message });
+    if (quarantine) this.notifyOwners(object, quarantine);
   }
 
-  onStepFailed({ object }: ActorRecord, message: string): void {
-    this.host.recordEvent(object, { type: 'Warning', reason: 'StepFailed', message });
-  }
-
-  /** Records an Event, and notifies each owner. */
-  onQuarantined({ object }: ActorRecord, { event, message }: Quarantine): void {
-    const {
-      host,
-      actor: { key },
-    } = this;
-    const text = `quarantined after repeated failures on ${event}: ${message}`;
-    host.recordEvent(object, { type: 'Warning', reason: 'Quarantined', message: text });
+  private notifyOwners(object: KubeObject, { message }: Quarantine): void {
+    const { host } = this;
+    const { key } = this.actor;
     const { namespace = '', ownerReferences = [] } = object.metadata;
     for (const owner of ownerReferences) {
       const { plural, namespaced } = host.registry.ofType(owner)?.kind ?? {};

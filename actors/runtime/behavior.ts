@@ -8,7 +8,8 @@ import type { TroupeError } from '../../schemas/errors.ts';
 import type { KeyRetention } from './ledger/receipts.ts';
 import type { ActorLimits } from './limits.ts';
 import type { ActorEvent, ActorMessage } from './message.ts';
-import type { ActorRecord, AnyObject, LoadedRecord, Quarantine, RecordCodec } from './store/record.ts';
+import type { ActorRecord, AnyObject, LoadedRecord, Quarantine } from './store/record.ts';
+import type { RecordCodec } from './store/versions.ts';
 
 /** Work that follows a commit, as data. */
 export interface ActorEffect {
@@ -21,8 +22,8 @@ export type CommitListener = (result: number | undefined | 'unsure') => void;
 
 export interface Decision {
   /**
-   * The record to store; undefined when the message changed nothing. The behavior sets `applied` to the message's ID,
-   * and maintains `fences` (`fencesAfter`) and `storedAt` (`localDeadlines`) if it needs them.
+   * The record to store; undefined when the message changed nothing. The runtime stamps it with `applied`, `user` and
+   * `fences`. The behavior maintains `storedAt` (`localDeadlines`) if it has deadlines.
    */
   readonly record: ActorRecord | undefined;
   /** True if the record must be deleted instead of stored. */
@@ -55,10 +56,8 @@ export interface Behavior {
   attach(actor: ActorHandle): Decider;
   /** Rebuilds the value of the reply to a duplicate, from the record that its first copy stored. */
   repeatReply(request: Pick<ActorMessage, 'event' | 'options'>, stored: LoadedRecord): unknown;
-  /** The same for a request that deleted the record. */
-  repeatDeletion?(id: ActorId, revision: number): unknown;
-  /** Shows the object of a decision at its revision. Default: as it is stored. */
-  present?(object: AnyObject, revision: number): unknown;
+  /** Shows the object of a reply at its revision. Default: as it is stored. */
+  present?(object: { readonly metadata: object }, revision: number): unknown;
   /** True if the commit stores the message's result although it has no identity. Default: only for a write verb. */
   storesResult?(message: ActorMessage): boolean;
   /** True if the message may be decided without a read, on a key that this host has not seen. */
@@ -70,8 +69,6 @@ export interface Behavior {
   dueBefore?(message: ActorMessage, actor: ActorHandle, clock: Clock): Iterable<ActorEvent>;
   /** True if the record has running work, so its actor must be in memory. */
   needsActivation?(record: ActorRecord | undefined): boolean;
-  /** The number of the last message, while the outbox is not empty. The actor is woken for each new number. */
-  outboxPosition?(record: ActorRecord): number | undefined;
   readonly groupCommit?: GroupCommit;
   readonly release?: Release;
 
@@ -113,12 +110,10 @@ export interface Decider {
   decide(message: ActorMessage): Decision | Promise<Decision>;
   /** Starts an effect, and never throws. `isCommitted` is false for that of a decision that changed nothing. */
   perform?(effect: ActorEffect, stored: LoadedRecord, isCommitted: boolean): void;
-  /** Returns true to keep a message that has failed, instead of replying. It must answer or deliver it later. */
-  hold?(message: ActorMessage, error: unknown): boolean;
-  /** Follows the error reply to a message, from any step between its load and its commit. Never throws. */
-  onFailed?(message: ActorMessage, error: TroupeError): void;
-  onStepFailed?(record: ActorRecord, text: string): void;
-  onQuarantined?(record: ActorRecord, quarantine: Quarantine): void;
+  /** Replies to a message that has failed between its load and its commit, or delivers it again later. Never throws. */
+  fail?(message: ActorMessage, error: TroupeError): void;
+  /** Reports an exception of `decide` that has failed its message, or has caused the `quarantine`. */
+  onStepFailed?(record: ActorRecord, text: string, quarantine?: Quarantine): void;
   readonly work?: RunningWork;
 }
 

@@ -11,11 +11,10 @@ export type {
   Decision,
   RunningWork,
 } from './behavior.ts';
-export { isClockAhead, localDeadlines, OUTBOX_DUE } from './deadlines.ts';
 export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';
 export { checkedFactRetention, factSettingIn, factsIn, saveFactSetting } from './facts/stored-facts.ts';
 export type { DeliveryResult } from './ledger/deliveries.ts';
-export { OUTCOME_WINDOW_MS, outcomesAtRevision } from './ledger/outcomes.ts';
+export { OUTCOME_WINDOW_MS } from './ledger/outcomes.ts';
 export type { KeyRetention } from './ledger/receipts.ts';
 export { type ActorLimits, DEFAULT_LIMITS, RUNTIME_LIMITS, type RuntimeLimits } from './limits.ts';
 export {
@@ -49,10 +48,10 @@ export {
 export { Runtime } from './runtime.ts';
 export type { ActorResponse } from './sharding/actor-requester.ts';
 export { HostMembership } from './sharding/host-membership.ts';
+export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { preferredHost } from './sharding/owners.ts';
 export { Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
-export type { NodeAuthorizer } from './sharding/shard-ownership.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
@@ -73,25 +72,35 @@ export { RecentCache } from './store/recent.ts';
 export {
   type ActorRecord,
   type ActorState,
+  type Call,
+  type CallLog,
   type CommittedFact,
+  type DeferredEvent,
   decodeRecord,
   decodeTombstone,
+  type EventMessage,
   encodeRecord,
   encodeTombstone,
-  fencesAfter,
-  inNewestVersion,
+  isPending,
   type LoadedRecord,
-  newestVersion,
+  type NewMessage,
   type ObjectIn,
+  type OutboxMessage,
   objectRevisionOf,
+  type Publication,
   type Quarantine,
-  type RecordCodec,
   type RecordOf,
-  type RecordPacking,
-  type RecordUpgrade,
+  type Ref,
+  type Restarts,
   recordIn,
-  upgradeRecord,
-  versionOf,
+  type StoredChild,
+  type StoredMachine,
+  type StoredOutbox,
+  type StoredSnapshot,
+  type StoredTimer,
+  type StuckCause,
+  type StuckSource,
+  type Visits,
 } from './store/record.ts';
 export { renameFields } from './store/rename-fields.ts';
 export { ownerOfPage, PAGE_KIND, PAGES } from './store/request-pages.ts';
@@ -104,8 +113,19 @@ export {
   type Retention,
   retentionIn,
 } from './store/retention.ts';
+export {
+  inNewestVersion,
+  newestVersion,
+  type RecordCodec,
+  type RecordPacking,
+  type RecordUpgrade,
+  upgradeRecord,
+  versionOf,
+} from './store/versions.ts';
 export { View } from './store/view.ts';
 export { type Change, type EntryOf, isChangeOf, pluralOf, ViewEntry } from './store/view-entry.ts';
 export { ActorCounts } from './telemetry/actor-counts.ts';
 export { effectSpan, objectAttributes, stateName } from './telemetry/actor-spans.ts';
 export { MessageLog } from './telemetry/message-log.ts';
+export { isClockAhead, localDeadlines } from './timers/clock-skew.ts';
+export { OUTBOX_DUE } from './timers/deadlines.ts';

@@ -9,27 +9,28 @@ import type { Subjects } from '../../messaging/subjects.ts';
 import type { ActivationHost } from './activation/activation-host.ts';
 import { Catalog } from './activation/catalog.ts';
 import type { Behavior } from './behavior.ts';
-import { Deadlines, type DeadlinesHost } from './deadlines.ts';
 import { FactPublisher } from './facts/facts.ts';
 import type { RuntimeLimits } from './limits.ts';
 import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from './message.ts';
 import { ActorRequester, type ActorResponse } from './sharding/actor-requester.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
+import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
 import { MixedReleases } from './sharding/mixed-releases.ts';
 import { NewerRecords } from './sharding/newer-records.ts';
 import { type LocalState, Router, type Sender } from './sharding/router.ts';
 import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
-import { MailboxListener, type NodeAuthorizer, ShardOwnership } from './sharding/shard-ownership.ts';
+import { ShardOwnership } from './sharding/shard-ownership.ts';
 import { Shards } from './sharding/shards.ts';
 import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
 import { type HostViewOptions, hostView, observeStoredVersions } from './store/host-view.ts';
-import { type ReadableVersions, StoredVersions } from './store/record.ts';
 import type { ManagedBucket } from './store/reserve.ts';
 import { manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
+import { type ReadableVersions, StoredVersions } from './store/versions.ts';
 import type { View } from './store/view.ts';
 import type { Change } from './store/view-entry.ts';
 import type { MessageLog } from './telemetry/message-log.ts';
+import { Deadlines, type DeadlinesHost } from './timers/deadlines.ts';
 
 export interface RuntimeOptions extends HostViewOptions, Omit<StoreSpaceOptions, 'view' | 'stopped'> {
   /** Unique among running hosts. A restarted host keeps its name and immediately reacquires its shards. */
@@ -108,7 +109,9 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const onChange = () => this.shards?.scheduleBalance();
     const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
     const hosts = new HostMembership({
-      ...{ ...shared, bus, subjects },
+      ...shared,
+      bus,
+      subjects,
       reads: () => this.reads,
       holds: () => this.shards.all,
       release: () => this.releases.announcement,
@@ -122,7 +125,9 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.leases = new Leases({ ...shared, bucket: options.leases, hosts, shardGroup });
     this.newerRecords = new NewerRecords({ ...shared, hosts, versions: this.versions, shardGroup });
     this.shards = new Shards({
-      ...{ ...shared, hosts, leases: this.leases },
+      ...shared,
+      hosts,
+      leases: this.leases,
       capableHosts: (serving) => this.newerRecords.capableHosts(serving),
       hasEvenShares: () => this.releases.areAllAnnounced,
       movedOwners: (capable) => this.releases.owners(capable),
@@ -132,17 +137,32 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       onResume: (shard, wasMissing) => this.ownership.resume(shard, wasMissing),
       onDrop: (shard) => this.ownership.end(shard),
     });
-    const listener = new MailboxListener({
-      ...{ bus, clock, trace, subjects, newId },
+    const listener = this.createListener();
+    this.ownership = this.createOwnership(listener);
+  }
+
+  private createListener(): MailboxListener {
+    return new MailboxListener({
+      ...this.world,
+      subjects: this.subjects,
+      newId: () => this.nextId(),
       rules: () => this.nodeAuthorizer,
       deliver: (id, message) => this.catalog.activate(id).deliver(message),
     });
-    this.ownership = new ShardOwnership({
-      ...{ world, limits, view, catalog: this.catalog, deadlines: this.deadlines, signal: stopped },
+  }
+
+  private createOwnership(listener: MailboxListener): ShardOwnership {
+    return new ShardOwnership({
+      world: this.world,
+      limits: this.limits,
+      view: this.view,
+      catalog: this.catalog,
+      deadlines: this.deadlines,
+      signal: this.stopped,
       hasLease: (id) => this.hasLease(id),
       listen: (shard) => listener.listen(shard),
       onAcquired: (key) => this.onAcquired(key),
-      nextId: newId,
+      nextId: () => this.nextId(),
     });
   }
 
@@ -338,7 +358,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const behavior = this.catalog.behavior(id.plural);
     activation?.observeRevision(revision);
     if (behavior?.needsActivation) this.ownership.checkWork(id, now?.record);
-    if (!now || behavior) this.deadlines.set(key, now?.record, revision, behavior);
+    if (!now || behavior) this.deadlines.set(key, now?.record, revision);
   }
 
   nextId(): string {

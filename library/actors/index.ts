@@ -9,7 +9,6 @@ export {
   type Invocation,
   invocationOf,
   type OutboxFailed,
-  type Publication,
   publish,
   type RetryPolicy,
   refuse,
@@ -27,7 +26,7 @@ export {
   type UserKindOptions,
   type UserScope,
 } from '../../actors/resources/index.ts';
-export type { ActorLimits, RecordUpgrade } from '../../actors/runtime/index.ts';
+export type { ActorLimits, Publication, RecordUpgrade } from '../../actors/runtime/index.ts';
 export type { ActorRef, TypedKind } from '../../client/handle.ts';
 export type { ActorAddress } from '../../messaging/actor-address.ts';
 export { idOf } from '../../schemas/custom/actor-name.ts';

@@ -1,12 +1,12 @@
 // The fixture of specs/unit/runtime: hosts that are a bare runtime, and their only kind, a counter.
 import type { ActorHandle, Behavior, Decision } from '../../actors/runtime/behavior.ts';
-import { isClockAhead, localDeadlines } from '../../actors/runtime/deadlines.ts';
 import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
 import { type ActorEvent, type ActorMessage, DEADLINE, DELETE } from '../../actors/runtime/message.ts';
 import { Runtime, type RuntimeOptions } from '../../actors/runtime/runtime.ts';
 import { Router } from '../../actors/runtime/sharding/router.ts';
 import { ensureCluster } from '../../actors/runtime/store/cluster-record.ts';
 import { type ActorState, type LoadedRecord, recordIn } from '../../actors/runtime/store/record.ts';
+import { isClockAhead, localDeadlines } from '../../actors/runtime/timers/clock-skew.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { keyOf, shardOf } from '../../messaging/identity.ts';
 import type { Headers } from '../../messaging/ports.ts';
@@ -34,9 +34,16 @@ export function change(
 ) {
   const {
     object = { apiVersion: 'spec/v1', kind: 'Counter', metadata: { name: actor.id.name, uid: id } },
-    actor: before = { value: 'resting', context: {}, deadlines: {}, settled: true, createdBy: id },
+    actor: before = {
+      value: 'resting',
+      context: {},
+      deadlines: {},
+      settled: true,
+      createdBy: id,
+      applied: '',
+    },
   } = actor.current?.record ?? {};
-  return { ...UNHANDLED, record: { object, actor: { ...before, ...fields, applied: id } }, value };
+  return { ...UNHANDLED, record: { object, actor: { ...before, ...fields } }, value };
 }
 
 function decide(actor: ActorHandle, message: ActorMessage, nowMs: number): Decision {
@@ -85,7 +92,6 @@ function counterOn(host: Runtime, onWork: HostOptions['onWork'] = async () => {}
     name: 'Counter',
     attach,
     repeatReply,
-    repeatDeletion: () => reply('deleted'),
     effectsToResume: () => WORK,
   };
 }

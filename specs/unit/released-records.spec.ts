@@ -4,13 +4,13 @@
 import { readFileSync } from 'node:fs';
 import { DEFINITIONS } from '../../actors/host.ts';
 import { stateOf } from '../../actors/machines/index.ts';
+import { decodeRecord } from '../../actors/runtime/store/record.ts';
 import {
-  decodeRecord,
   downgradeRecord,
   newestVersion,
   upgradeRecord,
   versionOf,
-} from '../../actors/runtime/store/record.ts';
+} from '../../actors/runtime/store/versions.ts';
 import { REPEAT_MS } from '../../actors/workload/batches.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';

@@ -6,8 +6,14 @@
 import type { AnyStateMachine } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorMessage, ActorRecord, Decision, LoadedRecord } from '../../runtime/index.ts';
-import { type DeferredEvent, isDeferral, RECALL } from '../record/stored-deferred.ts';
+import type {
+  ActorMessage,
+  ActorRecord,
+  Decision,
+  DeferredEvent,
+  LoadedRecord,
+} from '../../runtime/index.ts';
+import { isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { messageOf, stateOf } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { nodesOf } from '../xstate/charts.ts';
@@ -38,7 +44,7 @@ export function decideDeferral(
     const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
     throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
   }
-  const { object, actor } = recommitted(before, message, nowMs);
+  const { object, actor } = recommitted(before, nowMs);
   const headers = { [HEADER.result]: 'configured' };
   return { ...noChange(), record: { object, actor: { ...actor, deferred } }, object, headers };
 }
@@ -86,7 +92,7 @@ export function decideRecall(
     actor: { ...record.actor, deadlines, deferred: rest.length > 0 ? rest : undefined },
   };
   const value = { accepted: true };
-  if (!next || next.error) return { ...noChange(value), record: recommitted(before, message, context.nowMs) };
+  if (!next || next.error) return { ...noChange(value), record: recommitted(before, context.nowMs) };
   const recalled = { ...message, event: next.entry.event };
   return { ...decisionFromStep(before, next.step, recalled, context), object: undefined, value };
 }

@@ -151,7 +151,7 @@ function decideWithLifecycle(
     : decideOrDefer(message, loaded, context);
   // A message that changes nothing still restarts the idle timer.
   if (!decision.record && before && isActivity && definition.lifecycle?.expireAfter?.idle !== undefined)
-    decision = { ...decision, record: recommitted(before, message, nowMs) };
+    decision = { ...decision, record: recommitted(before, nowMs) };
   if (!decision.record || decision.record.actor.quarantine) return decision;
   const { object, actor } = decision.record;
   const deletesSelf = decision.effects.some((effect) => effect.type === DELETE_SELF);
@@ -276,7 +276,7 @@ function fire(id: string, message: ActorMessage, loaded: LoadedRecord, context: 
   const origin = { type: 'result', uid: object.metadata.uid } as const;
   const decision = event && decideEvent({ ...message, event, origin }, rest, context);
   if (decision?.record) return decision;
-  return { ...noChange(), record: recommitted(rest.record, message, context.nowMs), object };
+  return { ...noChange(), record: recommitted(rest.record, context.nowMs), object };
 }
 
 /** Only a cleanup state takes events. Any other event is retried by its sender, and creates the next actor. */

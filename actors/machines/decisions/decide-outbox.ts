@@ -9,11 +9,14 @@ import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
   type ActorMessage,
-  type ActorRecord,
   DELETE,
   type Decision,
+  isPending,
   type LoadedRecord,
+  type NewMessage,
+  type OutboxMessage,
   PROGRESS,
+  type StoredOutbox,
   UPGRADE,
 } from '../../runtime/index.ts';
 import type { OutboxFailed } from '../definition/outbox-protocol.ts';
@@ -28,11 +31,7 @@ import {
   callOf,
   checkMessagesFit,
   fits,
-  isPending,
-  type NewMessage,
   OUTBOX_LIMITS,
-  type OutboxMessage,
-  type StoredOutbox,
   withCallsOf,
   withMessages,
 } from '../record/stored-outbox.ts';
@@ -72,7 +71,7 @@ export function withSentMessages(
       before,
       context.stepper.resume(stateOf(decision.record, context.definition)).effects,
     );
-  return withSends(decision, before, headroomFor(message), context, traceparent);
+  return withSends(message.id, decision, before, headroomFor(message), context, traceparent);
 }
 
 /** The result of an effect has no sender that could retry it, so only the size of a record limits what it sends. */
@@ -82,6 +81,7 @@ function headroomFor({ origin, event }: ActorMessage): number {
 }
 
 function withSends(
+  messageId: string,
   decision: Decision,
   before: StoredOutbox | undefined,
   headroom: number,
@@ -91,7 +91,7 @@ function withSends(
   const sent = messagesIn(decision, id).map((one) => ('to' in one ? { ...one, traceparent } : one));
   const record = decision.record!;
   const effects = withSlots(decision.effects.filter(({ type }) => type !== SEND));
-  const slots = slotsAfter(before?.slots, effects, record.actor.applied);
+  const slots = slotsAfter(before?.slots, effects, messageId);
   if (sent.length === 0 && !before && !slots) return decision;
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0) checkRoom(added, headroom);
@@ -151,8 +151,7 @@ export function decideProgress(
   const before = loaded?.record.object.metadata.uid === progress.uid ? loaded?.record : undefined;
   const { outbox, verdicts, answered, failed } = applyProgress(before, progress);
   if (!before || outbox === outboxOf(before)) return { ...noChange(), value: verdicts };
-  const actor = { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
-  const record: ActorRecord = { object: before.object, actor };
+  const record = before;
   const mayStep = !outbox?.isDeleted && !progress.isMinimal;
   const result =
     answered && !failed && mayStep && resultOfAsk(before, answered, context.definition, message.id);
@@ -160,7 +159,13 @@ export function decideProgress(
     try {
       const step = decide({ ...message, event: result, origin: { type: 'report', uid: progress.uid } });
       if (step.record && bytesOf(step.record) <= Math.min(progress.maxRecordBytes, MAX_SHARED_BYTES))
-        return withSends({ ...step, object: undefined, value: verdicts }, outbox, ACTOR_HEADROOM, context);
+        return withSends(
+          message.id,
+          { ...step, object: undefined, value: verdicts },
+          outbox,
+          ACTOR_HEADROOM,
+          context,
+        );
     } catch {
       // The invocation reports its result after this commit, and the error then recurs.
     }
@@ -170,16 +175,28 @@ export function decideProgress(
       const event = failureEvent(failed.message, failed.refusal);
       const step = decide({ ...message, event, origin: { type: 'result', uid: progress.uid } });
       if (step.record)
-        return withSends({ ...step, object: undefined, value: verdicts }, outbox, Infinity, context);
+        return withSends(
+          message.id,
+          { ...step, object: undefined, value: verdicts },
+          outbox,
+          Infinity,
+          context,
+        );
     } catch (error) {
       // The machine cannot take an event now, and the progress is repeated.
       if (hasCode(error, 'UNAVAILABLE')) throw error;
       // A machine that throws on the report must not block its outbox. The dead letter is stored anyway.
       const effects = [localEffect((runtime) => runtime.run(OUTBOX_FAILED, () => Promise.reject(error)))];
-      return withSends({ ...noChange(), record, effects, value: verdicts }, outbox, Infinity, context);
+      return withSends(
+        message.id,
+        { ...noChange(), record, effects, value: verdicts },
+        outbox,
+        Infinity,
+        context,
+      );
     }
   }
-  return withSends({ ...noChange(), record, value: verdicts }, outbox, Infinity, context);
+  return withSends(message.id, { ...noChange(), record, value: verdicts }, outbox, Infinity, context);
 }
 
 function receiverOf(key: string): OutboxFailed['to'] {

@@ -5,7 +5,6 @@ import type { AnyEventObject } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Headers } from '../../../messaging/ports.ts';
-import { usernameOf } from '../../../messaging/user-header.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { fromStatus, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
@@ -22,7 +21,6 @@ import {
   type Decider,
   type Decision,
   EFFECT_FAILED,
-  fencesAfter,
   isClockAhead,
   type LoadedRecord,
   localDeadlines,
@@ -50,9 +48,7 @@ export interface MachineBehavior extends Omit<Behavior, 'attach' | 'repeatReply'
   repeatReply(request: Pick<ActorMessage, 'event' | 'options'>, record: ActorRecord): unknown;
 }
 
-export interface MachineDecider extends Pick<Decider, 'work' | 'hold'> {
-  /** Follows the error reply to a message. Never throws. */
-  onFailed?(message: ActorMessage, error: TroupeError): void;
+export interface MachineDecider extends Pick<Decider, 'work' | 'fail'> {
   /** Steps the machine. `write` is the result of admission, for a write verb. */
   step(message: ActorMessage, loaded: LoadedRecord | undefined, nowMs: number, write?: ObjectWrite): Decision;
   /** Throws if another release must decide on this write, or on the first message that has got `error`. */
@@ -156,7 +152,7 @@ export function decideWrite(
 ): Decision {
   const isDeleting = object.metadata.deletionTimestamp !== undefined;
   if (loaded?.record.actor.quarantine && isDeleting && (message.event.type === DELETE || event))
-    return { ...deleteQuarantined(object, loaded.record, message), headers };
+    return { ...deleteQuarantined(object, loaded.record), headers };
   if (event === undefined) return { ...noChange(), object, headers };
   const settled =
     event === 'object.created'
@@ -169,14 +165,8 @@ export function decideWrite(
 }
 
 /** Deletes a quarantined object without running its faulty machine. Only finalizers can block the deletion. */
-function deleteQuarantined(object: KubeObject, before: ActorRecord, message: ActorMessage): Decision {
+function deleteQuarantined(object: KubeObject, { actor }: ActorRecord): Decision {
   const remove = (object.metadata.finalizers?.length ?? 0) === 0;
-  const actor = {
-    ...before.actor,
-    applied: message.id,
-    user: usernameOf(message),
-    ...fencesOf(before.actor, message),
-  };
   return { ...noChange(), record: { object, actor }, remove, object, fact: remove ? 'deleted' : 'deleting' };
 }
 
@@ -221,7 +211,7 @@ function decideDeadline(
   if (isClockAhead(actor.storedAt, context.nowMs)) {
     // Convert the deadlines to this host's clock before any of them fires.
     const deadlines = localDeadlines(actor, context.nowMs);
-    const rebased = { ...actor, deadlines, storedAt: context.nowMs, applied: message.id, user: undefined };
+    const rebased = { ...actor, deadlines, storedAt: context.nowMs };
     return { ...noChange({ accepted: true }), record: { object, actor: rebased } };
   }
   const { deadlines } = actor;
@@ -265,9 +255,10 @@ export function decisionFromStep(
       settled: step.settled,
       ...rules.fieldsAfter?.(step, before, message),
       createdBy: before?.actor.createdBy ?? message.id,
-      applied: message.id,
-      user: usernameOf(message),
-      ...fencesOf(before?.actor, message),
+      // The runtime stamps these three. Naming them here fixes their place in the stored JSON.
+      applied: '',
+      user: undefined,
+      fences: undefined,
     },
   };
   const remove =
@@ -282,22 +273,7 @@ export function decisionFromStep(
   };
 }
 
-/** The senders' fences after this message, which are used to reject late messages. */
-function fencesOf(before: ActorState | undefined, { from, fence }: ActorMessage): Pick<ActorState, 'fences'> {
-  const isFenced = from !== undefined && fence !== undefined;
-  const fences = isFenced ? fencesAfter(before, from, fence) : before?.fences;
-  return fences ? { fences } : {};
-}
-
-/** The same state, as the commit of another message. */
-export function recommitted(
-  { object, actor }: ActorRecord,
-  message: ActorMessage,
-  nowMs: number,
-): ActorRecord {
-  const deadlines = localDeadlines(actor, nowMs);
-  return {
-    object,
-    actor: { ...actor, deadlines, applied: message.id, user: usernameOf(message), traceparent: undefined },
-  };
+/** The same state, to be stored again at this time. */
+export function recommitted({ object, actor }: ActorRecord, nowMs: number): ActorRecord {
+  return { object, actor: { ...actor, deadlines: localDeadlines(actor, nowMs) } };
 }

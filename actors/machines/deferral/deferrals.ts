@@ -2,12 +2,12 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, ActorMessage, ActorRecord } from '../../runtime/index.ts';
+import type { ActorHandle, ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/index.ts';
 import type { DecideContext } from '../decisions/decide.ts';
 import { nextRecalled } from '../decisions/decide-deferred.ts';
 import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
-import { CREATE_ONLY, type DeferredEvent, deferralError } from '../record/stored-deferred.ts';
+import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
 import { HeldAsks } from './held-asks.ts';
 

@@ -3,7 +3,7 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { Call, EventMessage } from '../record/stored-outbox.ts';
+import type { Call, EventMessage } from '../../runtime/index.ts';
 
 /** An actor of a user's kind. An address without a namespace is in that of the sender. */
 export interface Target {

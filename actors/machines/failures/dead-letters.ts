@@ -10,9 +10,8 @@ import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { taggedText } from '../../../schemas/custom/tagged-values.ts';
 import { type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
-import { type ActorMessage, CREATE, type Runtime } from '../../runtime/index.ts';
+import { type ActorMessage, CREATE, type Publication, type Runtime } from '../../runtime/index.ts';
 import { ROOT } from '../record/stored-machine.ts';
-import type { Publication } from '../record/stored-outbox.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 
 /** Any message of an outbox fits. */

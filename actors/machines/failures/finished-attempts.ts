@@ -1,7 +1,6 @@
 // Keeps the `timeoutMs` of `withRetry` from failing an attempt that has finished, while its result is not stored yet.
 
-import type { ActorMessage, ActorRecord } from '../../runtime/index.ts';
-import type { Ref } from '../record/stored-machine.ts';
+import type { ActorMessage, ActorRecord, Ref } from '../../runtime/index.ts';
 
 /** The event of the timer that `withRetry` sets for an attempt. */
 const ATTEMPT_TIMEOUT = 'xstate.after.timeout.troupe.retry.running';

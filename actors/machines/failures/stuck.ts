@@ -13,15 +13,16 @@ import {
   type ActorRecord,
   type Decision,
   decodeRecord,
-  encodeRecord,
   hostMessage,
-  outcomesAtRevision,
+  OutsideWriter,
+  type StuckCause,
+  type StuckSource,
   upgradeRecord,
 } from '../../runtime/index.ts';
 import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { messageOf, outboxOf, ROOT, stateOf } from '../record/stored-machine.ts';
-import { type StuckCause, type StuckSource, withStuck } from '../record/stored-stuck.ts';
+import { withStuck } from '../record/stored-stuck.ts';
 import { isOutdated } from '../xstate/declarations.ts';
 import { NotJsonError } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
@@ -106,7 +107,7 @@ export class StuckTracker {
     const event = { id: message.id, type: added ? MARK : 'kernel.unstuck' };
     const { object, actor } = decision.record ?? {
       object: before.object,
-      actor: { ...before.actor, applied: message.id, event, user: undefined, traceparent: undefined },
+      actor: { ...before.actor, event },
     };
     const record = this.actor.versioned(withStuck({ object, actor }, causes));
     return { ...decision, record, object: decision.object && record.object };
@@ -163,11 +164,10 @@ export class StuckTracker {
       const cause = this.causeOf({ type: 'record' }, 'Unreadable', `upgrades: ${messageOf(error)}`, error);
       const causes = withCause(actor.stuck ?? [], cause);
       if (causes === actor.stuck || !this.host.owns(this.actor.id)) return;
-      const id = this.host.nextId();
-      const commit = { applied: id, event: { id, type: MARK }, user: undefined, objectRevision: undefined };
-      const outcomes = outcomesAtRevision(actor.outcomes, entry.revision);
-      const marked = withStuck({ object, actor: { ...actor, ...commit, outcomes } }, causes);
-      await this.host.bucket.update(key, encodeRecord(marked), entry.revision);
+      const message = hostMessage(this.host.nextId(), { type: MARK });
+      const event = { id: message.id, type: MARK };
+      const marked = withStuck({ object, actor: { ...actor, event, objectRevision: undefined } }, causes);
+      await new OutsideWriter(this.host, key, entry, message).store(marked);
     }
   }
 

@@ -6,10 +6,10 @@
 import type { AnyEventObject } from 'xstate';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, LoadedRecord } from '../../runtime/index.ts';
+import type { ActorHandle, LoadedRecord, Ref } from '../../runtime/index.ts';
 import type { EffectScope, MachineDefinition, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
-import { messageOf, type Ref, ROOT, stateOf, wantedInvocations } from '../record/stored-machine.ts';
+import { messageOf, ROOT, stateOf, wantedInvocations } from '../record/stored-machine.ts';
 import type { ActorReader, Report, StepRuntime } from '../xstate/protocol.ts';
 import { ASKING_LOGIC, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
@@ -60,7 +60,9 @@ export class Invocations implements StepRuntime {
     this.host = host;
     this.current = current;
     this.starts = new Starts({
-      ...{ actor, host, definition: owner.definition },
+      actor,
+      host,
+      definition: owner.definition,
       stored: () => this.current.record.actor.machine,
       report: (report) => this.report(report),
     });

@@ -10,9 +10,9 @@ import {
 } from 'xstate';
 import type { InvocationResult } from '../../../messaging/simulated-invocation.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
+import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import type { EffectScope } from '../definition/definition.ts';
 import type { Target } from '../definition/outbox-protocol.ts';
-import type { Ref, StoredMachine } from '../record/stored-machine.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';

@@ -5,9 +5,8 @@
 // suspect (suspects.ts), until it has survived a probation. One that has been the only suspect too often fails.
 
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle } from '../../runtime/index.ts';
+import type { ActorHandle, Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
 import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
-import type { Ref, Restarts, StoredMachine } from '../record/stored-machine.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import type { Report } from '../xstate/protocol.ts';
 import { Permits } from './permits.ts';

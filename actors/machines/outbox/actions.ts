@@ -14,8 +14,8 @@ import {
 import type { TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Publication } from '../../runtime/index.ts';
 import { deferralError } from '../record/stored-deferred.ts';
-import type { Publication } from '../record/stored-outbox.ts';
 import { PUBLISH, targetOf } from './targets.ts';
 
 /** A target for xstate's `sendTo`. It is only an address, and has none of the methods of a running xstate actor. */

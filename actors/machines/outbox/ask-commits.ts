@@ -5,11 +5,11 @@
 // left out here, such as a refusal, a timeout or a full outbox, takes that longer way.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { withValues } from '../../../schemas/custom/tagged-values.ts';
-import type { ActorRecord, Decision } from '../../runtime/index.ts';
+import type { ActorRecord, Decision, Ref } from '../../runtime/index.ts';
 import type { MachineDefinition } from '../definition/definition.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
 import { ASKING_LOGIC } from '../invocations/live-actor.ts';
-import { invocationsOf, outboxOf, type Ref, withOutbox } from '../record/stored-machine.ts';
+import { invocationsOf, outboxOf, withOutbox } from '../record/stored-machine.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { fromJson } from '../xstate/json.ts';

@@ -3,9 +3,9 @@
 import { isReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { withValues } from '../../../schemas/custom/tagged-values.ts';
-import type { ActorRecord } from '../../runtime/index.ts';
+import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
 import type { ActorOutbox, CallActor } from '../definition/outbox-protocol.ts';
-import { checkMessagesFit, type EventMessage } from '../record/stored-outbox.ts';
+import { checkMessagesFit } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 import { runOfEffect } from './runs.ts';

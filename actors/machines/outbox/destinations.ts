@@ -8,7 +8,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Publication } from '../record/stored-outbox.ts';
+import type { Publication } from '../../runtime/index.ts';
 
 type Request = (subject: string, data?: Uint8Array) => Promise<Message>;
 

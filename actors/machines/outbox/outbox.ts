@@ -8,18 +8,19 @@ import { staleStampRevision } from '../../../messaging/outcome.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus } from '../../../schemas/errors.ts';
-import { type ActorHandle, type ActorRecord, decodeRecord } from '../../runtime/index.ts';
-import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
-import { storeDeadLetter } from '../failures/dead-letters.ts';
-import { outboxOf } from '../record/stored-machine.ts';
 import {
-  callOf,
+  type ActorHandle,
+  type ActorRecord,
+  decodeRecord,
   isPending,
-  laneOf,
   type OutboxMessage,
   type Publication,
   type StoredOutbox,
-} from '../record/stored-outbox.ts';
+} from '../../runtime/index.ts';
+import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
+import { storeDeadLetter } from '../failures/dead-letters.ts';
+import { outboxOf } from '../record/stored-machine.ts';
+import { callOf, laneOf } from '../record/stored-outbox.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
 import { type Receipt, Transport, type TransportHost } from './transport.ts';

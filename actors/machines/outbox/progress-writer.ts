@@ -10,11 +10,13 @@ import {
   type ActorHandle,
   type ActorReply,
   actorMovedError,
+  type Call,
   hostMessage,
   PROGRESS,
+  type StoredOutbox,
 } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
-import { type Call, callId, callLogOf, callOf, type StoredOutbox } from '../record/stored-outbox.ts';
+import { callId, callLogOf, callOf } from '../record/stored-outbox.ts';
 import { MAX_CALL_BYTES, maxRecordBytesOn, type Progress, type Update, type Verdict } from './progress.ts';
 import type { Receipt, Transport } from './transport.ts';
 

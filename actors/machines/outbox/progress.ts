@@ -3,19 +3,16 @@
 // repeated.
 import type { Bus } from '../../../messaging/ports.ts';
 import type { Status } from '../../../schemas/errors.ts';
-import type { ActorRecord, DeliveryResult } from '../../runtime/index.ts';
+import type { ActorRecord, Call, DeliveryResult, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
   bytesOf,
-  type Call,
   callId,
   callLogOf,
   callOf,
   fits,
-  type OutboxMessage,
-  type StoredOutbox,
   withCallLog,
   withMessages,
   withoutMessage,

@@ -3,8 +3,7 @@ import { decode, encode, statusOf } from '../../../messaging/envelope.ts';
 import { type ApiError, JS_ERROR } from '../../../messaging/nats/jetstream-errors.ts';
 import type { Message, World } from '../../../messaging/ports.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
-import type { RuntimeLimits } from '../../runtime/index.ts';
-import type { Publication } from '../record/stored-outbox.ts';
+import type { Publication, RuntimeLimits } from '../../runtime/index.ts';
 import { publication } from './targets.ts';
 
 interface PublisherHost {

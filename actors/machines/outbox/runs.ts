@@ -3,9 +3,8 @@
 //
 // An entry effect has a slot, which names its state and its place there. The record maps each slot of an active state
 // to the commit that entered it, and the two together are the effect's run. The run of an invocation is its ref.
-import type { ActorRecord } from '../../runtime/index.ts';
-import { outboxOf, type Ref } from '../record/stored-machine.ts';
-import type { StoredOutbox } from '../record/stored-outbox.ts';
+import type { ActorRecord, Ref, StoredOutbox } from '../../runtime/index.ts';
+import { outboxOf } from '../record/stored-machine.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 

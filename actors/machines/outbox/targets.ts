@@ -18,8 +18,8 @@ import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { plainJson, taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
+import type { EventMessage, NewMessage, Publication } from '../../runtime/index.ts';
 import type { Target } from '../definition/outbox-protocol.ts';
-import type { EventMessage, NewMessage, Publication } from '../record/stored-outbox.ts';
 
 /** The type of the event by which `publish` passes its message to `sendTo`. */
 export const PUBLISH = 'troupe.publish';

@@ -9,13 +9,15 @@ import { sha256 } from '../../../messaging/system/digest.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorMessage,
+  type EventMessage,
   FORGET,
+  type NewMessage,
+  type OutboxMessage,
   type Router,
   type RuntimeLimits,
   type Sender,
   storedRefusal,
 } from '../../runtime/index.ts';
-import type { EventMessage, NewMessage, OutboxMessage } from '../record/stored-outbox.ts';
 import { missingKind, unfitStream } from './destinations.ts';
 import { bodyOf, publishOnce } from './publisher.ts';
 

@@ -1,22 +1,7 @@
 // The events that a state of a user's machine has deferred, as they are stored.
 
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import type { ActorEvent, ActorMessage } from '../../runtime/index.ts';
-
-declare module '../../runtime/store/record.ts' {
-  interface BehaviorFields {
-    /** In order of arrival. Omitted if there are none. */
-    readonly deferred?: readonly DeferredEvent[];
-  }
-}
-
-export interface DeferredEvent {
-  /** The ID of its message. */
-  readonly id: string;
-  readonly from?: string;
-  /** As it was sent, before the kind's schema decoded it. */
-  readonly event: ActorEvent;
-}
+import type { ActorMessage } from '../../runtime/index.ts';
 
 /** The deadline that is due while the machine would no longer defer one of the events. */
 export const RECALL = 'troupe.recall';

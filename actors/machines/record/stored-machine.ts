@@ -3,106 +3,22 @@
 
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActorRecord } from '../../runtime/index.ts';
-import { isPending, type StoredOutbox } from './stored-outbox.ts';
+import {
+  type ActorRecord,
+  isPending,
+  type Ref,
+  type StoredMachine,
+  type StoredOutbox,
+} from '../../runtime/index.ts';
 
 declare module '../../runtime/store/record.ts' {
   interface ObjectTypes {
     '*': KubeObject;
   }
-
-  interface BehaviorFields {
-    /** The children, history and timer payloads of a user's machine. */
-    readonly machine?: StoredMachine;
-    /** The event that a user's actor handled in the commit whose `applied` is `id`. */
-    readonly event?: { readonly id: string; readonly type: string };
-    /** For a user's actor: a digest of the kind that stored it, and the timers and invokes of its active states. */
-    readonly release?: {
-      readonly digest: string;
-      readonly declared?: readonly string[];
-      /** The state value for selectors, since a rolling update stores `value` with the former release's names. */
-      readonly state?: unknown;
-    };
-    /** The stored name of the outbox. Use {@link outboxOf} and {@link withOutbox}. */
-    readonly outgoing?: StoredOutbox;
-    /** Digest of the related objects that the machine last handled in this state. */
-    readonly observed?: string;
-    /** True if a user's actor changed state on deletion. It is then kept until it reaches a final state. */
-    readonly isCleaningUp?: true;
-  }
 }
-
-/** Identifies an actor among a machine and its descendants. A number is never used twice for one object. */
-export type Ref = number;
 
 /** The ref of the kind's own machine. */
 export const ROOT: Ref = 0;
-
-/** The fields that the root machine and child machines have in common. */
-export interface StoredSnapshot {
-  /** Default: `active`. For the root, a final state is recognised by its value. */
-  readonly status?: 'done' | 'error' | 'stopped';
-  /** The IDs of the remembered states, by history state. */
-  readonly history?: Readonly<Record<string, readonly string[]>>;
-  /** The IDs of the active states in order of entry. xstate takes the transitions of parallel regions in this order. */
-  readonly entered?: readonly string[];
-  /** The fields of the context that are undefined. JSON omits them, and an upgrade must not take them for new. */
-  readonly unset?: readonly string[];
-  /** Its children, by the ID that `sendTo` uses. */
-  readonly children?: Readonly<Record<string, Ref>>;
-  readonly output?: unknown;
-  readonly error?: unknown;
-}
-
-export interface StoredChild extends StoredSnapshot {
-  readonly id: string;
-  /** The name of its logic in the parent's machine. */
-  readonly src: string;
-  /** For the child of an `invoke`: helps a later release to recognise it (xstate/invoke-identity.ts). */
-  readonly code?: string;
-  readonly parent: Ref;
-  readonly systemId?: string;
-  readonly syncSnapshot?: true;
-  /** True for a promise, callback or observable that must be running. */
-  readonly isInvocation?: true;
-  readonly input?: unknown;
-  readonly value?: unknown;
-  readonly context?: unknown;
-}
-
-/** The event of a deadline. A deadline without an entry sends the root an event whose type is the deadline's ID. */
-export interface StoredTimer {
-  readonly event: unknown;
-  readonly from: Ref;
-  /** A ref, or the address of an actor of another object. */
-  readonly to: Ref | { readonly address: unknown };
-  /** The ID for `cancel`. */
-  readonly id?: string;
-}
-
-/** The starts of an invocation after a crash (invocations/starts.ts). */
-export interface Restarts {
-  readonly count: number;
-  /** Those since it last survived a probation. */
-  readonly suspicion?: number;
-  /** Those of them as the only suspect. */
-  readonly strikes?: number;
-}
-
-export interface StoredMachine extends StoredSnapshot {
-  /** The last number that was given to a child, a timer or an emitted event. */
-  readonly sequence?: number;
-  /** All descendants, by ref. */
-  readonly actors?: Readonly<Record<Ref, StoredChild>>;
-  /** The descendants whose `invoke` an upgrade has removed. They are kept for a rollback, until the next transition. */
-  readonly stopped?: Readonly<Record<Ref, StoredChild>>;
-  /** By the ref of the invocation, or of its retry machine. */
-  readonly restarts?: Readonly<Record<Ref, Restarts>>;
-  /** By deadline ID. */
-  readonly timers?: Readonly<Record<string, StoredTimer>>;
-  /** The ID of the last report that was applied, which detects one that is repeated after a commit timed out. */
-  readonly lastReport?: string;
-}
 
 const NONE: readonly Ref[] = [];
 
@@ -205,12 +121,6 @@ export function withOutbox({ object, actor }: ActorRecord, outbox: StoredOutbox 
   return { object, actor: { ...actor, outgoing: outbox } };
 }
 
-/** The number of the last message, while the outbox has something to deliver. */
-export function outboxPosition(record: ActorRecord): number | undefined {
-  const outbox = outboxOf(record);
-  return outbox && isPending(outbox) ? outbox.sequence : undefined;
-}
-
 /** The invocations that a record needs. */
 export function wantedInvocations(record: ActorRecord | undefined): readonly Ref[] {
   const { quarantine, machine } = record?.actor ?? {};
@@ -233,7 +143,7 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
       actor.settled &&
       !actor.quarantine &&
       !actor.stuck &&
-      (!actor.outgoing || outboxPosition(record) === undefined) &&
+      (!actor.outgoing || !isPending(actor.outgoing)) &&
       (!actor.machine || invocationsOf(actor.machine).length === 0) &&
       metadata.deletionTimestamp === undefined &&
       !metadata.ownerReferences?.length;

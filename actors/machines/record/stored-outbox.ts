@@ -1,9 +1,7 @@
 // The outbox of an actor: the part of its record that holds the messages that it has committed and not yet delivered.
 // Pure.
-import type { AnyEventObject } from 'xstate';
-import type { Headers } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { DeliveryResult } from '../../runtime/index.ts';
+import type { Call, CallLog, NewMessage, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
 
 /** The size of an outbox at which events from clients and timers are refused. */
 const MAX_MESSAGES = 1_000;
@@ -11,64 +9,6 @@ const MAX_OUTBOX_BYTES = 256 * 1024;
 export const OUTBOX_LIMITS = `${MAX_MESSAGES} messages and ${MAX_OUTBOX_BYTES} bytes`;
 /** Events from actors are refused at this multiple, so that actors that answer each other can still drain. */
 export const ACTOR_HEADROOM = 2;
-
-/** A call of `scope.send`, `scope.ask` or `askActor`. It is the same when its effect runs again after a crash. */
-export interface Call {
-  /** Identifies the effect or invocation. */
-  readonly run: string;
-  /** A digest of the receiver and the event type. */
-  readonly name: string;
-  /** The number of earlier calls with this name in the run. */
-  readonly index: number;
-}
-
-export interface EventMessage {
-  /** The receiver's key. */
-  readonly to: string;
-  readonly event: AnyEventObject;
-  readonly call?: Call;
-  readonly traceparent?: string;
-  /** What the caller waits for. */
-  readonly wants?: 'object' | 'reply';
-}
-
-export interface Publication {
-  readonly subject: string;
-  /** A string is published as it is, and any other value as JSON. */
-  readonly data?: unknown;
-  readonly headers?: Headers;
-  /** The JetStream stream that must acknowledge the message. Without it, reaching the NATS server is enough. */
-  readonly stream?: string;
-}
-
-export type NewMessage = EventMessage | Publication;
-export type OutboxMessage = NewMessage & { readonly sequence: number };
-
-export interface CallLog {
-  readonly count: number;
-  /** Ranges of indexes whose calls were too large to store. */
-  readonly skipped?: readonly (readonly [from: number, before: number])[];
-  /** By index: the refusals and the declared replies. */
-  readonly results?: Readonly<Record<number, DeliveryResult>>;
-}
-
-export interface StoredOutbox {
-  /** The number of the last message. */
-  readonly sequence: number;
-  readonly messages?: readonly OutboxMessage[];
-  /** By receiver: the last delivered message, whose outcome the receiver keeps until it is asked to forget it. */
-  readonly unreleased?: Readonly<Record<string, number>>;
-  /** The entry effects of the active states (runs.ts). */
-  readonly slots?: Readonly<Record<string, string>>;
-  /** By run and name: the calls of the effects that can run again. */
-  readonly calls?: Readonly<Record<string, Readonly<Record<string, CallLog>>>>;
-  /** The object is deleted, and its record is removed as soon as the outbox is empty. */
-  readonly isDeleted?: true;
-}
-
-export function isPending(outbox: StoredOutbox | undefined): boolean {
-  return outbox?.messages !== undefined || outbox?.unreleased !== undefined;
-}
 
 /** Messages of one lane are delivered in order: those to one actor, to one stream, or to core NATS subjects. */
 export function laneOf(message: NewMessage): string {

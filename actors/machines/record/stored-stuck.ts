@@ -3,36 +3,7 @@
 
 import { STUCK } from '../../../schemas/custom/stuck.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActorRecord } from '../../runtime/index.ts';
-
-declare module '../../runtime/store/record.ts' {
-  interface BehaviorFields {
-    /** Why a user's actor cannot proceed, oldest first. Absent while it can. */
-    readonly stuck?: readonly StuckCause[];
-  }
-}
-
-/** What the actor cannot get past. The cause ends when the record no longer has it. */
-export type StuckSource =
-  /** A timer with this ID that is due after `failedAt` has been set again, and is another one. */
-  | { readonly type: 'timer'; readonly deadline: string; readonly failedAt: number }
-  /** The result of the invocation with this ref. */
-  | { readonly type: 'invocation'; readonly ref: number }
-  /** The result of an effect, or a change of related objects. */
-  | { readonly type: 'event'; readonly event: string }
-  /** The message with this number in the outbox. */
-  | { readonly type: 'outbox'; readonly sequence: number }
-  /** The stored state itself. */
-  | { readonly type: 'record' };
-
-export interface StuckCause {
-  readonly source: StuckSource;
-  /** RFC 3339. */
-  readonly since: string;
-  readonly reason: 'StepFailed' | 'NotStorable' | 'TooLarge' | 'Refused' | 'Unreadable' | 'OutboxBlocked';
-  readonly message: string;
-  readonly stack?: string;
-}
+import type { ActorRecord, StuckCause } from '../../runtime/index.ts';
 
 /** Sets the causes, and shows the oldest as the condition. Without causes, it removes both. */
 export function withStuck({ object, actor }: ActorRecord, causes: readonly StuckCause[]): ActorRecord {

@@ -4,13 +4,8 @@
 // `withRetry` that is the ref of the retry machine, which therefore takes the ref of the promise that it replaces.
 
 import type { AnyActorLogic, AnyStateNode } from 'xstate';
-import {
-  type Ref,
-  ROOT,
-  type State,
-  type StoredChild,
-  type StoredMachine,
-} from '../record/stored-machine.ts';
+import type { Ref, StoredChild, StoredMachine } from '../../runtime/index.ts';
+import { ROOT, type State } from '../record/stored-machine.ts';
 import type { Chart, Charts } from '../xstate/charts.ts';
 import { activeNodes, canContinue, invokeKey, isFinalState, UpgradeNeeded } from '../xstate/declarations.ts';
 import { isInvocation, isMachine } from '../xstate/internals.ts';

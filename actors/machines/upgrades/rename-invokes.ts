@@ -1,8 +1,8 @@
 // The record upgrade that says which `invoke` continues a former one.
 
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorRecord, RecordUpgrade } from '../../runtime/index.ts';
-import { ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
+import type { ActorRecord, RecordUpgrade, StoredChild, StoredSnapshot } from '../../runtime/index.ts';
+import { ROOT } from '../record/stored-machine.ts';
 import { invokeKey } from '../xstate/declarations.ts';
 import { RENAMED } from './match-invokes.ts';
 

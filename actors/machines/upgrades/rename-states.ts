@@ -1,12 +1,13 @@
 // The record upgrade for a machine whose states were renamed, moved, merged or split.
 
-import type { ActorRecord, RecordUpgrade } from '../../runtime/index.ts';
-import {
-  type StoredChild,
-  type StoredSnapshot,
-  type StoredTimer,
-  stateOf,
-} from '../record/stored-machine.ts';
+import type {
+  ActorRecord,
+  RecordUpgrade,
+  StoredChild,
+  StoredSnapshot,
+  StoredTimer,
+} from '../../runtime/index.ts';
+import { stateOf } from '../record/stored-machine.ts';
 
 /**
  * New state by former state, each as a path such as `shipping.packed`. A function chooses it from the context. The

@@ -3,7 +3,8 @@
 
 import { type ActorOptions, type AnyActorLogic, type AnyStateNode, createActor } from 'xstate';
 import { sameJson } from '../../../schemas/json.ts';
-import { messageOf, type Ref, ROOT, type State } from '../record/stored-machine.ts';
+import type { Ref } from '../../runtime/index.ts';
+import { messageOf, ROOT, type State } from '../record/stored-machine.ts';
 import {
   type ActiveMachine,
   activeMachines,

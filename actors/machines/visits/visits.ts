@@ -4,23 +4,10 @@
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isInState } from '../../../schemas/field-selector.ts';
-import type { ActorMessage, ActorRecord } from '../../runtime/index.ts';
+import type { ActorMessage, ActorRecord, Visits } from '../../runtime/index.ts';
 import type { MachineDefinition } from '../definition/definition.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import type { Step } from '../xstate/step.ts';
-
-interface Visits {
-  readonly count: number;
-  /** The machine's last step was a visit. */
-  readonly isLatest?: true;
-}
-
-declare module '../../runtime/store/record.ts' {
-  interface BehaviorFields {
-    /** By the path of each state that an `ask` has waited for. The machine's states limit their number. */
-    readonly visits?: Readonly<Record<string, Visits>>;
-  }
-}
 
 type Options = ActorMessage['options'];
 

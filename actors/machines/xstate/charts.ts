@@ -9,7 +9,8 @@ import {
   type UnknownAction,
   type UnknownMachineConfig,
 } from 'xstate';
-import { type Ref, ROOT, type StoredMachine } from '../record/stored-machine.ts';
+import type { Ref, StoredMachine } from '../../runtime/index.ts';
+import { ROOT } from '../record/stored-machine.ts';
 import { type ActionInternals, type Implementations, isMachine } from './internals.ts';
 
 /** The maximum number of transitions for one event. A machine that exceeds it is assumed to loop. */

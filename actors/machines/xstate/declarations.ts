@@ -5,8 +5,8 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { sameJson } from '../../../schemas/json.ts';
-import type { ActorRecord, ActorState } from '../../runtime/index.ts';
-import { outboxOf, type Ref, ROOT, type State, type StoredChild } from '../record/stored-machine.ts';
+import type { ActorRecord, ActorState, Ref, StoredChild } from '../../runtime/index.ts';
+import { outboxOf, ROOT, type State } from '../record/stored-machine.ts';
 import { type Chart, type Charts, nameOf, nodesOf } from './charts.ts';
 import { contextFields } from './context-probe.ts';
 import { type ActionInternals, isInvocation, isMachine } from './internals.ts';

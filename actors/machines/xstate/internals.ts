@@ -10,7 +10,7 @@ import type {
   createMachine,
   UnknownAction,
 } from 'xstate';
-import type { Ref } from '../record/stored-machine.ts';
+import type { Ref } from '../../runtime/index.ts';
 import type { REF } from './json.ts';
 
 export interface XActor {

@@ -5,7 +5,7 @@
 import { mapTagged, TAG, tagged, untagged } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
-import type { Ref } from '../record/stored-machine.ts';
+import type { Ref } from '../../runtime/index.ts';
 
 /** The property that holds the ref of a machine's actor. */
 export const REF = Symbol('ref');

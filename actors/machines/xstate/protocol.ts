@@ -1,7 +1,8 @@
 // What passes between the pure step of a user's machine and the code that runs after the commit.
 
 import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
-import type { Ref, Restarts, State } from '../record/stored-machine.ts';
+import type { Ref, Restarts } from '../../runtime/index.ts';
+import type { State } from '../record/stored-machine.ts';
 import type { Charts } from './charts.ts';
 import type { Effect, Steps } from './step.ts';
 

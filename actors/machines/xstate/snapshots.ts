@@ -1,7 +1,8 @@
 // Converts the xstate actors of one object to their stored form, and a stored actor to an xstate snapshot.
 
 import type { AnyActorLogic, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
-import { compact, type Ref, ROOT, type StoredChild, type StoredSnapshot } from '../record/stored-machine.ts';
+import type { Ref, StoredChild, StoredSnapshot } from '../../runtime/index.ts';
+import { compact, ROOT } from '../record/stored-machine.ts';
 import type { Chart } from './charts.ts';
 import { isInvocation, isRunning, type XActor } from './internals.ts';
 import { identityOf } from './invoke-identity.ts';

@@ -2,15 +2,8 @@
 
 import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
 import { isPlainObject, sameJson } from '../../../schemas/json.ts';
-import {
-  compact,
-  invocationsOf,
-  messageOf,
-  type Ref,
-  ROOT,
-  type State,
-  type StoredMachine,
-} from '../record/stored-machine.ts';
+import type { Ref, StoredMachine } from '../../runtime/index.ts';
+import { compact, invocationsOf, messageOf, ROOT, type State } from '../record/stored-machine.ts';
 import { type Charts, nameOf } from './charts.ts';
 import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';

@@ -14,16 +14,14 @@ import {
 } from 'xstate';
 import { toToken } from '../../../messaging/identity.ts';
 import { taggedText } from '../../../schemas/custom/tagged-values.ts';
-import { ANNOUNCE } from '../../runtime/index.ts';
 import {
-  compact,
+  ANNOUNCE,
   type Ref,
-  ROOT,
-  type State,
   type StoredChild,
   type StoredMachine,
   type StoredTimer,
-} from '../record/stored-machine.ts';
+} from '../../runtime/index.ts';
+import { compact, ROOT, type State } from '../record/stored-machine.ts';
 import type { Charts, Marker } from './charts.ts';
 import { effect, isEffect } from './declared-effects.ts';
 import {

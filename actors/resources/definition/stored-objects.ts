@@ -5,13 +5,6 @@ import type { ActorRecord } from '../../runtime/index.ts';
 
 declare module '../../runtime/store/record.ts' {
   interface ObjectTypes extends Kinds, PlainKinds {}
-
-  interface BehaviorFields {
-    /** The fields and conditions of the status that clients wrote and that the actor does not own. */
-    readonly clientStatus?: Readonly<Record<string, unknown>>;
-    /** The status for the next commit, after a client has changed a field that the actor owns. */
-    readonly correctedStatus?: Readonly<Record<string, unknown>>;
-  }
 }
 
 /** The stored object as the API returns it. */

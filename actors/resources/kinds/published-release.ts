@@ -38,7 +38,9 @@ export function publishedRelease(
   const [digest, version] = [definition.release!(), newestVersion(definition)];
   // COMPAT(0.3.0): that release does not list itself.
   const unlisted = last && {
-    ...{ id: last.digest, digest: last.digest, version: last.version },
+    id: last.digest,
+    digest: last.digest,
+    version: last.version,
     handlers: {},
   };
   const former = started.length > 0 || !unlisted ? started : [{ ...unlisted, serial: 0, activeAt: 0 }];

@@ -100,8 +100,8 @@ export class ActorControl implements RunningWork {
   /** A rollback needs the record in an earlier version, and any commit stores that. */
   private storeAgain({ id }: ActorMessage): Decision {
     const { object, actor } = this.actor.current!.record;
-    const commit = { applied: id, event: { id, type: UPGRADE }, user: undefined };
-    return { ...noChange(), record: this.actor.versioned({ object, actor: { ...actor, ...commit } }) };
+    const event = { id, type: UPGRADE };
+    return { ...noChange(), record: this.actor.versioned({ object, actor: { ...actor, event } }) };
   }
 
   private mustHold(message: ActorMessage): boolean {

@@ -120,8 +120,8 @@ async function update(
     return outcome({ ...stored, record: after }, result);
   const commit =
     after === before
-      ? { objectRevision: objectRevisionOf(stored), user: undefined }
-      : { objectRevision: undefined, user, event: { id: message.id, type: message.event.type } };
+      ? { objectRevision: objectRevisionOf(stored) }
+      : { objectRevision: undefined, event: { id: message.id, type: message.event.type } };
   const record = { object: after.object, actor: { ...after.actor, ...commit } };
   return outcome({ record, revision: await writer.store(record, after === before) }, result);
 }
@@ -145,7 +145,7 @@ async function remove(
   if (entry?.operation !== 'put') throw notFound(id);
   const record = recordIn(entry);
   if (!isDryRun(message.options)) {
-    const revision = await writer.remove(usernameOf(message));
+    const revision = await writer.remove();
     if (record) {
       host.facts.announce(id, kind.kind, { fact: 'deleted' }, { record, revision });
       void releaseReceivers(host, id, { record, revision });

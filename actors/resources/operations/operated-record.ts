@@ -8,13 +8,6 @@ import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { EDITED, outboxOf } from '../../machines/index.ts';
 import type { ActorRecord, LoadedRecord } from '../../runtime/index.ts';
 
-declare module '../../runtime/store/record.ts' {
-  interface BehaviorFields {
-    /** An operator has paused a user's actor. Its machine takes no step until this is removed. */
-    readonly isPaused?: true;
-  }
-}
-
 const PAUSED = 'Paused';
 
 /** Returns the same record if it is paused already. `since` is in RFC 3339. */

@@ -27,7 +27,7 @@ interface Condition {
 
 /** The decision for the deadline of a correction; undefined for any other message. */
 export function decideCorrection(
-  { origin, id }: ActorMessage,
+  { origin }: ActorMessage,
   before: ActorRecord | undefined,
 ): Decision | undefined {
   if (origin.type !== 'timer' || origin.deadline !== CORRECTION || !before?.actor.correctedStatus)
@@ -35,7 +35,7 @@ export function decideCorrection(
   const { correctedStatus: status, ...actor } = before.actor;
   const record = {
     object: { ...before.object, status },
-    actor: { ...actor, deadlines: withoutCorrection(actor.deadlines), applied: id, user: undefined },
+    actor: { ...actor, deadlines: withoutCorrection(actor.deadlines) },
   };
   return { record, remove: false, effects: [], object: undefined, value: { accepted: true } };
 }

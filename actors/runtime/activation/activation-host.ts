@@ -3,13 +3,13 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { ActorHandle, Behavior, Decider } from '../behavior.ts';
-import type { Deadlines } from '../deadlines.ts';
 import type { FactPublisher } from '../facts/facts.ts';
 import type { ActorLimits, RuntimeLimits } from '../limits.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
+import type { Deadlines } from '../timers/deadlines.ts';
 
 /** The state shared by all activations of one kind. */
 export interface ActorKind {

@@ -2,7 +2,7 @@
 //
 //   load     read the record from the stream's leader, unless it is in memory
 //   decide   compute the next record and its effects, without I/O (the kind's Behavior)
-//   commit   write the record with a compare-and-set on its revision
+//   commit   stamp the record with the message, and write it with a compare-and-set on its revision
 //   reply    answer the sender, so an acknowledged change is always stored
 //   perform  run the effects, only after the commit
 //
@@ -44,7 +44,6 @@ import {
   expiredError,
   hostMessage,
   isAwaited,
-  Mailbox,
   UPGRADE,
   WAKE,
 } from '../message.ts';
@@ -54,8 +53,10 @@ import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.t
 import { CachedRecord } from './cached-record.ts';
 import { FailedSteps, redactError } from './failed-steps.ts';
 import { Fences } from './fences.ts';
+import { Mailbox } from './mailbox.ts';
 import { storedRefusal } from './repeated-requests.ts';
 import { RequestDeduplicator } from './request-deduplicator.ts';
+import { stamped } from './stamp.ts';
 
 /** A group is decided without a pause, so this also limits how long it keeps other actors waiting. */
 const MAX_MEMBERS = 128;
@@ -232,8 +233,8 @@ export class Activation implements ActiveActor {
           const fields = { key: this.key, event: message.event.type, message: String(fault) };
           this.host.world.trace.log('error', 'message failed', fields);
         }
-        if (!this.decider.hold?.(message, error)) message.answer({ ok: false, error: asTroupeError(error) });
-        this.decider.onFailed?.(message, asTroupeError(error));
+        if (this.decider.fail) this.decider.fail(message, asTroupeError(error));
+        else message.answer({ ok: false, error: asTroupeError(error) });
       }
       span?.end();
       this.cache.forgetDecided();
@@ -339,7 +340,7 @@ export class Activation implements ActiveActor {
       this.checkFence(message);
       message = decider.prepare?.(message) ?? message;
       const decided = decider.decide(message);
-      decision = decided instanceof Promise ? await decided : decided;
+      decision = this.withStamp(decided instanceof Promise ? await decided : decided, message);
     } catch (thrown) {
       const error = thrown instanceof TroupeError ? thrown : await this.failedSteps.handle(message, thrown);
       if (!error) return false;
@@ -353,6 +354,11 @@ export class Activation implements ActiveActor {
       this.answerUnchanged(message, decision);
     }
     return true;
+  }
+
+  private withStamp(decision: Decision, message: ActorMessage): Decision {
+    if (!decision.record) return decision;
+    return { ...decision, record: stamped(decision.record, message, this.cache.current?.record.actor) };
   }
 
   private checkFence({ from, fence }: ActorMessage): void {
@@ -454,7 +460,7 @@ export class Activation implements ActiveActor {
       const span = this.startSpan(message);
       try {
         this.checkFence(message);
-        return { message, span, decision: this.decider.decide(message) as Decision };
+        return { message, span, decision: this.withStamp(this.decider.decide(message) as Decision, message) };
       } catch (error) {
         // A decision has no side effects, so any other error recurs in the message's own turn, which handles it.
         return error instanceof TroupeError && isRefusal(error)
@@ -503,7 +509,7 @@ export class Activation implements ActiveActor {
   }
 
   private observe(record: ActorRecord | undefined, revision: number): void {
-    this.host.deadlines.set(this.key, record, revision, this.behavior);
+    this.host.deadlines.set(this.key, record, revision);
     this.decider.work?.observe(record, revision);
   }
 

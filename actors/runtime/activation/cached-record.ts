@@ -20,16 +20,18 @@ import {
   type ActorRecord,
   decodeRecord,
   decodeTombstone,
-  downgradeRecord,
   encodeRecord,
   encodeTombstone,
   type LoadedRecord,
-  newestVersion,
   objectRevisionOf,
+} from '../store/record.ts';
+import {
+  downgradeRecord,
+  newestVersion,
   type RecordCodec,
   upgradeRecord,
   versionOf,
-} from '../store/record.ts';
+} from '../store/versions.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { commit } from './commit.ts';
 

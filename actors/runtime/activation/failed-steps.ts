@@ -12,6 +12,7 @@ import type { Behavior } from '../behavior.ts';
 import type { ActorMessage } from '../message.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import type { CachedRecord } from './cached-record.ts';
+import { stamped } from './stamp.ts';
 import { Supervision } from './supervision.ts';
 
 const FIRST_RETRY_MS = 1_000;
@@ -124,16 +125,17 @@ export class FailedSteps {
     const { behavior, counts } = actor.kind;
     const before = cache.current!.record;
     const quarantine = { since: timestamp(host.world.clock.now()), event: failed.event.type, message };
-    const record = cache.versioned({
+    const marked = {
       object: behavior.markQuarantined?.(before.object, quarantine) ?? before.object,
-      actor: { ...before.actor, deadlines: {}, applied: failed.id, user: undefined, quarantine },
-    });
+      actor: { ...before.actor, deadlines: {}, quarantine },
+    };
+    const record = cache.versioned(stamped(marked, { id: failed.id }));
     actor.stored(record, await actor.write(() => cache.store(record)));
     actor.decider.work?.loaded(cache.current, true);
     counts.quarantines += 1;
     const fact = { fact: 'quarantined', event: quarantine.event, message };
     host.facts.announce(actor.id, behavior.name, fact, { record, revision: 0 });
-    actor.decider.onQuarantined?.(record, quarantine);
+    actor.decider.onStepFailed?.(record, `${quarantine.event}: ${message}`, quarantine);
   }
 }
 

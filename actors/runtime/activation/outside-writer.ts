@@ -1,14 +1,16 @@
-// One commit of a record by a host that does not own its actor. It keeps the record's outcome table, and adds its own
+// One commit of a record from outside its actor's activation. It keeps the record's outcome table, and adds its own
 // request to it, so the request is applied once like those that the owner commits.
 
 import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
+import { usernameOf } from '../../../messaging/user-header.ts';
 import { type Outcomes, pruneOutcomes, requestLedger, smallestOutcomes } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import type { ActorMessage } from '../message.ts';
 import { type ActorRecord, encodeRecord, encodeTombstone, recordIn } from '../store/record.ts';
 import { outcomesIn } from './cached-record.ts';
 import { commit } from './commit.ts';
+import { stamped } from './stamp.ts';
 
 interface WriterHost {
   readonly world: World;
@@ -45,15 +47,16 @@ export class OutsideWriter {
   }
 
   /** Stores the record in the version that it has. Errors: those of {@link commit}. */
-  store({ object, actor }: ActorRecord, isOutcomeOnly: boolean): Promise<number> {
+  store(record: ActorRecord, isOutcomeOnly = false): Promise<number> {
     const outcomes = this.outcomes(pruneOutcomes, isOutcomeOnly);
-    const own = { applied: this.message.id, traceparent: undefined, requests: undefined, outcomes };
-    const value = encodeRecord({ object, actor: { ...actor, ...own } });
+    const { object, actor } = stamped(record, isOutcomeOnly ? { id: this.message.id } : this.message);
+    const value = encodeRecord({ object, actor: { ...actor, requests: undefined, outcomes } });
     return this.write(value, (expected) => this.host.bucket.update(this.key, value, expected));
   }
 
   /** Errors: those of {@link commit}. */
-  remove(user: string | undefined): Promise<number> {
+  remove(): Promise<number> {
+    const user = usernameOf(this.message);
     const tombstone = (prune: typeof smallestOutcomes) =>
       encodeTombstone({ applied: this.message.id, outcomes: this.outcomes(prune), isForced: true });
     const whole = tombstone(pruneOutcomes);

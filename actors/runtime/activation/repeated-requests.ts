@@ -9,13 +9,8 @@ import type { Behavior } from '../behavior.ts';
 import type { Duplicate } from '../ledger/ledger.ts';
 import type { CurrentRequest } from '../ledger/outcomes.ts';
 import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
-import {
-  type ActorRecord,
-  decodeRecord,
-  decodeTombstone,
-  inNewestVersion,
-  type LoadedRecord,
-} from '../store/record.ts';
+import { type ActorRecord, decodeRecord, decodeTombstone, type LoadedRecord } from '../store/record.ts';
+import { inNewestVersion } from '../store/versions.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */
@@ -76,11 +71,9 @@ async function replyInVersion(
     return storedReply(behavior, { event, options: message.options }, stored, request);
   }
   if (event.type !== DELETE) return lostReply();
-  return {
-    ok: true,
-    value: behavior.repeatDeletion?.(id, revision),
-    headers: { [HEADER.result]: 'configured' },
-  };
+  const status = { apiVersion: 'v1', kind: 'Status', metadata: { name: id.name }, status: 'Success' };
+  const value = behavior.present?.(status, revision) ?? status;
+  return { ok: true, value, headers: { [HEADER.result]: 'configured' } };
 }
 
 /** The reply to the message whose commit is `stored`. */

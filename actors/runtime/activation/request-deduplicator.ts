@@ -24,6 +24,7 @@ import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import type { CachedRecord } from './cached-record.ts';
 import { ReceiptPages } from './receipt-pages.ts';
 import { repeatedReply, storedRefusal } from './repeated-requests.ts';
+import { stamped } from './stamp.ts';
 
 const UNSTORED_BYTES = 1024 * 1024;
 const ENTRY_BYTES = 64;
@@ -183,8 +184,7 @@ export class RequestDeduplicator {
     const fits = grouped && Buffer.byteLength(JSON.stringify(grouped)) <= MAX_REPLY_BYTES;
     const entry = fits ? { others: [grouped] } : this.entryFor(message, result);
     const request = { ...entry, isOutcomeOnly: true } as const;
-    const actor = before && { ...before.actor, applied: message.id, user: undefined, traceparent: undefined };
-    const record = before && cache.versioned({ object: before.object, actor: actor! });
+    const record = before && cache.versioned(stamped(before, { id: message.id }));
     const revision = await (record
       ? cache.store(record, request)
       : cache.remove(message.id, undefined, request));

@@ -1,6 +1,6 @@
 // What a host publishes about itself every second.
 
-import type { ReadableVersions } from '../store/record.ts';
+import type { ReadableVersions } from '../store/versions.ts';
 import type { HostIncarnation } from './unique-name.ts';
 
 /** By shard, the release whose hosts shall own it. The highest `order` in any heartbeat counts. */

@@ -17,7 +17,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import type { ReadableVersions } from '../store/record.ts';
+import type { ReadableVersions } from '../store/versions.ts';
 import type { HostHeartbeat } from './heartbeat.ts';
 import { isNewerIncarnation } from './unique-name.ts';
 

@@ -1,22 +1,12 @@
 // Serves the shards that a host holds, from acquisition to handover. It subscribes to their mailboxes, activates their
 // unsettled actors, and drains a shard's work when it is handed over.
-import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+
 import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';
-import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
-import { parseMailboxSubject, type Subjects } from '../../../messaging/subjects.ts';
+import type { Subscription } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import type { Deadlines } from '../deadlines.ts';
-import {
-  type ActorMessage,
-  type ActorReply,
-  decodeActorMessage,
-  hostMessage,
-  originOf,
-  parseNumberHeader,
-  respond,
-  WAKE,
-} from '../message.ts';
+import { type ActorMessage, hostMessage, WAKE } from '../message.ts';
 import type { ActorRecord } from '../store/record.ts';
+import type { Deadlines } from '../timers/deadlines.ts';
 import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
 
 export interface ShardOwnershipOptions extends UpgradeHost {
@@ -152,7 +142,7 @@ export class ShardOwnership {
       const behavior = catalog.behavior(id.plural);
       if (!acquired.has(shard) || !hasLease(id) || !behavior) continue;
       const { actor } = entry.record;
-      deadlines.reset(entry.key, entry.record, entry.revision, behavior);
+      deadlines.reset(entry.key, entry.record, entry.revision);
       const isUnfinished = !actor.settled && !actor.quarantine && !this.drainedShards.has(shard);
       const isOutdated = behavior.release?.needsUpgradeNow(entry.record, nowMs);
       if (isUnfinished || isOutdated || behavior.needsActivation?.(entry.record)) unsettled.push(id);
@@ -180,94 +170,4 @@ export class ShardOwnership {
     }
     if (unsettled.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(unsettled));
   }
-}
-
-export interface NodeAuthorizer {
-  /** Returns a promise only if a lookup is needed. Other events are checked synchronously, which keeps their order. */
-  authorizeEvent(
-    node: string,
-    id: ActorId,
-    event: { readonly type: string },
-    epoch: number | undefined,
-  ): Promise<void> | undefined;
-}
-
-export interface MailboxListenerOptions {
-  readonly bus: Bus;
-  readonly clock: Clock;
-  readonly trace: Trace;
-  readonly subjects: Subjects;
-  /** While it returns undefined, the node subjects are not subscribed. */
-  readonly rules: () => NodeAuthorizer | undefined;
-  readonly newId: () => string;
-  readonly deliver: (id: ActorId, actorMessage: ActorMessage) => void;
-}
-
-/**
- * Subscribes to the mailbox subjects of the shards that a host holds: those for actors and hosts, and those under each
- * node's prefix. A node's identity is taken from the subject, which NATS lets no other node use, and never from the
- * headers. The listener only authorizes and delivers messages.
- */
-export class MailboxListener {
-  private readonly options: MailboxListenerOptions;
-  /** The IDs of the delivered messages that have no reply yet. */
-  private readonly queued = new Set<string>();
-
-  constructor(options: MailboxListenerOptions) {
-    this.options = options;
-  }
-
-  /** True if a copy of the message is in a mailbox of this host, or is being processed. */
-  hasQueued(id: string): boolean {
-    return this.queued.has(id);
-  }
-
-  /** Subscribes to the mailboxes of a shard. */
-  listen(shard: number): Subscription {
-    const { bus, subjects, rules } = this.options;
-    const shardSubjects = [subjects.mailShard(shard)];
-    if (rules()) shardSubjects.push(subjects.fromNodes.mailShard(shard));
-    const subscriptions = shardSubjects.map((subject) =>
-      bus.subscribe(subject, (message) => this.receive(message)),
-    );
-    return {
-      unsubscribe() {
-        for (const one of subscriptions) one.unsubscribe();
-      },
-      async drain() {
-        await Promise.all(subscriptions.map((one) => one.drain()));
-      },
-    };
-  }
-
-  private receive(message: Message): void {
-    const { clock, trace, rules, newId, deliver } = this.options;
-    const messageId = message.headers[HEADER.id];
-    if (messageId !== undefined) this.queued.add(messageId);
-    const answer = (given: ActorReply) => {
-      if (messageId !== undefined) this.queued.delete(messageId);
-      respond(message, given, trace);
-    };
-    const refuse = (error: unknown) => answer({ ok: false, error: asTroupeError(error) });
-    try {
-      const { node, plural, namespace, name } = parseMailboxSubject(message.subject);
-      const id = { plural, namespace, name };
-      const actorMessage = decodeActorMessage(message, answer, newId, clock.monotonic());
-      const forward = () => deliver(id, node === undefined ? actorMessage : fromNode(actorMessage, node));
-      const epoch = parseNumberHeader(message.headers[HEADER.epoch]);
-      const authorizing =
-        node === undefined ? undefined : rules()!.authorizeEvent(node, id, actorMessage.event, epoch);
-      if (authorizing) authorizing.then(forward).catch(refuse);
-      else forward();
-    } catch (error) {
-      refuse(error);
-    }
-  }
-}
-
-/** Replaces the sender that the headers claim. */
-function fromNode(message: ActorMessage, node: string): ActorMessage {
-  const from = `node/${node}`;
-  const origin = originOf({ identity: message.origin.identity, from, options: message.options });
-  return { ...message, origin, from, user: undefined };
 }

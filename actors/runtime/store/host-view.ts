@@ -5,7 +5,7 @@ import type { RuntimeLimits } from '../limits.ts';
 import { backlogLimits } from './backlog.ts';
 import { CompactedLog } from './compacted-log.ts';
 import type { IdleOptions } from './idle-records.ts';
-import type { StoredVersions } from './record.ts';
+import type { StoredVersions } from './versions.ts';
 import { View } from './view.ts';
 
 export interface HostViewOptions

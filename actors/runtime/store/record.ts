@@ -1,16 +1,102 @@
-// The stored record of one actor: the object that users see and the actor's own state. It is readable JSON, as `nats kv
-// get troupe_dev pods.default.web` shows. Times are absolute, and it contains no secrets of the host.
-//
-// Each kind's records have a version, starting at 1, and an upgrade converts to the next version and
-// back. A host reads every version up to its own, and writes the newest that all running hosts can read, so any host
-// can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
-// and it holds no shards while another host can read that version.
+// The stored record of one actor, with the fields of every layer: the object that users see and the actor's own state.
+// It is readable JSON, as `nats kv get troupe_dev pods.default.web` shows. Times are absolute, and it contains no
+// secrets of the host. Released hosts read it, so a field keeps its name and its meaning.
 
 import { decode, encode, encodeText } from '../../../messaging/envelope.ts';
 import type { ObjectKey } from '../../../messaging/identity.ts';
-import type { Entry } from '../../../messaging/ports.ts';
+import type { Entry, Headers } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { DeliveryResult } from '../ledger/deliveries.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
+import type { ActorEvent } from '../message.ts';
+
+export interface ActorRecord<T = AnyObject, Context = Record<string, unknown>> {
+  readonly object: T;
+  readonly actor: ActorState<Context>;
+}
+
+export interface ActorState<Context = Record<string, unknown>> extends MachineFields, ResourceFields {
+  /** The state of the behavior, which facts show. */
+  readonly value: unknown;
+  /** The behavior's other data. */
+  readonly context: Context;
+  /** Epoch milliseconds by deadline id; a fired deadline is removed by the commit that its event causes. */
+  readonly deadlines: Readonly<Record<string, number>>;
+  /** The time of this commit, by the clock that set the deadlines. Omitted if there are no deadlines. */
+  readonly storedAt?: number;
+  /** True if the state has no effects to resume. */
+  readonly settled: boolean;
+  /** The ID of the message that created the actor, which identifies a retried create. */
+  readonly createdBy: string;
+  /** The ID of this commit's message. After a lost reply, it shows whether the write was stored. */
+  readonly applied: string;
+  /** The user whose API request led to this commit. */
+  readonly user?: string;
+  /** The span of this commit, if it is part of a sampled trace. */
+  readonly traceparent?: string;
+  /** The outcomes of recent requests. */
+  readonly outcomes?: Outcomes;
+  // COMPAT(0.2.0): stored field that `outcomes` replaces.
+  /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
+  readonly requests?: readonly string[];
+  /** The highest fence received from each sender. */
+  readonly fences?: Readonly<Record<string, number>>;
+  readonly quarantine?: Quarantine;
+  /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts; see `factsIn`. */
+  readonly outbox?: { readonly id: string; readonly facts: readonly CommittedFact[] };
+  /** The revision at which the object last changed, if this commit left it unchanged. */
+  readonly objectRevision?: number;
+  /** The record version of its kind. Default: 1. */
+  readonly version?: number;
+}
+
+/** Written by actors/machines. */
+interface MachineFields {
+  /** The children, history and timer payloads of a user's machine. */
+  readonly machine?: StoredMachine;
+  /** The event that a user's actor handled in the commit whose `applied` is `id`. */
+  readonly event?: { readonly id: string; readonly type: string };
+  /** For a user's actor: a digest of the kind that stored it, and the timers and invokes of its active states. */
+  readonly release?: {
+    readonly digest: string;
+    readonly declared?: readonly string[];
+    /** The state value for selectors, since a rolling update stores `value` with the former release's names. */
+    readonly state?: unknown;
+  };
+  /** The stored name of the outbox. Use `outboxOf` and `withOutbox`. */
+  readonly outgoing?: StoredOutbox;
+  /** Digest of the related objects that the machine last handled in this state. */
+  readonly observed?: string;
+  /** True if a user's actor changed state on deletion. It is then kept until it reaches a final state. */
+  readonly isCleaningUp?: true;
+  /** In order of arrival. Omitted if there are none. */
+  readonly deferred?: readonly DeferredEvent[];
+  /** Why a user's actor cannot proceed, oldest first. Absent while it can. */
+  readonly stuck?: readonly StuckCause[];
+  /** By the path of each state that an `ask` has waited for. The machine's states limit their number. */
+  readonly visits?: Readonly<Record<string, Visits>>;
+}
+
+/** Written by actors/resources. */
+interface ResourceFields {
+  /** The fields and conditions of the status that clients wrote and that the actor does not own. */
+  readonly clientStatus?: Readonly<Record<string, unknown>>;
+  /** The status for the next commit, after a client has changed a field that the actor owns. */
+  readonly correctedStatus?: Readonly<Record<string, unknown>>;
+  /** An operator has paused a user's actor. Its machine takes no step until this is removed. */
+  readonly isPaused?: true;
+}
+
+/** The value of a delete marker: the request history for the next object with that name. It has no object data. */
+export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>> & { readonly isForced?: true };
+
+/** The record of the kind with this plural name. */
+export type RecordOf<Plural extends string> = ActorRecord<ObjectIn<Plural>>;
+
+export interface LoadedRecord {
+  readonly record: ActorRecord;
+  readonly revision: number;
+}
 
 /** The fields of an object that the runtime reads. Everything else in it is opaque. */
 export interface StoredObject {
@@ -48,70 +134,173 @@ export interface CommittedFact {
   readonly [detail: string]: unknown;
 }
 
-/** The fields of later layers, which they add by augmentation. The runtime only carries them along. */
-// biome-ignore lint/suspicious/noEmptyInterface: only an interface can be augmented.
-export interface BehaviorFields {}
+/** Identifies an actor among a machine and its descendants. A number is never used twice for one object. */
+export type Ref = number;
 
-export interface ActorState<Context = Record<string, unknown>> extends BehaviorFields {
-  /** The state of the behavior, which facts show. */
-  readonly value: unknown;
-  /** The behavior's other data. */
-  readonly context: Context;
-  /** Epoch milliseconds by deadline id; a fired deadline is removed by the commit that its event causes. */
-  readonly deadlines: Readonly<Record<string, number>>;
-  /** The time of this commit, by the clock that set the deadlines. Omitted if there are no deadlines. */
-  readonly storedAt?: number;
-  /** True if the state has no effects to resume. */
-  readonly settled: boolean;
-  /** The ID of the message that created the actor, which identifies a retried create. */
-  readonly createdBy: string;
-  /** The ID of this commit's message. After a lost reply, it shows whether the write was stored. */
-  readonly applied: string;
-  /** The user whose API request led to this commit. */
-  readonly user?: string;
-  /** The span of this commit, if it is part of a sampled trace. */
+/** The fields that the root machine and child machines have in common. */
+export interface StoredSnapshot {
+  /** Default: `active`. For the root, a final state is recognised by its value. */
+  readonly status?: 'done' | 'error' | 'stopped';
+  /** The IDs of the remembered states, by history state. */
+  readonly history?: Readonly<Record<string, readonly string[]>>;
+  /** The IDs of the active states in order of entry. Parallel regions take their transitions in this order. */
+  readonly entered?: readonly string[];
+  /** The fields of the context that are undefined. JSON omits them, and an upgrade must not take them for new. */
+  readonly unset?: readonly string[];
+  /** Its children, by the ID that `sendTo` uses. */
+  readonly children?: Readonly<Record<string, Ref>>;
+  readonly output?: unknown;
+  readonly error?: unknown;
+}
+
+export interface StoredMachine extends StoredSnapshot {
+  /** The last number that was given to a child, a timer or an emitted event. */
+  readonly sequence?: number;
+  /** All descendants, by ref. */
+  readonly actors?: Readonly<Record<Ref, StoredChild>>;
+  /** The descendants whose `invoke` an upgrade has removed. They are kept for a rollback, until the next transition. */
+  readonly stopped?: Readonly<Record<Ref, StoredChild>>;
+  /** By the ref of the invocation, or of its retry machine. */
+  readonly restarts?: Readonly<Record<Ref, Restarts>>;
+  /** By deadline ID. */
+  readonly timers?: Readonly<Record<string, StoredTimer>>;
+  /** The ID of the last report that was applied, which detects one that is repeated after a commit timed out. */
+  readonly lastReport?: string;
+}
+
+export interface StoredChild extends StoredSnapshot {
+  readonly id: string;
+  /** The name of its logic in the parent's machine. */
+  readonly src: string;
+  /** For the child of an `invoke`: helps a later release to recognise it. */
+  readonly code?: string;
+  readonly parent: Ref;
+  readonly systemId?: string;
+  readonly syncSnapshot?: true;
+  /** True for a promise, callback or observable that must be running. */
+  readonly isInvocation?: true;
+  readonly input?: unknown;
+  readonly value?: unknown;
+  readonly context?: unknown;
+}
+
+/** The event of a deadline. A deadline without an entry sends the root an event whose type is the deadline's ID. */
+export interface StoredTimer {
+  readonly event: unknown;
+  readonly from: Ref;
+  /** A ref, or the address of an actor of another object. */
+  readonly to: Ref | { readonly address: unknown };
+  /** The ID for `cancel`. */
+  readonly id?: string;
+}
+
+/** The starts of an invocation after a crash. */
+export interface Restarts {
+  readonly count: number;
+  /** Those since it last survived a probation. */
+  readonly suspicion?: number;
+  /** Those of them as the only suspect. */
+  readonly strikes?: number;
+}
+
+export interface StoredOutbox {
+  /** The number of the last message. */
+  readonly sequence: number;
+  readonly messages?: readonly OutboxMessage[];
+  /** By receiver: the last delivered message, whose outcome the receiver keeps until it is asked to forget it. */
+  readonly unreleased?: Readonly<Record<string, number>>;
+  /** The entry effects of the active states. */
+  readonly slots?: Readonly<Record<string, string>>;
+  /** By run and name: the calls of the effects that can run again. */
+  readonly calls?: Readonly<Record<string, Readonly<Record<string, CallLog>>>>;
+  /** The object is deleted, and its record is removed as soon as the outbox is empty. */
+  readonly isDeleted?: true;
+}
+
+export type NewMessage = EventMessage | Publication;
+export type OutboxMessage = NewMessage & { readonly sequence: number };
+
+export interface EventMessage {
+  /** The receiver's key. */
+  readonly to: string;
+  // biome-ignore lint/suspicious/noExplicitAny: a kind's `upgrades` may read any field of the event.
+  readonly event: { type: string; [field: string]: any };
+  readonly call?: Call;
   readonly traceparent?: string;
-  /** The outcomes of recent requests. */
-  readonly outcomes?: Outcomes;
-  // COMPAT(0.2.0): stored field that `outcomes` replaces.
-  /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
-  readonly requests?: readonly string[];
-  /** The highest fence received from each sender. */
-  readonly fences?: Readonly<Record<string, number>>;
-  readonly quarantine?: Quarantine;
-  /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts; see `factsIn`. */
-  readonly outbox?: { readonly id: string; readonly facts: readonly CommittedFact[] };
-  /** The revision at which the object last changed, if this commit left it unchanged. */
-  readonly objectRevision?: number;
-  /** The record version of its kind. Default: 1. */
-  readonly version?: number;
+  /** What the caller waits for. */
+  readonly wants?: 'object' | 'reply';
 }
 
-/** The maximum number of fences in a record. The lowest are dropped first. */
-const MAX_FENCES = 32;
-
-/** The fences of a record after a message from `from`, sent from revision `fence`. */
-export function fencesAfter(
-  before: ActorState | undefined,
-  from: string,
-  fence: number,
-): Readonly<Record<string, number>> {
-  const fences = Object.entries({ ...before?.fences, [from]: fence });
-  if (fences.length > MAX_FENCES) fences.sort(([, left], [, right]) => right - left);
-  return Object.fromEntries(fences.slice(0, MAX_FENCES));
+export interface Publication {
+  readonly subject: string;
+  /** A string is published as it is, and any other value as JSON. */
+  readonly data?: unknown;
+  readonly headers?: Headers;
+  /** The JetStream stream that must acknowledge the message. Without it, reaching the NATS server is enough. */
+  readonly stream?: string;
 }
 
-export interface ActorRecord<T = AnyObject, Context = Record<string, unknown>> {
-  readonly object: T;
-  readonly actor: ActorState<Context>;
+/** A call of `scope.send`, `scope.ask` or `askActor`. It is the same when its effect runs again after a crash. */
+export interface Call {
+  /** Identifies the effect or invocation. */
+  readonly run: string;
+  /** A digest of the receiver and the event type. */
+  readonly name: string;
+  /** The number of earlier calls with this name in the run. */
+  readonly index: number;
 }
 
-/** The record of the kind with this plural name. */
-export type RecordOf<Plural extends string> = ActorRecord<ObjectIn<Plural>>;
+export interface CallLog {
+  readonly count: number;
+  /** Ranges of indexes whose calls were too large to store. */
+  readonly skipped?: readonly (readonly [from: number, before: number])[];
+  /** By index: the refusals and the declared replies. */
+  readonly results?: Readonly<Record<number, DeliveryResult>>;
+}
 
-export interface LoadedRecord {
-  readonly record: ActorRecord;
-  readonly revision: number;
+export interface DeferredEvent {
+  /** The ID of its message. */
+  readonly id: string;
+  readonly from?: string;
+  /** As it was sent, before the kind's schema decoded it. */
+  readonly event: ActorEvent;
+}
+
+export interface Visits {
+  readonly count: number;
+  /** The machine's last step was a visit. */
+  readonly isLatest?: true;
+}
+
+export interface StuckCause {
+  readonly source: StuckSource;
+  /** RFC 3339. */
+  readonly since: string;
+  readonly reason: 'StepFailed' | 'NotStorable' | 'TooLarge' | 'Refused' | 'Unreadable' | 'OutboxBlocked';
+  readonly message: string;
+  readonly stack?: string;
+}
+
+/** What the actor cannot get past. The cause ends when the record no longer has it. */
+export type StuckSource =
+  /** A timer with this ID that is due after `failedAt` has been set again, and is another one. */
+  | { readonly type: 'timer'; readonly deadline: string; readonly failedAt: number }
+  /** The result of the invocation with this ref. */
+  | { readonly type: 'invocation'; readonly ref: number }
+  /** The result of an effect, or a change of related objects. */
+  | { readonly type: 'event'; readonly event: string }
+  /** The message with this number in the outbox. */
+  | { readonly type: 'outbox'; readonly sequence: number }
+  /** The stored state itself. */
+  | { readonly type: 'record' };
+
+/** The revision of the object's last change. Commits of actor state alone do not count. */
+export function objectRevisionOf({ record, revision }: LoadedRecord): number {
+  return record.actor.objectRevision ?? revision;
+}
+
+export function isPending(outbox: StoredOutbox | undefined): boolean {
+  return outbox?.messages !== undefined || outbox?.unreleased !== undefined;
 }
 
 /** Pass `objectJson` if the record's object is encoded already. */
@@ -134,9 +323,6 @@ export function decodeRecord<Plural extends string>(
   return ('outline' in record ? { object: record.object, actor: record.actor } : record) as RecordOf<Plural>;
 }
 
-/** The value of a delete marker: the request history for the next object with that name. It has no object data. */
-export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>> & { readonly isForced?: true };
-
 /** JSON in printable ASCII. */
 export function encodeTombstone(tombstone: Tombstone): Uint8Array {
   const escaped = (char: string) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -152,115 +338,11 @@ export function decodeTombstone(value: Uint8Array): Tombstone {
   }
 }
 
-/** The revision of the object's last change. Commits of actor state alone do not count. */
-export function objectRevisionOf({ record, revision }: LoadedRecord): number {
-  return record.actor.objectRevision ?? revision;
-}
-
-/**
- * Migrates a record from the previous version and back. Both are pure, and `up(down(record))` is equivalent to
- * `record`.
- */
-export interface RecordUpgrade {
-  readonly up: (record: ActorRecord) => ActorRecord;
-  readonly down: (record: ActorRecord) => ActorRecord;
-}
-
-/** Converts a record to a smaller stored form and back. `unpack` returns a record that is not packed as it is. */
-export interface RecordPacking {
-  readonly pack: (record: ActorRecord) => ActorRecord;
-  readonly unpack: (record: ActorRecord) => ActorRecord;
-}
-
 /** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
 export function recordIn({ key, value, operation }: Entry): ActorRecord | undefined {
   try {
     return operation === 'put' ? decodeRecord(value, key) : undefined;
   } catch {
-    return undefined;
-  }
-}
-
-/** How the records of one kind are stored. */
-export interface RecordCodec {
-  /** Migrations of stored records, in order: the first converts version 1 to 2. */
-  readonly upgrades?: readonly RecordUpgrade[];
-  /** Applies to the records that are stored in the newest version. */
-  readonly packing?: RecordPacking;
-  /** The kind's code may modify a record after its commit, so the runtime neither shares nor compares its objects. */
-  readonly isModifiedInPlace?: boolean;
-  /** During a rollback, the version to write, even over a newer one. */
-  readonly heldVersion?: () => number | undefined;
-}
-
-/** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
-export type ReadableVersions = Readonly<Record<string, number>>;
-
-/** The record version that the kind's code uses. */
-export function newestVersion({ upgrades = [] }: RecordCodec): number {
-  return 1 + upgrades.length;
-}
-
-export function versionOf({ actor }: ActorRecord): number {
-  return actor.version ?? 1;
-}
-
-/** Upgrades a stored record to the newest version. Errors: `UNAVAILABLE` if a newer Troupe wrote it. */
-export function upgradeRecord(record: ActorRecord, codec: RecordCodec, key: string): ActorRecord {
-  const version = versionOf(record);
-  const newest = newestVersion(codec);
-  if (version > newest) {
-    throw new TroupeError(
-      'UNAVAILABLE',
-      `"${key}" is stored in version ${version} of its kind and this host ` +
-        `reads up to ${newest}: a newer host is required`,
-    );
-  }
-  const steps = (codec.upgrades ?? []).slice(version - 1);
-  return steps.reduce((older, { up }) => up(older), codec.packing?.unpack(record) ?? record);
-}
-
-/**
- * Upgrades a record for display. A new host writes old versions until it knows its peers, and state names may differ.
- */
-export function inNewestVersion(
-  record: ActorRecord,
-  codec: RecordCodec | undefined,
-  key: string,
-): ActorRecord {
-  return codec && versionOf(record) <= newestVersion(codec) ? upgradeRecord(record, codec, key) : record;
-}
-
-/** Returns the stored form of a record in `version`, which is not the newest while some host cannot read that. */
-export function downgradeRecord(record: ActorRecord, codec: RecordCodec, version: number): ActorRecord {
-  const steps = (codec.upgrades ?? []).slice(version - 1).reverse();
-  const packed = steps.length === 0 ? codec.packing?.pack(record) : undefined;
-  const { object, actor } = packed ?? steps.reduce((newer, { down }) => down(newer), record);
-  const stored = version > 1 ? version : undefined;
-  return { object, actor: actor.version === stored ? actor : Object.assign({}, actor, { version: stored }) };
-}
-
-/** The newest stored version of each kind. It never decreases while a host runs. */
-export class StoredVersions {
-  private readonly newest = new Map<string, number>();
-
-  /** Records the version of a stored record. Returns true if it is the newest so far. */
-  observe(plural: string, record: ActorRecord): boolean {
-    return this.raise(plural, versionOf(record));
-  }
-
-  raise(plural: string, version: number): boolean {
-    if (version <= (this.newest.get(plural) ?? 1)) return false;
-    this.newest.set(plural, version);
-    return true;
-  }
-
-  /** A kind that has records in a newer version than `reads` lists. */
-  firstUnreadable(reads: ReadableVersions | undefined) {
-    for (const [plural, version] of this.newest) {
-      const readable = reads?.[plural] ?? 1;
-      if (version > readable) return { plural, version, readable };
-    }
     return undefined;
   }
 }

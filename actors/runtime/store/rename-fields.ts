@@ -1,6 +1,7 @@
 // The record upgrade for a built-in kind whose context fields were renamed.
 
-import type { ActorRecord, RecordUpgrade } from './record.ts';
+import type { ActorRecord } from './record.ts';
+import type { RecordUpgrade } from './versions.ts';
 
 /**
  * New name by former name. `fields` renames within the value, and `each` within every value of a map. No new name may

@@ -1,7 +1,8 @@
 // Activations under faults: lost replies, stale owners, full mailboxes and behaviors that throw.
 
+import { Mailbox } from '../../../actors/runtime/activation/mailbox.ts';
 import type { Behavior } from '../../../actors/runtime/behavior.ts';
-import { DELETE, Mailbox } from '../../../actors/runtime/message.ts';
+import { DELETE } from '../../../actors/runtime/message.ts';
 import { asTroupeError, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type HostOptions, idOf, RuntimeWorld, reply } from '../../support/runtime-world.ts';
@@ -74,7 +75,7 @@ test('completes a routed delete whose first reply is lost', async () => {
   };
   const remove = () =>
     world.clock.until(router.ask(idOf('c'), { type: DELETE }, { from: 'api' }).catch((error) => error));
-  expect(await remove()).toMatchObject({ value: reply('deleted') });
+  expect(await remove()).toMatchObject({ value: { status: 'Success' } });
   expect(await remove()).toMatchObject({ code: 'NOT_FOUND' });
 });
 

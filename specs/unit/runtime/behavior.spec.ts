@@ -1,5 +1,5 @@
 // What the runtime does with each member of a behavior. Other files of this folder cover `groupCommit`, `limits`,
-// `codec.upgrades`, `effectsToResume` and `repeatDeletion`.
+// `codec.upgrades` and `effectsToResume`.
 import type {
   ActorHandle,
   Behavior,
@@ -7,13 +7,14 @@ import type {
   Decision,
   RunningWork,
 } from '../../../actors/runtime/behavior.ts';
-import { OUTBOX_DUE } from '../../../actors/runtime/deadlines.ts';
 import { ANNOUNCE } from '../../../actors/runtime/facts/facts.ts';
 import { DELETE, UPGRADE } from '../../../actors/runtime/message.ts';
 import type { Runtime } from '../../../actors/runtime/runtime.ts';
 import { hasHost } from '../../../actors/runtime/sharding/shard-groups.ts';
 import type { ActorRecord } from '../../../actors/runtime/store/record.ts';
+import { OUTBOX_DUE } from '../../../actors/runtime/timers/deadlines.ts';
 import { decode, HEADER } from '../../../messaging/envelope.ts';
+import { usernameOf } from '../../../messaging/user-header.ts';
 import { change, type HostOptions, idOf, RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
 const KEY = 'counters.default.c';
@@ -98,11 +99,14 @@ describe('a kind with only the required members', () => {
     expect(world.lines.filter(({ level }) => level === 'error')).toEqual([]);
   });
 
-  test('acknowledges the duplicate of a delete without a value', async () => {
-    const { send } = await started(counterWith({ repeatDeletion: undefined }));
+  test('acknowledges the duplicate of a delete with a Status', async () => {
+    const { send } = await started({});
     const remove = () => send(DELETE, { [HEADER.id]: 'm1' });
     await send('add');
-    expect([await remove(), await remove()]).toEqual([reply('deleted'), undefined]);
+    expect([await remove(), await remove()]).toMatchObject([
+      reply('deleted'),
+      { kind: 'Status', status: 'Success' },
+    ]);
   });
 });
 
@@ -154,7 +158,7 @@ test.each([true, false])(
 );
 
 test('`present` shows the object of a decision at its revision', async () => {
-  const present: Behavior['present'] = ({ metadata }, revision) => [metadata.name, revision];
+  const present: Behavior['present'] = ({ metadata }: any, revision) => [metadata.name, revision];
   const { host, send } = await started(
     counterWith(
       { present },
@@ -229,12 +233,17 @@ test('`needsActivation` loads the actor after a takeover, and its `work` keeps i
   expect([second.activationCount, calls]).toEqual([0, ['committed', 'close']]);
 });
 
-test('`outboxPosition` wakes the actor once for each number, and again after a takeover', async () => {
+test('an outbox with something to deliver wakes the actor once for each number, and again after a takeover', async () => {
   const wakes: unknown[] = [];
-  const outboxPosition = ({ actor }: ActorRecord) => Number(actor.context.count) || undefined;
-  const options = counterWith({ outboxPosition }, (counter, actor) => ({
+  const options = counterWith({}, (counter, actor) => ({
     async decide(message) {
       const decision = await counter.decide(message);
+      const { record } = decision;
+      const sequence = Number(record?.actor.context.count);
+      if (record)
+        Object.assign(record.actor, {
+          outgoing: { sequence, unreleased: sequence > 0 ? { other: sequence } : undefined },
+        });
       if (message.event.deadline !== OUTBOX_DUE) return decision;
       wakes.push(actor.current!.record.actor.context.count);
       return { ...decision, value: { accepted: true } };
@@ -321,18 +330,20 @@ describe('a fault', () => {
     expect(await send('add')).toEqual(reply(2));
   });
 
-  test('that quarantines the actor is shown by `markQuarantined`, and reported to `onQuarantined`', async () => {
-    const onQuarantined = jest.fn();
+  test('that quarantines the actor is shown by `markQuarantined`, and reported to `onStepFailed`', async () => {
+    const onStepFailed = jest.fn();
     const markQuarantined: Behavior['markQuarantined'] = (object, { message }) => ({
       ...object,
       status: { message },
     });
-    const { world, send } = await started(counterWith({ markQuarantined }, () => ({ onQuarantined })));
+    const { world, send } = await started(counterWith({ markQuarantined }, () => ({ onStepFailed })));
     await send('add');
     await send('throw');
     const { object } = (await world.stored())!;
     expect(object.status).toEqual({ message: 'planted' });
-    expect(onQuarantined.mock.calls).toMatchObject([[{ object }, { event: 'throw', message: 'planted' }]]);
+    expect(onStepFailed.mock.calls).toMatchObject([
+      [{ object }, 'throw: planted', { event: 'throw', message: 'planted' }],
+    ]);
   });
 
   test.each([true, false])(
@@ -353,6 +364,22 @@ describe('a fault', () => {
 });
 
 describe('a decision', () => {
+  test('is stamped with the ID, the user and the fence of its message, whatever the behavior has set', async () => {
+    const wrong = { applied: 'wrong', user: 'wrong', fences: { wrong: 1 } };
+    const { send, state } = await started(
+      counterWith({}, (counter, actor) => ({
+        decide: (message) => (actor.current ? change(actor, message, wrong) : counter.decide(message)),
+      })),
+    );
+    const stamp = () => state().then(({ applied, user, fences }) => [applied, user, fences]);
+    await send('add', { [HEADER.id]: 'm1', [HEADER.from]: 'a', [HEADER.fence]: '7' });
+    expect(await stamp()).toEqual(['m1', undefined, { a: 7 }]);
+    await send('add', { [HEADER.id]: 'm2', [HEADER.from]: 'api' });
+    expect(await stamp()).toEqual(['m2', usernameOf({ from: 'api' }), { a: 7 }]);
+    await send('add', { [HEADER.id]: 'm3', [HEADER.from]: 'b', [HEADER.fence]: '9' });
+    expect(await stamp()).toEqual(['m3', undefined, { a: 7, b: 9 }]);
+  });
+
   test("publishes its facts and calls its listeners once, even if the store's reply is lost", async () => {
     const listener = jest.fn();
     const effects = [{ type: ANNOUNCE, params: { fact: 'rang' } }];

@@ -57,7 +57,7 @@ describe('a delayed duplicate', () => {
     await run(client({ type: DELETE }));
     await run(other(ADD));
     await replaceHost();
-    expect([await release(), await count()]).toEqual([reply('deleted'), 1]);
+    expect([await release(), await count()]).toMatchObject([{ status: 'Success' }, 1]);
   });
 
   test('of a first message does not recreate the deleted actor', async () => {

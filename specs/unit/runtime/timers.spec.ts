@@ -1,4 +1,5 @@
-import { BacklogDelay, Timers } from '../../../actors/runtime/deadlines.ts';
+import { BacklogDelay } from '../../../actors/runtime/timers/backlog-delay.ts';
+import { Timers } from '../../../actors/runtime/timers/timers.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 function fixture() {

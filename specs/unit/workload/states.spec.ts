@@ -1,7 +1,7 @@
 // The states, facts and messages of workloads and Services, as a NATS subscriber sees them.
 import { DEFINITIONS } from '../../../actors/host.ts';
 import { upgradeRecord } from '../../../actors/runtime/index.ts';
-import { downgradeRecord } from '../../../actors/runtime/store/record.ts';
+import { downgradeRecord } from '../../../actors/runtime/store/versions.ts';
 import { startCluster } from '../../../index.ts';
 import { daemonSet, deployment, job, statefulSet, template } from '../../support/workloads.ts';
 
