@@ -1,0 +1,140 @@
+// Runs the programs of the last release against today's package. A result is `{ name, difference }`.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { TOOLS } from '../build.mjs';
+import { costTable } from '../decide.mjs';
+import { print, step } from '../progress.mjs';
+import { run } from '../run.mjs';
+import { filesUnder } from '../tree.mjs';
+import { compareTypes, EXPORTS_FILE, exportsProgram } from './compile.mjs';
+import { Declarations } from './declarations.mjs';
+import { comparePrograms, documentedPrograms } from './programs.mjs';
+import { createProject } from './project.mjs';
+import { PublicSpecs } from './public-specs.mjs';
+import { NOT_PUBLIC, SPECS } from './selection.mjs';
+import { REPORT_FILE, typesReport } from './types-report.mjs';
+
+const HANG_MS = 30 * 60_000;
+
+export function writeReport(root, file = join(root, REPORT_FILE)) {
+  writeFileSync(file, typesReport(new Declarations(root)));
+}
+
+/** `work` is an empty directory. With `filters`, it runs what has one of them in its name. */
+export async function compareWithRelease({ root, release, work, natsServer, filters }) {
+  const isChosen = (name) => filters.length === 0 || filters.some((filter) => name.includes(filter));
+  const isRun = (path) => (filters.length > 0 ? isChosen(path) : SPECS.some((one) => one.test(path)));
+  const documented = documentedPrograms(release);
+  const { files, roots } = sourcesOf(release, documented, natsServer);
+  const projects = Object.entries({ former: release, current: root }).map(([name, build]) =>
+    createProject(join(work, name), { root, release, build, files }),
+  );
+  const results = isChosen(REPORT_FILE) ? [await checkReport(root, work)] : [];
+  const compiled = roots.filter((path) => /\.tsx?$/.test(path) && isChosen(`types of ${path}`));
+  const [types] = await Promise.all([
+    timed('compiling the programs', () => compareTypes(root, release, projects, compiled)),
+    timed('running the programs', async () => {
+      for await (const result of comparePrograms(projects, documented, isChosen)) results.push(result);
+    }),
+  ]);
+  const specs = roots.filter((path) => path.endsWith('.spec.ts') && isRun(path));
+  return [
+    ...results,
+    ...types,
+    ...(await timed(`running ${specs.length} spec files`, () => runSpecs(root, projects[1], specs))),
+  ];
+}
+
+async function timed(text, work) {
+  const done = step(text);
+  const result = await work();
+  done();
+  return result;
+}
+
+const isPublic = (name) => !NOT_PUBLIC.some((one) => one.test(name));
+
+/** The files of a project, and the paths of those that are programs or specs. */
+function sourcesOf(release, documented, natsServer) {
+  const declarations = new Declarations(release);
+  const rewriter = new PublicSpecs(release, declarations.entries, new Map([['findServer', 'find-server']]));
+  const sources = (folder) => filesUnder(release, folder).filter((path) => /\.tsx?$/.test(path));
+  const specs = sources('specs').filter(
+    (path) => rewriter.rewrite(path).tests > 0 && path.endsWith('.spec.ts') && isPublic(path),
+  );
+  for (const path of sources('examples')) rewriter.rewrite(path);
+  const files = [
+    ...[...rewriter.files].map(([path, { text }]) => [path, text]),
+    ...documented,
+    [EXPORTS_FILE, exportsProgram(release, declarations)],
+    [
+      'node_modules/find-server.js',
+      `exports.findServer = (env) => env.NATS_SERVER || ${JSON.stringify(natsServer)};`,
+    ],
+  ];
+  return {
+    files,
+    roots: [EXPORTS_FILE, ...documented.map(([path]) => path), ...sources('examples'), ...specs],
+  };
+}
+
+async function checkReport(root, work) {
+  const actual = join(work, 'public-types.txt');
+  writeReport(root, actual);
+  const { code, output } = await run('git', ['diff', '--no-index', REPORT_FILE, actual], {
+    cwd: root,
+    quiet: true,
+  });
+  const advice = 'If programs of the last release compile with these types, run "npm run types:report".';
+  return { name: REPORT_FILE, difference: code === 0 ? undefined : `${output}\n${advice}` };
+}
+
+/** Uses today's configuration of Jest, except that `troupe` is the installed package. */
+async function runSpecs(root, project, specs) {
+  if (specs.length === 0) return [];
+  const config = JSON.parse(
+    readFileSync(join(root, 'jest.config.json'), 'utf8').replaceAll('<rootDir>/setup', join(root, 'setup')),
+  );
+  const reporters = [join(root, 'setup/reporter.mjs')];
+  writeFileSync(
+    join(project, 'jest.config.json'),
+    JSON.stringify({ ...config, moduleNameMapper: {}, reporters, cacheDirectory: '<rootDir>/.cache' }),
+  );
+  const [resultsFile, countsFile] = [join(project, 'results.json'), join(project, 'counts.json')];
+  const args = [
+    '--max-semi-space-size=64',
+    join(root, TOOLS.jest),
+    '--ci',
+    '--json',
+    `--outputFile=${resultsFile}`,
+    '--forceExit',
+    '--runTestsByPath',
+    ...specs,
+  ];
+  const env = {
+    TROUPE_SPEC_COUNTS: countsFile,
+    TROUPE_SPEC_TIMEOUT_FACTOR: '5',
+    TROUPE_SPEC_LENGTH: '',
+    NATS_URL: undefined,
+  };
+  const { output } = await run(process.execPath, args, { cwd: project, env, quiet: true, boundMs: HANG_MS });
+  if (!existsSync(resultsFile))
+    return [{ name: 'specs', difference: `Jest ended before it reported:\n${output}` }];
+  for (const line of costTable(JSON.parse(readFileSync(countsFile, 'utf8')).files)) print(line);
+  return JSON.parse(readFileSync(resultsFile, 'utf8')).testResults.flatMap(
+    ({ name, status, message, assertionResults }) => {
+      const path = name.slice(project.length + 1);
+      const tests = assertionResults
+        .filter((test) => test.status === 'passed' || test.status === 'failed')
+        .map((test) => ({
+          name: `${path}: ${test.fullName}`,
+          difference: test.status === 'failed' ? test.failureMessages.join('\n') : undefined,
+        }));
+      const isBroken = status === 'failed' && tests.every(({ difference }) => difference === undefined);
+      return [
+        ...tests.filter((test) => isPublic(test.name)),
+        ...(isBroken ? [{ name: path, difference: message }] : []),
+      ];
+    },
+  );
+}
