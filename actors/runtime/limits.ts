@@ -46,12 +46,13 @@ export const RUNTIME_LIMITS: RuntimeLimits = {
 };
 
 export interface ActorLimits {
-  /** Maximum queued messages per actor; further ones are rejected with TOO_MANY_REQUESTS. */
+  /** Maximum queued messages per actor; further ones are rejected with TOO_MANY_REQUESTS. Default: 256. */
   readonly mailbox: number;
-  /** Idle time after which a settled actor is unloaded from memory. */
+  /** Idle time after which a settled actor is unloaded from memory. Default: 60,000. */
   readonly idleMs: number;
-  /** Retries of a failing step allowed within `periodMs` before the actor is quarantined. */
+  /** Retries of a failing step allowed within `periodMs` before the actor is quarantined. Default: 5. */
   readonly intensity: number;
+  /** The period in which those retries are counted. Default: 60,000. */
   readonly periodMs: number;
 }
 

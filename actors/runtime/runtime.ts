@@ -93,7 +93,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const { subjects, view, stopped } = this;
     this.bucket = manageSpace(options.objects, { ...options, view, stopped });
     const newId = () => this.nextId();
-    const hasShardGroup = (plural: string) => this.catalog.behavior(plural)?.shardGroup !== undefined;
+    const hasShardGroup = (plural: string) => this.hasShardGroup(plural);
     const local: LocalState = {
       // A subscription sends as `stream.KEY`, which is no actor.
       untilResumed: (key) => (key.startsWith('stream.') ? undefined : this.untilResumed(idOfKey(key))),
@@ -159,6 +159,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       catalog: this.catalog,
       deadlines: this.deadlines,
       signal: this.stopped,
+      shardGroup: this.shardGroup,
       hasLease: (id) => this.hasLease(id),
       listen: (shard) => listener.listen(shard),
       onAcquired: (key) => this.onAcquired(key),
@@ -218,6 +219,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.hosts.abandon();
     this.shards.abandon();
     this.close();
+  }
+
+  /** A subclass can know kinds that it has not registered. */
+  protected hasShardGroup(plural: string): boolean {
+    return this.catalog.behavior(plural)?.shardGroup !== undefined;
   }
 
   /** Called before the host acquires shards. */

@@ -28,6 +28,7 @@ import {
 import {
   downgradeRecord,
   newestVersion,
+  oldestVersion,
   type RecordCodec,
   upgradeRecord,
   versionOf,
@@ -177,7 +178,7 @@ export class CachedRecord {
     const { host, key, codec } = this;
     const readable = host.newestCommonVersion(this.id.plural);
     const version = Math.min(
-      Math.max(this.storedVersion, readable),
+      Math.max(this.storedVersion, readable, oldestVersion(codec)),
       codec.heldVersion?.() ?? newestVersion(codec),
     );
     const { object, actor } = downgradeRecord(record, codec, version);

@@ -10,6 +10,7 @@ import type { Deadlines } from '../timers/deadlines.ts';
 import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
 
 export interface ShardOwnershipOptions extends UpgradeHost {
+  readonly shardGroup: string | undefined;
   readonly deadlines: Deadlines;
   readonly listen: (shard: number) => Subscription;
   /** Called for each stored actor of a newly acquired shard. */
@@ -85,9 +86,11 @@ export class ShardOwnership {
   /** Waits for `work` for at most `releaseMs`, so that it cannot block a shutdown. */
   async withHandoverTimeout(work: Promise<void> | undefined): Promise<void> {
     if (!work) return;
-    const timeout = new AbortController();
-    const done = work.finally(() => timeout.abort());
-    await Promise.race([done, this.options.world.clock.sleep(this.options.limits.releaseMs, timeout.signal)]);
+    const { world, limits } = this.options;
+    await new Promise<void>((resolve, reject) => {
+      const timer = world.clock.after(limits.releaseMs, resolve);
+      work.finally(() => timer.cancel()).then(resolve, reject);
+    });
   }
 
   end(shard: number): void {
@@ -130,13 +133,13 @@ export class ShardOwnership {
 
   /** Scans the view once for the actors of newly acquired shards: indexes deadlines and activates unsettled actors. */
   private scanAcquired(): void {
-    const { view, catalog, deadlines, limits, signal, hasLease } = this.options;
+    const { view, catalog, deadlines, limits, signal, hasLease, shardGroup } = this.options;
     const acquired = new Set(this.acquired);
     this.acquired.clear();
     if (signal.aborted) return;
     const nowMs = this.options.world.clock.now();
     const unsettled: ActorId[] = [];
-    for (const entry of view.everything()) {
+    for (const entry of shardGroup ? view.all(shardGroup) : view.everything()) {
       const id = idOfKey(entry.key);
       const shard = shardOf(id, limits.shards);
       const behavior = catalog.behavior(id.plural);
@@ -150,6 +153,7 @@ export class ShardOwnership {
       entry.compact();
     }
     for (const [key, waiting] of view.idle.waiting) {
+      if (shardGroup && !key.startsWith(shardGroup)) continue;
       const id = idOfKey(key);
       if (acquired.has(shardOf(id, limits.shards)) && hasLease(id) && !view.get(key))
         deadlines.setWaiting(key, waiting);

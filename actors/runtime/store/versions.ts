@@ -41,6 +41,12 @@ export function newestVersion({ upgrades = [] }: RecordCodec): number {
   return 1 + upgrades.length;
 }
 
+// COMPAT(0.4.0): a kind can have an upgrade without `down`.
+/** The oldest record version that the kind's code can write. */
+export function oldestVersion({ upgrades = [] }: RecordCodec): number {
+  return 2 + upgrades.findLastIndex(({ down }) => typeof down !== 'function');
+}
+
 export function versionOf({ actor }: ActorRecord): number {
   return actor.version ?? 1;
 }
