@@ -51,7 +51,7 @@ export async function run(
 
 /** Adds the closest flags or commands to an error about an unknown one. */
 function withSuggestion(error: UsageError, program: Command, argv: readonly string[]): UsageError {
-  const [, flag, verb] = /^unknown (?:flag: ([^=]*)|(?:command|action) "([^"]*)")/.exec(error.message) ?? [];
+  const { flag, verb } = error.unknown;
   const { command } = readCommandLine(program, argv);
   const flags = () => optionsOf(command).flatMap(({ long }) => long ?? []);
   const text = flag
@@ -203,16 +203,16 @@ function toUsageError(
   const subject = /'([^']*)'/.exec(error.message)?.[1] ?? '';
   switch (error.code) {
     case 'commander.help':
-      return new UsageError(unknownTopicText(argv));
+      return unknownTopic(argv);
     case 'commander.unknownCommand':
     case 'commander.excessArguments':
       if (named)
         return new UsageError(`unexpected arguments: ${error.message.replace(/^error: /, '')}`, named);
-      return new UsageError(`unknown command "${subject}" for "troupe"`);
+      return unknownCommand(subject);
     case 'commander.unknownOption': {
       const letter = /^-([^-])/.exec(subject)?.[1];
       const flag = letter ? `unknown shorthand flag: '${letter}' in ${subject}` : `unknown flag: ${subject}`;
-      return new UsageError(flag, named ?? '');
+      return new UsageError(flag, named ?? '', { flag: letter ? undefined : subject.split('=')[0] });
     }
     case 'commander.optionMissingArgument': {
       const flag = subject.split(/[ ,]+/).find((part) => part.startsWith('--')) ?? subject;
@@ -224,7 +224,11 @@ function toUsageError(
 }
 
 /** commander fails in the same way for `troupe help nonsense` and for options without a command. */
-function unknownTopicText(argv: readonly string[]): string {
+function unknownTopic(argv: readonly string[]): UsageError {
   const topic = argv.includes('help') ? argv[argv.indexOf('help') + 1] : undefined;
-  return topic ? `unknown command "${topic}" for "troupe"` : 'a command is required: see "troupe --help"';
+  return topic ? unknownCommand(topic) : new UsageError('a command is required: see "troupe --help"');
+}
+
+function unknownCommand(verb: string): UsageError {
+  return new UsageError(`unknown command "${verb}" for "troupe"`, undefined, { verb });
 }

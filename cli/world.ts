@@ -173,8 +173,7 @@ async function connect(context: Context, options: ConnectOptions, clock: Clock):
     trace: silentTrace,
     connectTimeoutMs: Math.min(requestTimeoutMs ?? CONNECT_TIMEOUT_MS, CONNECT_TIMEOUT_MS),
   }).catch((error: unknown) => {
-    if (!hasCode(error, 'UNAUTHORIZED')) throw error;
-    if (error.message.includes('could not be verified')) throw error;
+    if (!hasCode(error, 'UNAUTHORIZED') || error.details.isUnverifiedServer) throw error;
     const text = `the NATS server at ${withoutSecrets(server)} does not accept these credentials`;
     throw new TroupeError('UNAUTHORIZED', text, { cause: error });
   });

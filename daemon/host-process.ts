@@ -11,7 +11,6 @@ import type { ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { openAuditLog } from './audit/open.ts';
-import { durabilityFix } from './checks/durability-fix.ts';
 import { connectWithContext } from './connect.ts';
 import { keepCredentialRenewed } from './join/renewal.ts';
 import { diskGauge } from './nats-server/disk-space.ts';
@@ -127,8 +126,9 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
 }
 
 async function logDurabilityWarnings({ store, trace }: World): Promise<void> {
-  const { warnings } = await store.durability().catch(() => ({ warnings: [] }));
-  for (const warning of warnings) trace.log('warn', warning, { cure: durabilityFix(warning) });
+  const durability = await store.durability().catch(() => undefined);
+  for (const warning of durability?.warnings ?? [])
+    trace.log('warn', warning, { cure: durability?.cures?.[warning] });
 }
 
 function hostStoreOptions({

@@ -14,6 +14,7 @@ export type {
   StepResult,
   TraceEvent,
   Violation,
+  ViolationDetails,
 } from './engine/result.ts';
 export type { ClusterState, StateFilter } from './engine/state.ts';
 export { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from './engine/summary.ts';

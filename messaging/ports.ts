@@ -290,6 +290,8 @@ export interface Durability {
   readonly syncAlways: boolean | undefined;
   /** Warnings for the user, as complete sentences. */
   readonly warnings: readonly string[];
+  /** By warning, what an operator can do about it. */
+  readonly cures?: Readonly<Record<string, string>>;
 }
 
 export interface Store {

@@ -197,7 +197,7 @@ export const withMethods = (...names: string[]): Rule =>
   );
 
 export function refuse(path: string, reason: string): never {
-  throw new TroupeError('BAD_REQUEST', `${path}: ${reason}`);
+  throw new TroupeError('BAD_REQUEST', `${path}: ${reason}`, { details: { option: path, reason } });
 }
 
 /** A function can be called often, so each text is emitted once, and only this many. */

@@ -59,7 +59,7 @@ export async function findObjects(store: World['store'], cluster: string): Promi
     return await store.bucket(bucketsOf(cluster).objects, { create: false });
   } catch (error) {
     if (hasCode(error, 'NOT_FOUND')) return undefined;
-    if (!hasCode(error, 'UNAVAILABLE') || !error.message.endsWith('no responders')) throw error;
+    if (!hasCode(error, 'UNAVAILABLE') || !error.details.noResponders) throw error;
     // The code stays, because nothing responds while JetStream starts either.
     const text = `${error.message}: check that JetStream is enabled, as by "nats-server --jetstream"`;
     throw new TroupeError('UNAVAILABLE', text, { cause: error, details: error.details });

@@ -55,7 +55,10 @@ export class Api {
     const type = method === 'PATCH' ? 'merge-patch+json' : 'json';
     const response = await this.exchange(method, path, type, body);
     if (response.statusCode! < 300) return response;
-    throw new Error(`${method} ${path}: ${response.statusCode} ${await bodyOf(response)}`);
+    const { statusCode } = response;
+    throw Object.assign(new Error(`${method} ${path}: ${statusCode} ${await bodyOf(response)}`), {
+      statusCode,
+    });
   }
 
   /** The response with any status. `type` is the subtype of the body's media type. */

@@ -48,8 +48,8 @@ async function work(): Promise<void> {
   workers += 1;
   for (const [uid, pod] of pending) {
     pending.delete(uid);
-    await sync(pod).catch((error: Error) => {
-      if (!error.message.includes(': 404 ')) throw error;
+    await sync(pod).catch((error: { statusCode?: number }) => {
+      if (error.statusCode !== 404) throw error;
     });
   }
   workers -= 1;

@@ -27,6 +27,6 @@ export const command: CommandDefinition = {
   run(session, [name = '', ...args], flags) {
     if (Object.hasOwn(SUBCOMMANDS, name)) return SUBCOMMANDS[name]!.run(session, args, flags);
     const problem = name ? `unknown command "${name}" for "troupe actor"` : 'a command is required';
-    throw new UsageError(`${problem}: use ${Object.keys(SUBCOMMANDS).join(', ')}`, 'actor');
+    throw new UsageError(`${problem}: use ${Object.keys(SUBCOMMANDS).join(', ')}`, 'actor', { verb: name });
   },
 };

@@ -73,7 +73,9 @@ export const command: CommandDefinition<CredentialFlags> = {
       return list(session, directory, flags);
     }
     if (action !== 'revoke')
-      throw new UsageError(`unknown action "${action}": use create, list or revoke`, 'credential');
+      throw new UsageError(`unknown action "${action}": use create, list or revoke`, 'credential', {
+        verb: action,
+      });
     if (names.length === 0)
       throw new UsageError('the name of a credential is needed: troupe credential list', 'credential');
     return revoke(session, directory, names.map(parseMemberName));

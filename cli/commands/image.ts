@@ -43,7 +43,8 @@ export const command: CommandDefinition<ImageFlags> = {
       .option('-t, --tag <name:tag>', 'name for the only image of the archive (default: its own)')
       .addHelpText('after', EXAMPLES),
   async run(session, [action, file], { node = [], selector, tag }) {
-    if (action !== 'import') throw new UsageError(`unknown action "${action}": use import`, 'image');
+    if (action !== 'import')
+      throw new UsageError(`unknown action "${action}": use import`, 'image', { verb: action });
     if (file === undefined) throw new UsageError('import needs a file, or - for standard input', 'image');
     if (selector === '') throw new UsageError('--selector is empty', 'image');
     if (tag !== undefined) checkTag(tag);

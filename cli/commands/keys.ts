@@ -54,6 +54,10 @@ export const command: CommandDefinition<KeysFlags> = {
       .addHelpText('after', EXAMPLES),
   run: async (session, [action = '', ...names], flags) => {
     const { io, globals } = session;
+    if (!Object.hasOwn(FLAGS, action))
+      throw new UsageError(`unknown action "${action}": use list, rotate or retire`, 'keys', {
+        verb: action,
+      });
     const problem = usageProblem(session, action, names, flags);
     if (problem) throw new UsageError(problem, 'keys');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
@@ -79,7 +83,6 @@ function usageProblem(
   names: string[],
   flags: KeysFlags,
 ): string | undefined {
-  if (!Object.hasOwn(FLAGS, action)) return `unknown action "${action}": use list, rotate or retire`;
   const stray = Object.keys(flags).find((key) => key !== 'directory' && key !== FLAGS[action]);
   if (stray)
     return `--${stray.replace(/[A-Z]/g, '-$&').toLowerCase()} does not apply to "troupe keys ${action}"`;

@@ -62,6 +62,10 @@ export const command: CommandDefinition<KubeconfigFlags> = {
       .addHelpText('after', EXAMPLES),
   run: async (session, [action = '', name], flags) => {
     const { io, globals } = session;
+    if (!Object.hasOwn(FLAGS, action))
+      throw new UsageError(`unknown action "${action}": use create, list or revoke`, 'kubeconfig', {
+        verb: action,
+      });
     const problem = usageProblem(session, action, name, flags);
     if (problem) throw new UsageError(problem, 'kubeconfig');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
@@ -85,7 +89,6 @@ function usageProblem(
   name: string | undefined,
   flags: KubeconfigFlags,
 ): string | undefined {
-  if (!Object.hasOwn(FLAGS, action)) return `unknown action "${action}": use create, list or revoke`;
   const needsName = action === 'create' || action === 'revoke';
   if (needsName !== (name !== undefined))
     return needsName ? `${action} needs a name` : `unexpected arguments: ${name}`;

@@ -141,7 +141,7 @@ export const command: CommandDefinition<LabFlags> = {
     const verb = VERBS[word ?? ''];
     if (!verb) {
       const problem = word === undefined ? 'a command is required' : `unknown command "${word}"`;
-      throw new UsageError(`${problem}: use one of ${PUBLIC_VERBS.join(', ')}`, 'lab');
+      throw new UsageError(`${problem}: use one of ${PUBLIC_VERBS.join(', ')}`, 'lab', { verb: word });
     }
     if (word !== 'run') parseOutputFormat(flags.output, ['json']);
     return (await verb(session, names, flags)) ?? 0;

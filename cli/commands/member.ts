@@ -43,7 +43,9 @@ export const command: CommandDefinition<MemberFlags> = {
       .option('-y, --yes', 'reset: do not ask for confirmation'),
   run: async (session, [action = '', name], flags): Promise<number> => {
     if (!Object.hasOwn(FLAGS_OF_ACTION, action))
-      throw new UsageError(`unknown action "${action}": use invite, list, remove or reset`, 'member');
+      throw new UsageError(`unknown action "${action}": use invite, list, remove or reset`, 'member', {
+        verb: action,
+      });
     const other = Object.keys(flags).find(
       (flag) => flag !== 'directory' && !FLAGS_OF_ACTION[action]!.includes(flag),
     );

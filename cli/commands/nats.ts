@@ -72,7 +72,7 @@ function actionNamed(name: string): Action {
   if (name === 'create') return create;
   if (name === 'renew') return renew;
   if (name === 'context') return context;
-  throw new UsageError(`unknown action "${name}": use create, renew or context`, 'nats');
+  throw new UsageError(`unknown action "${name}": use create, renew or context`, 'nats', { verb: name });
 }
 
 const context: Action = async ({ io, globals }, [given, ...extra], { directory }) => {

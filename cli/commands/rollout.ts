@@ -70,7 +70,8 @@ export const command: CommandDefinition<RolloutOptions> = {
   async run(session, [word = '', ...args], options) {
     const step = Object.hasOwn(STEPS, word) ? STEPS[word as keyof typeof STEPS] : undefined;
     if (word === '') throw new UsageError(`must specify one of ${Object.keys(STEPS).join(', ')}`, 'rollout');
-    if (!step) throw new UsageError(`unknown command "${word}" for "troupe rollout"`, 'rollout');
+    if (!step)
+      throw new UsageError(`unknown command "${word}" for "troupe rollout"`, 'rollout', { verb: word });
     if (args.length === 0) throw new UsageError('required resource not specified');
     const selections = parseSelections(args, `rollout ${word}`);
     const other = selections.find(({ kind }) => !ROLLOUT_KINDS.includes(kind.plural));

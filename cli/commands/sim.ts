@@ -50,7 +50,7 @@ export const command: CommandDefinition<SimFlags & CheckFlags & OperatorFlags> =
     if (verb === 'operator') return runOperator(session, paths, flags);
     if (verb !== 'run' && verb !== 'replay') {
       const problem = verb === undefined ? 'a command is required' : `unknown command "${verb}"`;
-      throw new UsageError(`${problem}: use check, operator, run or replay`, 'sim');
+      throw new UsageError(`${problem}: use check, operator, run or replay`, 'sim', { verb });
     }
     await prepareOutput(flags);
     const report =

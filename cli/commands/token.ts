@@ -59,7 +59,9 @@ export const command: CommandDefinition<TokenFlags> = {
           }
         });
       default:
-        throw new UsageError(`unknown action "${action}": use create, list or delete`, 'token');
+        throw new UsageError(`unknown action "${action}": use create, list or delete`, 'token', {
+          verb: action,
+        });
     }
   },
 };

@@ -76,7 +76,7 @@ export const command: CommandDefinition<TopOptions> = {
 function parseKind(word: string): 'pods' | 'nodes' {
   if (['pod', 'pods', 'po'].includes(word)) return 'pods';
   if (['node', 'nodes', 'no'].includes(word)) return 'nodes';
-  throw new UsageError(`unknown command "${word}": only pods and nodes have usage`, 'top');
+  throw new UsageError(`unknown command "${word}": only pods and nodes have usage`, 'top', { verb: word });
 }
 
 function parseSortBy(text: string | undefined): SortBy | undefined {

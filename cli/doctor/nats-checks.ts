@@ -2,7 +2,6 @@
 // context file.
 
 import { type Check, type ComputerProbe, missing, ok, warning } from '../../daemon/checks/check.ts';
-import { durabilityFix } from '../../daemon/checks/durability-fix.ts';
 import { connectWithContext } from '../../daemon/connect.ts';
 import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, natsServerVersion } from '../../daemon/nats-server/index.ts';
@@ -145,7 +144,7 @@ function durabilityChecks(durability: Durability): Check[] {
       ok('bucket', `${name}: ${replicas} ${replicas === 1 ? 'copy' : 'copies'}, ${STORAGE_LABELS[storage]}`),
     ),
     ok('durability', durabilityLine(durability)),
-    ...durability.warnings.map((text) => warning('durability', text, durabilityFix(text))),
+    ...durability.warnings.map((text) => warning('durability', text, durability.cures?.[text] ?? '')),
   ];
 }
 

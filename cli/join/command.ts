@@ -44,7 +44,7 @@ export async function runJoinCommand(
   flags: JoinFlags,
 ): Promise<number> {
   const { io, clock } = session;
-  if (action !== 'join') throw new UsageError(`unknown action "${action}": use join`, role);
+  if (action !== 'join') throw new UsageError(`unknown action "${action}": use join`, role, { verb: action });
   const withinMs = parseDuration(flags.wait ?? '60s');
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration`, role);

@@ -25,10 +25,10 @@ const FLAGS = { nodePort: '--node-port', clusterip: '--clusterip', externalName:
 /** `word` is `clusterip`, `nodeport`, `loadbalancer` or `externalname`. Errors: a UsageError with kubectl's message. */
 export function generateService(word: string, name: string, flags: ServiceFlags): KubeObject {
   const type = Object.hasOwn(TYPES, word) ? TYPES[word] : undefined;
-  if (!type) throw new UsageError(`unknown command "${word}"`, 'create');
+  if (!type) throw new UsageError(`unknown command "${word}"`, 'create', { verb: word });
   for (const flag of Object.keys(TYPE_OF_FLAG) as (keyof typeof TYPE_OF_FLAG)[]) {
     if (flags[flag] !== undefined && TYPE_OF_FLAG[flag] !== word) {
-      throw new UsageError(`unknown flag: ${FLAGS[flag]}`, 'create');
+      throw new UsageError(`unknown flag: ${FLAGS[flag]}`, 'create', { flag: FLAGS[flag] });
     }
   }
   const { clusterip, externalName } = flags;

@@ -9,6 +9,7 @@ import {
   type OperatorRunResult,
   testOperator,
 } from '../../lab/operator/test-operator.ts';
+import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { parseDuration } from '../../schemas/time.ts';
 import { collectRepeated } from '../command.ts';
@@ -157,11 +158,11 @@ async function readStep(session: Session, step: string, flags: RunFlags): Promis
 
 /** Names the flag instead of the library's option. */
 function flagError(error: unknown): UsageError | undefined {
-  const match = /^options\.(only|ignore|settle|timeout|serviceAccount)(?:Ms)?: (.*)/.exec(
-    (error as Error).message,
-  );
-  const flag = match?.[1]?.replace('Account', '-account');
-  return match ? new UsageError(`invalid argument for "--${flag}" flag: ${match[2]}`) : undefined;
+  if (!hasCode(error, 'BAD_REQUEST')) return undefined;
+  const { option, reason } = error.details;
+  const [, name] = /^options\.(only|ignore|settle|timeout|serviceAccount)(?:Ms)?$/.exec(String(option)) ?? [];
+  const flag = name?.replace('Account', '-account');
+  return flag ? new UsageError(`invalid argument for "--${flag}" flag: ${reason}`) : undefined;
 }
 
 function durationFlag(flag: string, text: string | undefined): number | undefined {

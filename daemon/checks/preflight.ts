@@ -58,8 +58,8 @@ async function privateRuntimeCheck(probe: ComputerProbe): Promise<Check> {
     return ok('runtime', (await selectOciRuntimes(probe)).summary);
   } catch (error) {
     if (!hasCode(error, 'SETUP')) throw error;
-    const [found = '', fix = ''] = error.message.split('. ');
-    return missing('runtime', found, fix);
+    const { found = error.message, remedy = '' } = error.details;
+    return missing('runtime', String(found), String(remedy));
   }
 }
 

@@ -68,8 +68,7 @@ export async function startNatsCluster(options: NatsClusterOptions): Promise<Nat
   const file = join(directory, 'cluster.json');
   const saved = readSharedSettings(file);
   // Another process can take one of the free ports first.
-  const retryIf = (error: unknown) =>
-    !saved && hasCode(error, 'SETUP') && /address already in use/.test(error.message);
+  const retryIf = (error: unknown) => !saved && hasCode(error, 'SETUP') && error.details.isPortTaken === true;
   return retry({ maxAttempts: ATTEMPTS, retryIf }, undefined, async () => {
     const shared = saved ?? (await newSharedSettings(count, options.host));
     writePrivate(file, `${JSON.stringify(shared, null, 2)}\n`);

@@ -8,7 +8,7 @@ import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { poll, retry } from '../../messaging/retry.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { findServer, natsServerVersion } from './binary.ts';
 import {
   type ClusterSettings,
@@ -195,11 +195,14 @@ class PrivateServer implements NatsServer {
     const wanted = this.#options.port ?? 'free';
     const fixed = wanted !== 'free' ? wanted : saved?.port;
     // Another process can take a free port first.
-    const retryIf = (error: unknown) => fixed === undefined && /address already in use/.test(String(error));
+    const retryIf = (error: unknown) =>
+      fixed === undefined && hasCode(error, 'SETUP') && error.details.isPortTaken === true;
     await retry({ maxAttempts: PORT_ATTEMPTS, retryIf }, undefined, async () => {
       this.port = fixed ?? (await freePort(this.#host));
       const reason = await this.#spawn();
-      if (reason !== undefined) throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
+      if (reason === undefined) return;
+      const details = { isPortTaken: reason.includes('address already in use') };
+      throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`, { details });
     });
     // The server does not sync the account JWTs that it has stored, and the next start fails on an empty one.
     if (existsSync(this.#paths.accounts)) await syncTree(this.#paths.accounts);

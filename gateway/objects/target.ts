@@ -35,8 +35,11 @@ export async function resolveApiPath(params: PathParams, kinds: Discovery): Prom
 
 /** Uses kube-apiserver's wording, because kubectl prints the server's message. */
 export function resourceNotFound(): TroupeError {
-  return new TroupeError('NOT_FOUND', 'the server could not find the requested resource');
+  return new UnknownPathError('NOT_FOUND', 'the server could not find the requested resource');
 }
+
+/** The gateway serves nothing at the path, as opposed to a missing object. */
+export class UnknownPathError extends TroupeError {}
 
 export function methodNotAllowed(): TroupeError {
   return new TroupeError('UNSUPPORTED', 'the server does not allow this method on the requested resource');

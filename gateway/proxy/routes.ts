@@ -1,14 +1,12 @@
 // Routes the requests that another server handles: the `proxy` subresources, and the paths of APIServices.
 
-import { resourceNotFound } from '../objects/target.ts';
+import { UnknownPathError } from '../objects/target.ts';
 import type { GatewayRequest } from '../request.ts';
 import type { GatewayResponse } from '../responses.ts';
 import type { Routes } from '../routes.ts';
 import type { Aggregation } from './aggregation.ts';
 import { forward, type Upstream } from './forward.ts';
 import { PROXY_PATH, type ProxyWorld, proxyUpstream } from './subresource.ts';
-
-const NOT_FOUND_MESSAGE = resourceNotFound().message;
 
 /** APIServices are consulted only for a path that `local` does not serve. */
 export function withProxies(world: ProxyWorld, aggregation: Aggregation, local: Routes): Routes {
@@ -25,9 +23,7 @@ export function withProxies(world: ProxyWorld, aggregation: Aggregation, local: 
       return await local(request);
     } catch (error) {
       const upstream =
-        user &&
-        (error as Error).message === NOT_FOUND_MESSAGE &&
-        (await aggregation.upstream(path, user, request.signal));
+        user && error instanceof UnknownPathError && (await aggregation.upstream(path, user, request.signal));
       if (!upstream) throw error;
       return proxyTo(upstream);
     }

@@ -2,7 +2,7 @@
 import type { KubeObject } from '../../schemas/object.ts';
 import { labelOf } from '../engine/objects.ts';
 import { type Application, objectsOf, type Workload } from './application.ts';
-import type { Cause } from './cause.ts';
+import { type Cause, mentions } from './cause.ts';
 import { keysOf } from './created-stubs.ts';
 import type { Edit, Observation } from './findings.ts';
 import { needsOwnNode } from './nodes.ts';
@@ -15,31 +15,15 @@ export type Attribution = Pick<
 
 const PLACEHOLDER = 'CHANGE-ME';
 const unverifiable = 'The patch has a placeholder instead of the real value';
-/** A word of a message, and the field of the pod that it is about. */
-const FIELDS: readonly [RegExp, string][] = [
-  [/anti-affinity/, 'affinity.podAntiAffinity'],
-  [/pod affinity/, 'affinity.podAffinity'],
-  [/topology spread/, 'topologySpreadConstraints'],
-  [/Insufficient|per Container|per Pod|must specify/, 'containers[0].resources'],
-  [/node affinity\/selector/, 'nodeSelector'],
-  [/untolerated taint/, 'tolerations'],
-  [/PodSecurity/, 'securityContext'],
-  [/service ?account/i, 'serviceAccountName'],
-  [/PriorityClass/, 'priorityClassName'],
-  [/RuntimeClass/, 'runtimeClassName'],
-  [/runAsNonRoot|non-root/, 'securityContext'],
-];
 
 export function attribute(app: Application, workload: Workload, cause: Cause): Attribution {
-  const { type, message } = cause;
+  const { type, message, field } = cause;
   const { label: object, podPath, pod, namespace } = workload;
-  const field = FIELDS.find(([pattern]) => pattern.test(message))?.[1] ?? cause.field;
   const base = { object, path: field ? `${podPath}.${field}` : podPath, cause: message };
   const claim = pod.volumes?.findIndex((volume) => volume.persistentVolumeClaim) ?? -1;
   const claimPath = claim < 0 ? 'spec.volumeClaimTemplates' : `${podPath}.volumes[${claim}]`;
   const quota = objectsOf(app.objects, 'resourcequotas').find(
-    ({ metadata }) =>
-      metadata.namespace === namespace && message.includes(`exceeded quota: ${metadata.name},`),
+    ({ metadata }) => metadata.namespace === namespace && metadata.name === cause.quota,
   );
   if (quota) {
     const advice = 'Raise the quota, or lower the requests';
@@ -54,7 +38,7 @@ export function attribute(app: Application, workload: Workload, cause: Cause): A
   }
   switch (type) {
     case 'config':
-      return { ...base, id: 'missing-config', ...missingConfig(app, workload, message) };
+      return { ...base, id: 'missing-config', ...missingConfig(app, workload, cause) };
     case 'attachment': {
       const advice = 'Give each pod its own volume with a StatefulSet, or use a ReadWriteMany volume';
       return { ...base, id: 'rwo-volume-conflict', path: claimPath, advice };
@@ -67,18 +51,14 @@ export function attribute(app: Application, workload: Workload, cause: Cause): A
         advice: 'Add the claim, or a class that provisions it',
       };
     case 'scheduling': {
-      const path = (message.includes('free ports') && needsOwnNode(workload)) || base.path;
+      const path = (cause.isPortTaken && needsOwnNode(workload)) || base.path;
       return { ...base, id: 'unschedulable', path, advice: 'Relax the rule that excludes the nodes' };
     }
     case 'memory':
       return { ...base, id: 'oom-killed', advice: 'Raise the memory limit' };
+    case 'probe':
+      return { ...base, id: 'liveness-kills-slow-start', advice: 'Allow for the start with a startup probe' };
     case 'other':
-      if (/its (liveness|startup) probe killed it/.test(message))
-        return {
-          ...base,
-          id: 'liveness-kills-slow-start',
-          advice: 'Allow for the start with a startup probe',
-        };
       return { ...base, id: 'never-ready', advice: 'Correct what the message names' };
     default:
       if (field === 'serviceAccountName')
@@ -104,18 +84,17 @@ function missingAccount({ objects }: Application, { namespace, pod }: Workload) 
   };
 }
 
-function missingConfig(app: Application, workload: Workload, message: string) {
+function missingConfig(app: Application, workload: Workload, cause: Cause) {
   const { namespace, pod, podPath } = workload;
   const find = ({ kind, name }: Reference): KubeObject | undefined =>
     app.objects.find((one) => labelOf(one) === `${kind} ${namespace}/${name}`);
   const references = [...referencesIn(pod, podPath)];
-  const words = message.split(/[\s"/:,]+/);
   const missing = references.find((reference) => {
     const { name, key } = reference;
     const found = find(reference);
     return found
-      ? key !== undefined && words.includes(key) && !keysOf(found).includes(key)
-      : words.includes(name);
+      ? key !== undefined && mentions(cause, key) && !keysOf(found).includes(key)
+      : mentions(cause, name);
   });
   if (!missing) return { advice: 'Add what the message names' };
   const { kind, name, key, path } = missing;

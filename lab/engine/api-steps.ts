@@ -148,7 +148,7 @@ export class ApiSteps {
 
 /** A webhook that is down can come back. */
 function isTemporary(error: unknown): boolean {
-  return error instanceof TroupeError && (!!error.retry || error.message.includes('failed calling webhook'));
+  return error instanceof TroupeError && (error.retry || error.details.isCallFailed === true);
 }
 
 function ignoring(...codes: TroupeError['code'][]): (error: unknown) => undefined {

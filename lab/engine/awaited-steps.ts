@@ -114,6 +114,7 @@ export class AwaitedSteps {
           subject,
           message,
           related,
+          details: { ...problem.details, isTimeout: true },
           sinceMs,
           atMs,
         });

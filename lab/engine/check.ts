@@ -1,4 +1,5 @@
 // The common interface through which the monitor evaluates built-in and user-defined invariants.
+import type { ViolationDetails } from './result.ts';
 import type { ClusterState } from './state.ts';
 
 export interface Problem {
@@ -7,6 +8,7 @@ export interface Problem {
   readonly message: string;
   /** Labels of the objects involved. */
   readonly related: readonly string[];
+  readonly details?: ViolationDetails;
 }
 
 export interface Check {

@@ -8,6 +8,8 @@ import type { ReleaseStep } from '../scenarios/scenario.ts';
 import type { Problem } from './check.ts';
 import { hooksAt, inKindOrder, isDeletedAt, isHook, isKept, waveOf } from './hooks.ts';
 import { hasCondition, labelOf, pathOf } from './objects.ts';
+import { refusalOf } from './refusal.ts';
+import type { ViolationDetails } from './result.ts';
 import type { Injection, StepWorld } from './world.ts';
 
 const AWAITED_KINDS = [
@@ -32,9 +34,14 @@ export interface ReleaseScope {
   fail(problem: Problem): void;
 }
 
-function problem(object: KubeObject, reason: string): Problem {
+function problem(object: KubeObject, reason: string, details?: ViolationDetails): Problem {
   const subject = labelOf(object);
-  return { subject, message: `${isHook(object) ? 'hook ' : ''}${subject} ${reason}`, related: [subject] };
+  return {
+    subject,
+    message: `${isHook(object) ? 'hook ' : ''}${subject} ${reason}`,
+    related: [subject],
+    details: { ...details, isHook: isHook(object) },
+  };
 }
 
 function inNamespace(object: KubeObject): KubeObject {
@@ -80,7 +87,9 @@ export class Release {
     const isForeign =
       earlier.length > 0 && earlier.every((one) => one.metadata.annotations?.['helm.sh/hook']);
     if (this.#step.action === 'upgrade' && isForeign && this.#stored(object))
-      return this.#fail(object, 'already exists as a hook, and cannot be imported into the release');
+      return this.#fail(object, 'already exists as a hook, and cannot be imported into the release', {
+        refusal: 'OwnedByHook',
+      });
     return this.#apply(object);
   }
 
@@ -89,7 +98,7 @@ export class Release {
     for (const hook of hooks) {
       if (isDeletedAt(hook, 'before-hook-creation') && !(await this.#remove(hook))) return false;
       if (hook.kind !== 'CustomResourceDefinition' && this.#stored(hook))
-        return this.#fail(hook, 'already exists');
+        return this.#fail(hook, 'already exists', { refusal: 'HookExists' });
       if (!(await this.#apply(hook)) || !(await this.#untilComplete(hook))) return false;
     }
     for (const hook of hooks.reverse())
@@ -133,7 +142,7 @@ export class Release {
       return true;
     } catch (error) {
       if (!(error instanceof TroupeError)) throw error;
-      return this.#fail(object, `is refused: ${error.message.replace(QUOTED_VALUE, '$1')}`);
+      return this.#fail(object, `is refused: ${error.message.replace(QUOTED_VALUE, '$1')}`, refusalOf(error));
     }
   }
 
@@ -159,8 +168,8 @@ export class Release {
       ?.object;
   }
 
-  #fail(object: KubeObject, reason: string): false {
-    this.#scope.fail(problem(object, reason));
+  #fail(object: KubeObject, reason: string, details?: ViolationDetails): false {
+    this.#scope.fail(problem(object, reason, details));
     return false;
   }
 }

@@ -44,6 +44,19 @@ export interface Violation {
   readonly related: readonly string[];
   /** The root cause, if one of those objects has a failure. */
   readonly cause?: string;
+  readonly details?: ViolationDetails;
+}
+
+/** Why a step has failed, for programs. */
+export interface ViolationDetails {
+  /** The step has waited until its timeout. */
+  readonly isTimeout?: boolean;
+  /** The subject is a hook of a release. */
+  readonly isHook?: boolean;
+  /** Why a release could not write the subject. `OwnedByHook`: an earlier release created it as a hook. */
+  readonly refusal?: 'HookExists' | 'OwnedByHook' | 'ImmutableField' | 'WebhookFailed' | 'Other';
+  /** The path of the immutable field, if the API names it. */
+  readonly field?: string;
 }
 
 /** `NotServing`: the pod's status is Ready, but its containers are dead, unreachable or still starting. */

@@ -216,7 +216,7 @@ function offline(subject: string): TroupeError {
 }
 
 function noResponders(subject: string): TroupeError {
-  return errorWithoutStack('UNAVAILABLE', `${subject}: no responders`);
+  return errorWithoutStack('UNAVAILABLE', `${subject}: no responders`, { details: { noResponders: true } });
 }
 
 function timedOut(subject: string, timeoutMs: number): TroupeError {
@@ -224,10 +224,10 @@ function timedOut(subject: string, timeoutMs: number): TroupeError {
 }
 
 /** An error without a stack trace, which would cost more than the request. Callers retry these. */
-function errorWithoutStack(code: TroupeError['code'], message: string): TroupeError {
+function errorWithoutStack(...args: ConstructorParameters<typeof TroupeError>): TroupeError {
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);
-  const error = new TroupeError(code, message);
+  const error = new TroupeError(...args);
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
   return error;
 }

@@ -21,6 +21,11 @@ export interface DurabilityInput {
 /** The default sync interval of nats-server. */
 const DEFAULT_SYNC_MS = 120_000;
 
+const ADD_REPLICAS = 'nats stream edit KV_troupe_<cluster> --replicas 3';
+const ADD_MEMBERS = 'add two members: troupe member invite';
+const SYNC_ALWAYS =
+  'nats-server 2.10 or newer and troupe up --sync-always, or sync_interval: always in your server';
+
 export function durabilityOf(input: DurabilityInput): Durability {
   const { isClustered, lost } = input;
   const servers = input.servers.map((server) => ({
@@ -34,18 +39,21 @@ export function durabilityOf(input: DurabilityInput): Durability {
   const replicas = onDisk.length === 0 ? 1 : Math.min(...onDisk);
   const unavailable = [...new Set([...input.streams.values()].flatMap(unavailableReplicas))].sort();
   const syncAlways = allSyncAlways(servers);
-  const warnings = [
-    ...mixedWarnings(servers),
-    ...versionsOf(servers).flatMap(versionWarnings),
-    ...lost.map((name) => `Bucket "${name}" does not exist on the server.`),
-    ...replicaWarnings(buckets, replicas, isClustered),
-    ...unavailable.map(
-      (name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`,
-    ),
-    ...syncWarnings(servers),
-    ...systemWarnings(input.system),
+  const missing = lost.map((name) => `Bucket "${name}" does not exist on the server.`);
+  const lagging = unavailable.map(
+    (name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`,
+  );
+  const found: [warnings: readonly string[], cure: string][] = [
+    [mixedWarnings(servers), 'upgrade the older servers, one at a time'],
+    [versionsOf(servers).flatMap(versionWarnings), 'install a newer nats-server'],
+    [missing, 'troupe up, or restore the bucket before a host is started'],
+    [replicaWarnings(buckets, replicas, isClustered), isClustered ? ADD_REPLICAS : ADD_MEMBERS],
+    [lagging, 'restart that server, or check its log'],
+    [syncWarnings(servers), SYNC_ALWAYS],
+    [systemWarnings(input.system), 'troupe up with the right TROUPE_SYSTEM_USER and TROUPE_SYSTEM_PASSWORD'],
   ];
-  return { servers, buckets, replicas, away: unavailable, syncAlways, warnings };
+  const cures = Object.fromEntries(found.flatMap(([texts, cure]) => texts.map((text) => [text, cure])));
+  return { servers, buckets, replicas, away: unavailable, syncAlways, warnings: Object.keys(cures), cures };
 }
 
 function systemWarnings(system: SystemUser): string[] {

@@ -314,7 +314,7 @@ export function offline(subject: string): TroupeError {
 }
 
 export function noResponders(subject: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `${subject}: no responders`);
+  return new TroupeError('UNAVAILABLE', `${subject}: no responders`, { details: { noResponders: true } });
 }
 
 function requestFailure(subject: string, why: unknown, timeoutMs: number): unknown {

@@ -79,7 +79,7 @@ export function connectFailure(
   const reason = error instanceof Error ? error.message : String(error);
   if (CERTIFICATE.test(reason) || CERTIFICATE.test(String((error as { cause?: unknown }).cause ?? ''))) {
     const text = `NATS at ${where} could not be verified as this cluster's server: ${reason}`;
-    return new TroupeError('UNAUTHORIZED', text, { cause: error });
+    return new TroupeError('UNAUTHORIZED', text, { cause: error, details: { isUnverifiedServer: true } });
   }
   const isSilent = waitsForInfo && error instanceof errors.TimeoutError;
   const hint = isSilent ? '. A server with "handshake_first" needs --tlsfirst (tlsFirst)' : '';

@@ -161,6 +161,34 @@ describe('retry loops', () => {
   });
 });
 
+describe('tests of a message', () => {
+  test.each([
+    "error.message.endsWith('a')",
+    "cause?.message?.includes('a')",
+    "(error as Error).message.toLowerCase().startsWith('a')",
+    "/a/.test(run.violation?.message ?? '')",
+    'PATTERN.exec(String(error))',
+    'messageOf(error).match(/a/)',
+    'error.message === NOT_FOUND',
+    "'not found' !== message",
+    'switch (error.message) {}',
+  ])('reports %s outside a reader', (code) => {
+    expect(checks.messageTests(tree({ 'a.ts': code, 'nats/b.ts': code }), ['nats/'])).toEqual([
+      "a.ts:1: test the error's code or details, not its message",
+    ]);
+  });
+
+  test.each([
+    "error.code === 'GONE'",
+    '/a/.test(message.subject)',
+    'now.message !== last.message',
+    "typeof message === 'string'",
+    'print(error.message.slice(0, 9))',
+  ])('allows %s', (code) => {
+    expect(checks.messageTests(tree({ 'a.ts': code }), [])).toEqual([]);
+  });
+});
+
 describe('untyped values', () => {
   const usesIn = (text: string, maxUses: number) => checks.untypedUses(tree({ 'a.ts': text }), maxUses);
 

@@ -95,6 +95,29 @@ const ADAPTERS = [
   'specs/',
 ];
 
+/** The places that classify a message, because its source has no code for the case. */
+const MESSAGE_READERS = [
+  // nats-server and its client
+  'messaging/nats/',
+  'daemon/members/replica-guard.ts',
+  // Container runtimes and system tools
+  'actors/node/drivers/',
+  'cli/commands/cp.ts',
+  // The packages commander, tar-stream and yaml, and Helm
+  'cli/run.ts',
+  'cli/images/archive.ts',
+  'schemas/yaml/syntax.ts',
+  'cli/sim/render.ts',
+  // Kubernetes' wording in Events, conditions and responses
+  'schemas/diagnosis/',
+  'lab/check/cause.ts',
+  'lab/engine/refusal.ts',
+  'lab/operator/proxy.ts',
+  // Hosts of earlier releases
+  'messaging/earlier-errors.ts',
+  'client/client-side-patch.ts',
+];
+
 /** Folders that may import gRPC. */
 const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/', 'examples/'];
 
@@ -285,6 +308,10 @@ test('only adapters use real time and randomness, and only the command line prin
 
 test('a retry loop uses retry(), or states why it does not', () => {
   expect(checks.handWrittenRetries(product.filter(({ path }) => path !== 'messaging/retry.ts'))).toEqual([]);
+});
+
+test("code branches on an error's code or details, and not on its message", () => {
+  expect(checks.messageTests(product, MESSAGE_READERS)).toEqual([]);
 });
 
 test('no spec is skipped or focused', () => {

@@ -79,18 +79,12 @@ function senderOf({ from = '' }: AdmissionRequest): UserInfo {
   return serviceAccountUser('kube-system', `${kind}-controller`);
 }
 
-/** True for a webhook's denial, and for a failure to call a webhook or to apply its patch. */
-export function isWebhookError(error: unknown): boolean {
-  return (
-    error instanceof TroupeError &&
-    /^(Internal error occurred: )?(admission|failed calling) webhook "/.test(error.message)
-  );
-}
-
 export function webhookDenial(webhook: string, status: Record<string, unknown> | undefined): TroupeError {
   const code = DENIALS.find((one) => ERRORS[one].http === status?.code) ?? 'BAD_REQUEST';
   const reason = String(status?.message || status?.reason || '').slice(0, MAX_MESSAGE);
   const message = `admission webhook "${webhook}" denied the request${reason ? `: ${reason}` : ' without explanation'}`;
   // Without causes, the client treats a 429 as a full queue and retries it.
-  return new TroupeError(code, message, { details: code === 'TOO_MANY_REQUESTS' ? { causes: [] } : {} });
+  return new TroupeError(code, message, {
+    details: { webhook, ...(code === 'TOO_MANY_REQUESTS' && { causes: [] }) },
+  });
 }

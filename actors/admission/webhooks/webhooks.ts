@@ -1,6 +1,6 @@
 // The two kinds of admission webhook configuration, and the plugins that call their webhooks.
 
-import { TroupeError } from '../../../schemas/errors.ts';
+import { type ErrorDetails, TroupeError } from '../../../schemas/errors.ts';
 import { REVIEW_VERSIONS } from '../../../schemas/extension/client-config.ts';
 import {
   mutatingWebhookKind,
@@ -143,7 +143,7 @@ async function patched(
     const metadata = { ...object.metadata, resourceVersion, deletionTimestamp, deletionGracePeriodSeconds };
     return decodeMutated(await converted({ ...object, metadata }, request.kind), request);
   } catch (error) {
-    throw internal(`admission webhook "${name}" returned an invalid patch`, error);
+    throw internal(`admission webhook "${name}" returned an invalid patch`, error, { webhook: name });
   }
 }
 
@@ -179,7 +179,7 @@ async function invoke(
     patch = response.allowed === true ? patchIn(response, hook) : [];
   } catch (error) {
     if (failurePolicy === 'Ignore') return skip((error as Error).message);
-    throw internal(`failed calling webhook "${name}"`, error);
+    throw internal(`failed calling webhook "${name}"`, error, { webhook: name, isCallFailed: true });
   }
   for (const warning of [response.warnings ?? []].flat()) request.warn(String(warning));
   if (response.allowed !== true) throw webhookDenial(name, response.status);
@@ -201,9 +201,10 @@ function patchIn(
   return operations;
 }
 
-function internal(what: string, error: unknown): TroupeError {
+function internal(what: string, error: unknown, details: ErrorDetails): TroupeError {
   return new TroupeError(
     'INTERNAL',
     `Internal error occurred: ${what}: ${(error as Error).message.slice(0, 1_024)}`,
+    { details },
   );
 }

@@ -167,7 +167,8 @@ async function publish(
   try {
     await router.ask(id, { type: 'object.apply', body }, { from: 'host' });
   } catch (cause) {
-    if (!hasCode(cause, 'INVALID') || !cause.message.includes(HOSTED)) throw cause;
+    const causes = hasCode(cause, 'INVALID') ? cause.details.causes : [];
+    if (!causes?.some(({ field }) => field === `metadata.annotations[${HOSTED}]`)) throw cause;
     const text = `the CustomResourceDefinition ${id.name} exists and does not come from defineKind`;
     throw new TroupeError('CONFLICT', `${text}: delete it, or choose another group or plural`, { cause });
   }

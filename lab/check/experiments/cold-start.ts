@@ -10,7 +10,7 @@ import {
   type Workload,
 } from '../application.ts';
 import { attribute } from '../blocked-pods.ts';
-import { causeOf } from '../cause.ts';
+import { awaitsService, causeOf } from '../cause.ts';
 import type { Observation } from '../findings.ts';
 import { timedOut } from '../measure.ts';
 import { patienceFor, type ReleaseExperiment } from '../trial.ts';
@@ -133,9 +133,7 @@ export const coldStart: ReleaseExperiment = {
     const blockersOf = (workload: Workload): Workload[] =>
       causeOf(run, workload)?.type === 'webhook'
         ? stuck.filter((one) =>
-            one.services.some(({ metadata }) =>
-              causeOf(run, workload)!.message.includes(`"${metadata.name}"`),
-            ),
+            one.services.some(({ metadata }) => awaitsService(causeOf(run, workload)!, metadata.name)),
           )
         : stuck.filter((one) =>
             awaited.get(workload.label)!.some(({ service }) => one.services.includes(service!)),

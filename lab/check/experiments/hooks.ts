@@ -13,6 +13,7 @@ import {
   waveOf,
 } from '../../engine/hooks.ts';
 import { labelOf, pathOf } from '../../engine/objects.ts';
+import type { ViolationDetails } from '../../engine/result.ts';
 import type { ImageBehavior } from '../../scenarios/scenario.ts';
 import { type Address, addressesOf } from '../addresses.ts';
 import { type Application, isBatch, objectsOf, type Workload } from '../application.ts';
@@ -125,21 +126,21 @@ export function releaseFailure(
   app: Application,
   objects: readonly KubeObject[],
 ): Observation | undefined {
-  const { invariant, subject, message = '' } = run.violation ?? {};
+  const { invariant, subject, message = '', details = {} } = run.violation ?? {};
   const object = objects.find((one) => labelOf(one) === subject);
   if (invariant !== 'release' || !object) return undefined;
   const workload = app.workloads.find(({ label }) => label === subject);
-  const found = /already exists|is refused/.test(message)
-    ? refusal(object, message)
+  const found = details.refusal
+    ? refusal(object, message, details)
     : workload
       ? (missingNeed(run, app, workload, objects) ?? missingPeer(run, app, workload))
-      : unboundClaim(app, object, message);
+      : unboundClaim(app, object, details);
   return found && { ...found, effect: `The release fails: ${message.split(': ')[0]}`, run };
 }
 
-function refusal(object: KubeObject, message: string): Found {
+function refusal(object: KubeObject, message: string, details: ViolationDetails): Found {
   const base = { severity: 'error', object: labelOf(object) } as const;
-  if (message.endsWith('already exists')) {
+  if (details.refusal === 'HookExists') {
     const path = annotationPath(DELETE_POLICY);
     const value = `before-hook-creation,${object.metadata.annotations?.[DELETE_POLICY]}`;
     const cause =
@@ -156,11 +157,12 @@ function refusal(object: KubeObject, message: string): Found {
       edits,
     };
   }
-  const advice = message.includes('failed calling webhook')
-    ? 'Create the object in a post-install hook and install with --wait, so that the webhook is ready'
-    : message.includes('cannot be imported')
-      ? 'Give the object another name, or add the labels and annotations of the release to the existing one'
-      : 'Correct what the message names';
+  const advice =
+    details.refusal === 'WebhookFailed'
+      ? 'Create the object in a post-install hook and install with --wait, so that the webhook is ready'
+      : details.refusal === 'OwnedByHook'
+        ? 'Give the object another name, or add the labels and annotations of the release to the existing one'
+        : 'Correct what the message names';
   return { ...base, id: 'release-refused', path: 'metadata.name', cause: message.slice(0, 500), advice };
 }
 
@@ -273,8 +275,9 @@ function missingPeer(run: Run, app: Application, workload: Workload): Found | un
   return { ...base, cause, advice: 'Run it at post-install instead of pre-install' };
 }
 
-function unboundClaim(app: Application, claim: KubeObject, message: string): Found | undefined {
-  if (!message.includes('is not bound')) return undefined;
+function unboundClaim(app: Application, claim: KubeObject, details: ViolationDetails): Found | undefined {
+  // A release waits for a hook's claim to be deleted, and for any other claim to be bound.
+  if (claim.kind !== 'PersistentVolumeClaim' || details.isHook) return undefined;
   const cause =
     'A class with WaitForFirstConsumer binds a claim only for a pod, and none uses it during --wait';
   const advice = 'Use a class that binds at once, or do not install with --wait or --atomic';

@@ -3,7 +3,7 @@ import type { Webhook, WebhookConfiguration } from '../../../schemas/extension/w
 import type { Container } from '../../../schemas/pod/container.ts';
 import { labelOf, pathOf } from '../../engine/objects.ts';
 import { type Application, isBatch, objectsOf, serverFields, type Workload } from '../application.ts';
-import { causeOf, eventsOf } from '../cause.ts';
+import { causeOf, eventsOf, isFailedPull } from '../cause.ts';
 import type { Observation } from '../findings.ts';
 import { outageOf, servingServices, timedOut, waitedText } from '../measure.ts';
 import { valueAt } from '../patch.ts';
@@ -31,9 +31,7 @@ export const registryOutage: Experiment = {
         { type: 'parallel', steps: [{ type: 'pull-failure', count: 'all', duration: '1m' }, ...kills] },
       ],
     });
-    const failures = eventsOf(run, workload).filter(({ message }) =>
-      message?.startsWith('Failed to pull image'),
-    );
+    const failures = eventsOf(run, workload).filter(isFailedPull);
     const failed = serverFields(workload).filter(({ container }) =>
       failures.some(({ involvedObject }) => involvedObject.fieldPath?.endsWith(`{${container.name}}`)),
     );
@@ -104,7 +102,7 @@ export const webhookOutage: Experiment = {
       ],
     });
     const cause = timedOut(run) ? causeOf(run, workload) : undefined;
-    const blocking = webhooks.find(({ webhook }) => cause?.message.includes(`webhook "${webhook.name}"`));
+    const blocking = webhooks.find(({ webhook }) => webhook.name === cause?.webhook);
     // The other workloads only suffer from the deadlock of a webhook's own pods.
     if (!blocking || !webhooks.some(({ backends }) => backends.includes(workload))) return [];
     const effect = `No pod of ${workload.label} can be created, even ${waitedText(run)} after the outage`;

@@ -5,7 +5,7 @@ import { pluralize } from '../../reports/report.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
 import { type ContainerField, containerFields, serverFields, type Workload } from '../application.ts';
 import { attribute } from '../blocked-pods.ts';
-import { causeOf } from '../cause.ts';
+import { causeOf, lackedResources } from '../cause.ts';
 import type { Edit, Observation } from '../findings.ts';
 import { exitsOf, measurementsOf, outageOf, servingServices, timedOut, waitedText } from '../measure.ts';
 import { hasClaims, needsOwnNode, nodeCountFor } from '../nodes.ts';
@@ -253,8 +253,7 @@ export const fullClusterRollout: Experiment = {
     const hasProgressed = waits.some(({ spans }) =>
       spans.some(({ state, startMs }) => state === 'Terminating' && startMs < 30_000),
     );
-    const wasShort = run.snapshot.events.some(({ message }) => String(message).includes('Insufficient'));
-    if (hasProgressed || !wasShort) return [];
+    if (hasProgressed || !lackedResources(run)) return [];
     return [
       {
         id: 'full-cluster-blocks-rollout',

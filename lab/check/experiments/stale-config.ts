@@ -52,7 +52,7 @@ export function staleConfig(run: Run, release: Release, after: readonly KubeObje
     const stale =
       origin === 'given' &&
       !hasRestarted &&
-      !run.violation?.message.includes('(after') &&
+      !run.violation?.details?.isTimeout &&
       keys.filter(({ id }) => !generated.includes(id));
     const first = stale && (stale.find(({ isFixed }) => isFixed) ?? stale[0]);
     const isReloaded = /reloader\.|wave\.pusher/.test(JSON.stringify(object.metadata.annotations ?? {}));

@@ -187,7 +187,7 @@ export function deletions(run: Run, old: Application, next: Application): Observ
   const labelsIn = ({ workloads }: Application): string[] =>
     workloads.flatMap(claimsOf).map(({ label }) => label);
   const [used, wanted] = [labelsIn(old), labelsIn(next)];
-  const isRefused = /is refused|already exists/.test(run.violation?.message ?? '');
+  const isRefused = run.violation?.details?.refusal !== undefined;
   const claims = old.workloads.flatMap((workload) =>
     claimsOf(workload).flatMap(({ label, path }): Observation[] => {
       if (isRefused || workload.replicas === 0 || (!isGone(label) && wanted.includes(label))) return [];

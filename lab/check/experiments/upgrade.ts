@@ -39,11 +39,6 @@ const PULL_MS = 10_000;
 const START_SECONDS = 15;
 /** Each round keeps the old version of one object that was refused, to find what lies behind it. */
 const MAX_ROUNDS = 8;
-const IMMUTABLE = new RegExp(
-  'immutable|may not change|cannot change|updates to statefulset|can not be less|may not be changed|' +
-    'pod updates may not|can be resized|updates to \\w+ are forbidden',
-  'i',
-);
 const FIXED_IN_STATEFUL_SET = ['selector', 'serviceName', 'volumeClaimTemplates', 'podManagementPolicy'];
 
 export const upgrade: ReleaseExperiment = {
@@ -87,7 +82,7 @@ export const upgrade: ReleaseExperiment = {
 };
 
 const isStall = ({ violation }: Run): boolean =>
-  !violation!.message.startsWith('hook ') && /\(after \w+\)$/.test(violation!.message);
+  violation?.details?.isTimeout === true && !violation.details.isHook;
 
 /** `rollout` replaces each workload's pods, so a workload changes here only if more than that happens. */
 function withoutRollouts({ before, after }: Release): KubeObject[] {
@@ -188,12 +183,11 @@ function failureOf(
   before: readonly KubeObject[],
   after: readonly KubeObject[],
 ): Observation | undefined {
-  const { invariant, subject, message = '' } = run.violation ?? {};
+  const { invariant, subject, message = '', details } = run.violation ?? {};
   if (invariant !== 'release' && invariant !== 'settle') return undefined;
   const object = after.find((one) => labelOf(one) === subject);
   const old = object && counterpart(before, object);
-  if (old && message.includes('is refused') && IMMUTABLE.test(message))
-    return immutable(run, app, old, object);
+  if (old && details?.refusal === 'ImmutableField') return immutable(run, app, old, object);
   const side = { ...applicationOf(uniqueOf(after)), release: app.release };
   const failure = releaseFailure(run, side, after);
   if (failure) return failure;
@@ -215,7 +209,7 @@ function failureOf(
 function immutable(run: Run, { release }: Application, old: KubeObject, object: KubeObject): Observation {
   const { kind } = object;
   const reason = run.violation!.message.replace(/^.*? is refused: (.*? is invalid: )?\[?/s, '');
-  const named = /^([\w.[\]]+): /.exec(reason)?.[1] ?? 'spec';
+  const named = run.violation!.details?.field ?? 'spec';
   const fields = kind === 'StatefulSet' ? FIXED_IN_STATEFUL_SET.map((field) => `spec.${field}`) : [named];
   const changed =
     kind === 'Secret' ? undefined : fields.map((field) => firstDifference(old, object, field)).find(Boolean);

@@ -237,3 +237,12 @@ export function handWrittenRetries(sources: readonly Source[]): string[] {
       .map((line) => `${path}:${line}: use messaging/retry.ts, or add a comment "Not retry(): REASON"`),
   );
 }
+
+/** Tests of an error's message outside the files and folders of `readers`. */
+export function messageTests(sources: readonly Source[], readers: readonly string[]): string[] {
+  return sources
+    .filter(({ path }) => !readers.some((reader) => path.startsWith(reader)))
+    .flatMap(({ path, messageTests: lines }) =>
+      lines.map((line) => `${path}:${line}: test the error's code or details, not its message`),
+    );
+}

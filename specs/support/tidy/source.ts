@@ -20,6 +20,8 @@ export interface Source {
   readonly references: readonly { readonly name: string; readonly line: number }[];
   /** The first lines of the loops that repeat asynchronous work after a failure. */
   readonly retryLoops: readonly number[];
+  /** The lines that search the message of an error, or compare it with a constant. */
+  readonly messageTests: readonly number[];
   /** Uses of `any` and `UntypedObject`. `isAlias` marks one that is the whole of a type alias. */
   readonly untyped: readonly { readonly line: number; readonly isAlias: boolean }[];
 }
@@ -43,6 +45,12 @@ interface SyntaxNode {
   readonly body?: SyntaxNode;
   readonly block?: SyntaxNode;
   readonly handler?: SyntaxNode;
+  readonly base?: SyntaxNode;
+  readonly left?: SyntaxNode;
+  readonly right?: SyntaxNode;
+  readonly operator?: string;
+  readonly discriminant?: SyntaxNode;
+  readonly expressions?: readonly SyntaxNode[];
 }
 
 const PACKAGE_ENTRIES = new Map([
@@ -76,12 +84,14 @@ export function parseSource(path: string, text: string): Source {
   const functions: Source['functions'][number][] = [];
   const references: Source['references'][number][] = [];
   const retryLoops: number[] = [];
+  const messageTests: number[] = [];
   const untyped: Source['untyped'][number][] = [];
   let aliased: SyntaxNode | undefined;
   walk(module, (node) => {
     if (node.type === 'TsTypeAliasDeclaration') aliased = node.typeAnnotation;
     if (isUntyped(node)) untyped.push({ line: lineAt(node.span.start), isAlias: node === aliased });
     if (isRetryLoop(node)) retryLoops.push(lineAt(node.span.start));
+    if (testsMessage(node)) messageTests.push(lineAt(node.span.start));
     const specifier = specifierOf(node);
     if (specifier !== undefined) {
       const typeOnly = node.typeOnly === true || node.type === 'TsImportType';
@@ -94,7 +104,7 @@ export function parseSource(path: string, text: string): Source {
     const name = referenceOf(node);
     if (name !== undefined) references.push({ name, line: lineAt(node.span.start) });
   });
-  return { path, text, imports, functions, references, retryLoops, untyped };
+  return { path, text, imports, functions, references, retryLoops, messageTests, untyped };
 }
 
 /**
@@ -112,6 +122,39 @@ function isRetryLoop(loop: SyntaxNode): boolean {
     contains(loop, ({ callee }) => /back_?off/i.test(callee?.value ?? '')) ||
     contains(loop, ({ block, handler }) => Boolean(handler) && contains(block!, isExit))
   );
+}
+
+function testsMessage({ callee, arguments: args, operator, left, right, discriminant }: SyntaxNode): boolean {
+  if (operator === '===' || operator === '!==')
+    return (isMessage(left) && isConstantText(right!)) || (isMessage(right) && isConstantText(left!));
+  if (!callee) return isMessage(discriminant);
+  const { object, property } = callee.base ?? callee;
+  if (/^(test|exec)$/.test(property?.value ?? ''))
+    return object?.type !== 'ThisExpression' && isMessage(args?.[0]?.expression);
+  return (
+    /^(includes|startsWith|endsWith|match|matchAll|search|indexOf)$/.test(property?.value ?? '') &&
+    isMessage(object)
+  );
+}
+
+/** `message`, `error.message`, `messageOf(error)` or an error as a string, also with a default or in another case. */
+function isMessage(node: SyntaxNode | undefined): boolean {
+  if (!node) return false;
+  const { type, value, property, callee, arguments: args, expressions } = node;
+  const isError = (one?: SyntaxNode) => /^(error|cause|thrown)$/.test(one?.value ?? '') || isMessage(one);
+  if (type === 'Identifier') return value === 'message';
+  if (property) return property.value === 'message';
+  if (expressions) return expressions.some(isError);
+  if (callee?.value === 'String') return isError(args?.[0]?.expression);
+  if (callee) return callee.value === 'messageOf' || isMessage((callee.base ?? callee).object);
+  return isMessage(node.expression ?? node.base ?? node.left);
+}
+
+/** A single word is the name of a message in a protocol, and not the text of an error. */
+function isConstantText({ type, value }: SyntaxNode): boolean {
+  return type === 'Identifier'
+    ? /^[A-Z_]+$/.test(value!)
+    : type === 'TemplateLiteral' || (type === 'StringLiteral' && value!.includes(' '));
 }
 
 /** Does not look into nested functions. */

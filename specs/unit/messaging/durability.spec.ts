@@ -85,6 +85,9 @@ test('reports each server when their settings differ, and uses the weakest guara
     leases: stream(1, 'memory'),
   });
   expect(durability).toMatchObject({ replicas: 3, away: ['c'], syncAlways: false });
+  expect(durability.cures!['NATS server "c" is offline or lagging: writes have one replica fewer.']).toMatch(
+    /^restart that server/,
+  );
   expect(durability.warnings).toEqual([
     'NATS servers run different versions, so only the features of the oldest are used: "a" 2.9.10, "b" 2.12.1, "c" 2.12.1.',
     'nats-server 2.9.10 should not be clustered: replicas can diverge before 2.11.',

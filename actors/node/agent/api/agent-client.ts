@@ -101,7 +101,7 @@ export class AgentClient {
     const send = (timeoutMs: number) => bus.request(subject, data, { timeoutMs, headers });
     const message = await hedgedRequest(send, { clock, timeoutMs: this.limits.requestMs, hedgeMs: againMs });
     if (message.headers[HEADER.serviceErrorCode] === '503' && message.data.length === 0) {
-      throw new TroupeError('UNAVAILABLE', `${subject}: no responders`);
+      throw new TroupeError('UNAVAILABLE', `${subject}: no responders`, { details: { noResponders: true } });
     }
     try {
       return decodeReply(message);

@@ -102,7 +102,7 @@ export class PodNatsIdentity {
     const renewed = this.renewing
       .then(() => this.request())
       .catch((error: Error) => {
-        const hasNoSigner = hasCode(error, 'UNAVAILABLE') && error.message.endsWith('no responders');
+        const hasNoSigner = hasCode(error, 'UNAVAILABLE') && error.details.noResponders;
         throw new ConfigProblem(`cannot get a NATS credential: ${hasNoSigner ? NO_SIGNER : error.message}`);
       });
     this.renewing = renewed.catch(() => {});

@@ -34,7 +34,7 @@ export async function selectOciRuntimes(programs: Programs): Promise<OciSelectio
   const isCrunTooOld = crun && isOlder(crun, CRUN_FOR_CONTAINERD_2) && !isOlder(containerd, '2');
   if (isCrunTooOld && !runc) {
     const remedy = `Install runc, or crun ${CRUN_FOR_CONTAINERD_2} or newer`;
-    throw new TroupeError('SETUP', `${label(crun)} is too old for ${label(containerd)}. ${remedy}`);
+    throw setupError(`${label(crun)} is too old for ${label(containerd)}`, remedy);
   }
   const ociRuntimes = (isCrunTooOld ? [runc, crun] : [crun, runc]).filter((one) => one !== undefined);
   if (!ociRuntimes[0]) throw notFound('crun or runc', 'runc');
@@ -58,8 +58,9 @@ function label({ name, version }: Installed): string {
 }
 
 function notFound(what: string, debianPackage: string): TroupeError {
-  return new TroupeError(
-    'SETUP',
-    `${what}: not found on this machine. Install it: apt-get install ${debianPackage}`,
-  );
+  return setupError(`${what}: not found on this machine`, `Install it: apt-get install ${debianPackage}`);
+}
+
+function setupError(found: string, remedy: string): TroupeError {
+  return new TroupeError('SETUP', `${found}. ${remedy}`, { details: { found, remedy } });
 }
