@@ -5,6 +5,8 @@ export interface Unsupported {
   readonly warning: string;
   /** Whether this decoded value uses the unsupported feature. */
   readonly isUsed: (value: unknown) => boolean;
+  /** The agent does not start a container whose pod or own spec uses the feature. */
+  readonly isBlocking?: boolean;
 }
 
 const isSet = (value: unknown): boolean =>
@@ -21,8 +23,10 @@ export function onlyStored(what: string, consequence: string): string {
   return `Troupe only stores ${what}: ${consequence}`;
 }
 
-/** The node rejects pods with these fields: see actors/node/agent/container/unsupported.ts. */
-const blocks = (isUsed?: Unsupported['isUsed']) => unsupported('containers will not start', isUsed);
+const blocks = (isUsed?: Unsupported['isUsed']): Unsupported => ({
+  ...unsupported('containers will not start', isUsed),
+  isBlocking: true,
+});
 const IGNORED = unsupported('the field has no effect');
 const NEEDS_SIDECARS = unsupported("the field has no effect unless a CSI driver's sidecars apply it");
 
@@ -49,7 +53,7 @@ export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string,
     supplementalGroupsPolicy: blocks(is('Strict')),
   },
   SecurityContext: { ...CONFINEMENT, procMount: blocks(is('Unmasked')) },
-  ContainerRestartRule: { action: blocks(is('RestartAllContainers')) },
+  ContainerRestartRule: { action: blocks((action) => action !== 'Restart') },
   EnvVarSource: { fileKeyRef: blocks() },
   Lifecycle: { stopSignal: blocks(always) },
   LifecycleHandler: { tcpSocket: unsupported('the hook fails, as in Kubernetes') },

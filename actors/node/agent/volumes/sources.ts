@@ -3,28 +3,19 @@
 
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
+import {
+  type Volume,
+  type VolumeProjection,
+  volumeProjection,
+  volume as volumeShape,
+} from '../../../../schemas/pod/volume.ts';
 import { claimNameOf } from '../../../../schemas/pod/volume-claims.ts';
+import { UNSUPPORTED_FIELDS } from '../../../../schemas/unsupported-fields.ts';
 import type { Reference } from '../../ports/references.ts';
 import { IN_MEMORY } from '../../ports/volumes.ts';
 import { claimPath } from '../storage/claims.ts';
 
 const FOLDER = 'pods';
-
-/** The volume sources that the agent supports. Others are rejected with their field name. */
-const SUPPORTED_SOURCES = [
-  'emptyDir',
-  'hostPath',
-  'configMap',
-  'secret',
-  'downwardAPI',
-  'projected',
-  'persistentVolumeClaim',
-  'ephemeral',
-  'nfs',
-  'csi',
-] as const;
-const PROJECTED = ['configMap', 'secret', 'downwardAPI', 'serviceAccountToken'] as const;
 
 /** A pod's folders, relative to the volumes directory. */
 export const podFolder = (uid: string) => `${FOLDER}/${uid}`;
@@ -45,16 +36,21 @@ export function mountedVolumes(pod: Pod): readonly Volume[] {
 /** The field that requests an unsupported volume source, or undefined. */
 export function unsupportedVolumeField(volume: Volume): string | undefined {
   const source = Object.keys(volume).find((key) => key !== 'name');
-  if (source !== undefined && !(SUPPORTED_SOURCES as readonly string[]).includes(source)) return source;
+  if (source !== undefined && !isSupported(volumeShape, source)) return source;
   const { emptyDir, projected } = volume;
-  if (emptyDir && !['', 'Memory', undefined].includes(emptyDir.medium)) {
+  if (emptyDir?.medium && UNSUPPORTED_FIELDS.EmptyDirVolumeSource?.medium?.isUsed(emptyDir.medium)) {
     return `emptyDir.medium: ${emptyDir.medium}`;
   }
   for (const [index, one] of (projected?.sources ?? []).entries()) {
-    const kind = Object.keys(one).find((key) => !(PROJECTED as readonly string[]).includes(key));
+    const kind = Object.keys(one).find((key) => !isSupported(volumeProjection, key));
     if (kind !== undefined) return `projected.sources[${index}].${kind}`;
   }
   return undefined;
+}
+
+/** The API keeps unknown fields, so a source must also be one that the schema declares. */
+function isSupported({ name, optional }: { name: string; optional: object }, source: string): boolean {
+  return Object.hasOwn(optional, source) && !UNSUPPORTED_FIELDS[name]?.[source];
 }
 
 /** True for volumes whose files are projected from objects. They are mounted read-only. */
