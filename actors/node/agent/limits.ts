@@ -1,4 +1,4 @@
-// All limits of the node agent, with their units, defaults and reasons. Specs and library users can override them.
+// The limits of the node agent that specs and library users can override, with their units, defaults and reasons.
 
 import type { StreamLimits } from '../../../messaging/stream/index.ts';
 
