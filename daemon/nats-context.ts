@@ -1,9 +1,10 @@
 // Reads and writes the named contexts of the `nats` command, and reads its environment variables.
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { mergeSettings, type NatsSettings, pickSettings, readCaFile } from '../messaging/nats/settings.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { writeDurably } from './nats-server/durable-file.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -118,10 +119,7 @@ export async function saveNatsContext(name: string, context: NatsContext, env: E
     jetstream_api_prefix: context.jsApiPrefix,
     inbox_prefix: context.inboxPrefix,
   };
-  const draft = `${path}.new`;
-  await rm(draft, { force: true });
-  await writeFile(draft, `${JSON.stringify(fields, null, 2)}\n`, { mode: 0o600, flag: 'wx' });
-  await rename(draft, path);
+  await writeDurably(path, `${JSON.stringify(fields, null, 2)}\n`);
   return path;
 }
 

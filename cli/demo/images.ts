@@ -1,8 +1,9 @@
 // Provides the demo's images when the public registry is unreachable: a registry mirror on loopback serves images built
 // from Debian's packages. The mirror is a separate process, so that it can outlive the demo with --keep.
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { untilAborted } from '../../daemon/host-process.ts';
+import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
 import { isAlive } from '../../daemon/roles.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
 import { spawnRole } from '../../daemon/supervised-process.ts';
@@ -26,9 +27,7 @@ export async function runMirror(options: {
   const { directory, signal, log } = options;
   const served = await serveDebianImages({ directory, progress: log });
   try {
-    const draft = `${mirrorsFile(directory)}.new`;
-    writeFileSync(draft, JSON.stringify(served.mirrors), { mode: 0o600 });
-    renameSync(draft, mirrorsFile(directory));
+    writeDurablySync(mirrorsFile(directory), JSON.stringify(served.mirrors));
     await untilAborted(signal);
   } finally {
     await served.stop();

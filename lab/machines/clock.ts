@@ -1,8 +1,9 @@
 // Skews the clock of a lab machine. Linux has no per-namespace wall clock, so the machine's Node.js programs preload a
 // script that polls an offset file and adds the offset to `Date`. Monotonic time is unchanged, as when a real clock is
 // set. Go programs (nats-server and containerd) read the system clock directly and are not affected.
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
 
 /** How often programs reread the offset. */
 const OFFSET_POLL_MS = 200;
@@ -36,7 +37,7 @@ const folderOf = (machineDirectory: string) => join(machineDirectory, 'clock');
 export function installClock(machineDirectory: string): string[] {
   const folder = folderOf(machineDirectory);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  writeAtomically(folder, 'preload.cjs', PRELOAD);
+  writeDurablySync(join(folder, 'preload.cjs'), PRELOAD);
   return ['--require', join(folder, 'preload.cjs')];
 }
 
@@ -44,10 +45,5 @@ export function installClock(machineDirectory: string): string[] {
 export function setClock(machineDirectory: string, offsetMs: number): void {
   const folder = folderOf(machineDirectory);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  writeAtomically(folder, 'offset-ms', `${offsetMs}\n`);
-}
-
-function writeAtomically(folder: string, name: string, text: string): void {
-  writeFileSync(join(folder, `.${name}`), text, { mode: 0o600 });
-  renameSync(join(folder, `.${name}`), join(folder, name));
+  writeDurablySync(join(folder, 'offset-ms'), `${offsetMs}\n`);
 }

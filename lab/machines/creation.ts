@@ -1,7 +1,8 @@
 // Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which reserves the
 // chosen address ranges.
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { ipv4Routes, readComputerInfo, routedCidrs } from '../../actors/node/agent/real/real-computer.ts';
+import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
 import { checkCanServeLeafNodes } from '../../daemon/nats-server/index.ts';
 import { createStateDirectory } from '../../daemon/state-directory.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
@@ -48,7 +49,6 @@ async function writeLabPlan(options: Omit<LabPlanOptions, 'isRouted' | 'systemCa
   refuseTakenNames(plan.directory, labFiles(plan));
   mkdirSync(plan.directory, { recursive: true, mode: 0o700 });
   const { plan: path } = labPaths(plan.directory);
-  writeFileSync(`${path}.new`, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600 });
-  renameSync(`${path}.new`, path);
+  writeDurablySync(path, `${JSON.stringify(plan, null, 2)}\n`);
   return plan;
 }

@@ -1,7 +1,8 @@
 // A lab's active faults. They are stored in a file, so that later commands find them and a restarted machine gets them
 // again. Each change applies the whole file.
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { writeDurablySync } from '../../daemon/nats-server/durable-file.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { setClock } from './clock.ts';
@@ -61,9 +62,7 @@ export function faultsAfterHealing(faults: Faults, machines: readonly string[]):
 export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Promise<void> {
   const before = readFaults(plan);
   const { faults: path } = labPaths(plan.directory);
-  const draft = `${path}.new`;
-  writeFileSync(draft, `${JSON.stringify(faults)}\n`, { mode: 0o600 });
-  renameSync(draft, path);
+  writeDurablySync(path, `${JSON.stringify(faults)}\n`);
   await applyCuts(plan);
   await applyToMachines(plan, before, faults);
   const connected = await connectedMachines(plan);

@@ -1,8 +1,6 @@
 // Decides when a simulation may skip idle time, and how much. Decision 72 has the reasons.
-import { BACKGROUND_SETTLE_MS } from '../../messaging/background-clock.ts';
+import { BACKGROUND_SETTLE_MS, skippableMs } from '../../messaging/background-clock.ts';
 
-/** Background work resumes this long before the next timer, so that sweeps and checks catch up with the time. */
-const RESUME_MS = 20_000;
 const SECOND_MS = 1_000;
 
 export interface BackgroundTimer {
@@ -48,16 +46,16 @@ export class IdleDetector {
    * seconds up to a minute, so that heartbeats, probes and checks resume at the times at which they would have run.
    */
   skippableMs(freeMs: number, timers: () => Iterable<BackgroundTimer>): number {
-    const limitMs = freeMs - RESUME_MS;
-    if (limitMs < SECOND_MS || !Number.isFinite(limitMs)) return 0;
     let cycleMs = SECOND_MS;
+    const limitMs = skippableMs(freeMs, { cycleMs });
+    if (limitMs === 0) return 0;
     for (const { delayMs, armedAtMs } of timers()) {
       if (delayMs > 0 && delayMs <= BACKGROUND_SETTLE_MS && delayMs % SECOND_MS === 0)
         cycleMs *= delayMs / greatestCommonDivisor(cycleMs, delayMs);
       // A resync that has not run since the last fault may still have to repair a lost message.
       if (armedAtMs <= this.#healedAtMs || cycleMs > limitMs) return 0;
     }
-    return limitMs - (limitMs % cycleMs);
+    return skippableMs(freeMs, { cycleMs });
   }
 }
 

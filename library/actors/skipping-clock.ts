@@ -1,5 +1,6 @@
 // The virtual clock of the test kit. It skips the heartbeats and sweeps between two timers, by stopping the background
 // clock (decision 72). One replica in memory has no peer and no faults, so that work has nothing to detect.
+import { skippableMs } from '../../messaging/background-clock.ts';
 import { Heap } from '../../messaging/heap.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
@@ -54,8 +55,9 @@ export class SkippingClock implements TimeSource {
 
   step(): void {
     let [normalMs, backgroundMs] = this.#delays();
-    if (this.isSkipping && backgroundMs > 0 && normalMs > RESUME_MS && Number.isFinite(normalMs)) {
-      this.#elapsedMs += normalMs - RESUME_MS;
+    const skipMs = this.isSkipping && backgroundMs > 0 ? skippableMs(normalMs, { resumeMs: RESUME_MS }) : 0;
+    if (skipMs > 0) {
+      this.#elapsedMs += skipMs;
       normalMs = RESUME_MS;
     }
     const isBackground = backgroundMs <= normalMs;

@@ -1,15 +1,11 @@
 // The manual clock of the fixtures. A long `advance` skips idle time by stopping the background clock (decision 72).
 // Until it skips, all timers run in the same order as on a plain ManualClock.
-import { BACKGROUND_SETTLE_MS } from '../../messaging/background-clock.ts';
+import { BACKGROUND_RESUME_MS, BACKGROUND_SETTLE_MS, skippableMs } from '../../messaging/background-clock.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 
-/** Skips are whole minutes, so that periodic work whose period divides a minute keeps its phase. */
-const MINUTE_MS = 60_000;
 /** Background work can have stages, such as removing a value and later its tombstone, so it runs between skips. */
-const MAX_SKIP_MS = 5 * MINUTE_MS;
-/** Background work runs this long after a skip, before the next timer or the spec's next assertion. */
-const RESUME_MS = 20_000;
+const SKIPS = { cycleMs: 60_000, maxMs: 5 * 60_000 };
 
 interface PendingTimer {
   readonly delayMs: number;
@@ -46,7 +42,7 @@ export class IdleSkippingClock extends ManualClock {
   }
 
   override advance(ms: number): Promise<void> {
-    return ms <= BACKGROUND_SETTLE_MS ? super.advance(ms) : this.advanceInSteps(ms, RESUME_MS);
+    return ms <= BACKGROUND_SETTLE_MS ? super.advance(ms) : this.advanceInSteps(ms, BACKGROUND_RESUME_MS);
   }
 
   /** `beforeStep` is the fixture's own background work, so it is not called for skipped time. */
@@ -63,7 +59,7 @@ export class IdleSkippingClock extends ManualClock {
       const skipMs = this.monotonic() < busyUntilMs ? 0 : this.#skippableMs(endMs);
       if (skipMs === 0) continue;
       await this.#skip(skipMs);
-      busyUntilMs = this.monotonic() + RESUME_MS;
+      busyUntilMs = this.monotonic() + BACKGROUND_RESUME_MS;
     }
   }
 
@@ -72,8 +68,7 @@ export class IdleSkippingClock extends ManualClock {
     for (const { delayMs } of this.#backgroundTimers) if (delayMs > BACKGROUND_SETTLE_MS) return 0;
     let nextMs = endMs;
     for (const { atMs } of this.#timers) nextMs = Math.min(nextMs, atMs);
-    const freeMs = Math.min(nextMs - RESUME_MS - this.monotonic(), MAX_SKIP_MS);
-    return Math.max(0, Math.floor(freeMs / MINUTE_MS)) * MINUTE_MS;
+    return skippableMs(nextMs - this.monotonic(), SKIPS);
   }
 
   /** Both clocks change in one timer, so that no other code sees only one of them changed. */
