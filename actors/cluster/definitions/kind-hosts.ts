@@ -23,7 +23,7 @@ import {
 import { backlogLimits, CompactedLog, Router, View, WAKE } from '../../runtime/index.ts';
 import { garbageCollection } from '../garbage-collector.ts';
 import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
-import { withSharedLeases } from '../hosting/shared-leases.ts';
+import { withPacedLeases, withSharedLeases } from '../hosting/shared-leases.ts';
 import { allFinished, handOver, whileHosting } from './kind-lifecycle.ts';
 import { registerCustomKinds } from './registration.ts';
 
@@ -89,6 +89,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
     const opened = (service ?? options).opened ?? withSharedLeases(await openBuckets(shared));
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));
+    const paced = withPacedLeases(opened, world.clock);
     const start = async (definition: ActorDefinition) => {
       const own = {
         definitions: [...builtIn, definition],
@@ -96,7 +97,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
         // COMPAT(0.2.0): hosts of that release do not collect the garbage of hosted kinds.
         sharedRule: given ? undefined : garbageCollection(),
       };
-      const host = await Host.start({ ...shared, ...own, view }, opened);
+      const host = await Host.start({ ...shared, ...own, view }, paced);
       hosts.unshift(host);
       if (definition.subscribes) startSubscriptions(host, consumers(), definition);
       followRollbacks(host, definition);

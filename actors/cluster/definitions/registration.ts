@@ -4,17 +4,12 @@ import { customKind, storagePlural } from '../../../schemas/custom/custom-kind.t
 import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import type { Kind, KubeObject } from '../../../schemas/kind.ts';
 import type { ExtensionCaller } from '../../admission/webhooks/call.ts';
-import { type ActorDefinition, type Host, passiveActor, summarize } from '../../resources/index.ts';
+import { type ActorDefinition, type Host, passiveActor } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
 import { withConversion } from './conversion.ts';
 
-/** Computed once for all hosts that share a view. */
-const summaryOf = summarize(({ record: { object } }: ViewEntry<CustomResourceDefinition>) => ({
-  own: customKind(object),
-  webhook: object.spec!.conversion?.webhook,
-  isHosted: Boolean(object.metadata.annotations?.[HOSTED]),
-  isTerminating: object.metadata.deletionTimestamp !== undefined,
-}));
+/** The hosts of one view share the definitions of users' kinds, which do not depend on a host's registry. */
+const hosted = new WeakMap<ViewEntry, ActorDefinition>();
 
 export function registerCustomKinds(host: ExtensionCaller & Pick<Host, 'registry' | 'hostedKind'>): void {
   const { view, registry, hostedKind } = host;
@@ -22,25 +17,32 @@ export function registerCustomKinds(host: ExtensionCaller & Pick<Host, 'registry
     const plural = storagePlural(idOfKey(key).name);
     // The host of a user's kind has already registered the full definition, including its machine.
     if (plural === hostedKind) return;
-    if (now) registry.set(definitionFor(now, host));
-    else registry.delete(plural);
+    if (!now) return registry.delete(plural);
+    const definition = hosted.get(now) ?? definitionFor(now.record.object, now.revision, host);
+    if (definition.isHosted) hosted.set(now, definition);
+    registry.set(definition);
   });
 }
 
 function definitionFor(
-  entry: ViewEntry<CustomResourceDefinition>,
+  definition: CustomResourceDefinition,
+  revision: number,
   caller: ExtensionCaller & Pick<Host, 'registry'>,
 ): ActorDefinition {
-  const { revision } = entry;
-  const { own, webhook, isHosted, isTerminating } = summaryOf(entry);
-  const convertible = (kind: Kind) => withConversion(kind, webhook, caller);
+  const convertible = (kind: Kind) => withConversion(kind, definition.spec!.conversion?.webhook, caller);
+  const isHosted = Boolean(definition.metadata.annotations?.[HOSTED]);
+  const own = customKind(definition);
   // The objects of a user's kind are its machine's, so they are served as they are stored.
   const stored = { ...convertible(own), ...(isHosted && { onRead: undefined }) };
   const versions = own.versions!.map((kind) => {
     const served: Kind = { ...convertible(kind), revision, onRead: readByLatest(kind, caller.registry) };
     return isHosted ? { ...served, onRead: undefined } : served;
   });
-  return { ...passiveActor({ ...stored, versions }), isHosted, isTerminating };
+  return {
+    ...passiveActor({ ...stored, versions }),
+    isHosted,
+    isTerminating: definition.metadata.deletionTimestamp !== undefined,
+  };
 }
 
 /** A watch outlives changes of the definition, and must not prune the fields that a newer schema has added. */

@@ -1,18 +1,52 @@
-// Serves all watches of the leases bucket in a process from one watch of the store. Each kind watches its own leases,
-// and would otherwise hold a JetStream consumer, of which an account may have few.
+// The leases bucket as the kinds of one process share it. Each kind watches its own leases, and one watch of the store
+// serves them all, because an account may have few JetStream consumers.
 //
 // The bucket keeps one value per key, so the newest entries are its whole history, and a reader that lags needs only
 // those. The memory of this process is therefore bounded by the size of the bucket.
-import type { Bucket, Entry, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
+import type { Bucket, Clock, Entry, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { OpenBuckets } from '../../resources/index.ts';
 
 const ALL_GROUPS = '>';
+const WRITES_PER_TURN = 128;
 
 /** The same buckets. A watch of their leases has no filter, or that of one shard group: `<plural>.*`. */
 export function withSharedLeases(opened: OpenBuckets): OpenBuckets {
   const bucket = opened.buckets.leases;
   let shared: SharedWatch | undefined;
+  const read = (options: WatchOptions) => {
+    if (!shared?.isOpen) shared = new SharedWatch(bucket);
+    return shared.read(options);
+  };
+  return withLeaseMethods(opened, {
+    watch: (options = {}) => ({ [Symbol.asyncIterator]: () => read(options) }),
+  });
+}
+
+/**
+ * Spreads a burst of lease writes over turns of the event loop. The leases of many kinds would otherwise delay the
+ * heartbeats of a slow process, which then has to write them all again. A write never waits for another's reply.
+ */
+export function withPacedLeases(opened: OpenBuckets, clock: Clock): OpenBuckets {
+  let [pending, delayed] = [0, 0];
+  let turn = Promise.resolve();
+  const update: Bucket['update'] = async (...args) => {
+    pending += 1;
+    try {
+      if (pending > WRITES_PER_TURN) {
+        if (delayed++ % WRITES_PER_TURN === 0) turn = turn.then(() => clock.sleep(0));
+        await turn;
+      }
+      return await opened.buckets.leases.update(...args);
+    } finally {
+      pending -= 1;
+    }
+  };
+  return withLeaseMethods(opened, { update });
+}
+
+function withLeaseMethods(opened: OpenBuckets, methods: Partial<Bucket>): OpenBuckets {
+  const bucket = opened.buckets.leases;
   const leases: Bucket = {
     name: bucket.name,
     get: (...args) => bucket.get(...args),
@@ -24,12 +58,8 @@ export function withSharedLeases(opened: OpenBuckets): OpenBuckets {
     trim: (...args) => bucket.trim(...args),
     usage: () => bucket.usage(),
     lastRevision: () => bucket.lastRevision(),
-    watch: (options = {}) => ({
-      [Symbol.asyncIterator]() {
-        if (!shared?.isOpen) shared = new SharedWatch(bucket);
-        return shared.read(options);
-      },
-    }),
+    watch: (...args) => bucket.watch(...args),
+    ...methods,
   };
   return { ...opened, buckets: { ...opened.buckets, leases } };
 }
@@ -66,7 +96,7 @@ class SharedWatch {
     try {
       await this.checkExists(fromRevision - 1);
       for (let isCurrent = false; this.isOpen && !signal?.aborted; ) {
-        const [entry] = reader.unread.values();
+        const entry = reader.unread.values().next().value;
         if (entry) {
           reader.unread.delete(entry.key);
           if (entry.revision >= fromRevision) yield { type: 'entry', entry };
@@ -117,9 +147,9 @@ class SharedWatch {
     for (const reader of this.readers) reader.wake();
   }
 
-  private add(received: Entry): void {
+  private add({ key, value, revision, operation, createdAt }: Entry): void {
     // The value can be a slice of a network buffer, which it would keep in memory.
-    const entry = { ...received, value: Uint8Array.from(received.value) };
+    const entry = { key, value: new Uint8Array(value), revision, operation, createdAt };
     const group = groupOf(entry.key);
     append(this.entries, entry);
     if (this.revision !== undefined) this.revision = entry.revision;

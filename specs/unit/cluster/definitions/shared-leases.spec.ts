@@ -1,4 +1,4 @@
-import { withSharedLeases } from '../../../../actors/cluster/hosting/shared-leases.ts';
+import { withPacedLeases, withSharedLeases } from '../../../../actors/cluster/hosting/shared-leases.ts';
 import { memoryNetwork, seededRandom, silentTrace, systemClock, TroupeError } from '../../../../index.ts';
 import type { WatchOptions } from '../../../../messaging/ports.ts';
 
@@ -37,6 +37,16 @@ test('readers get their own leases from one watch, which ends with the last of t
   expect(await own.take(2)).toEqual(['a.1@4', 'a.0@6']);
   await own.close();
   expect(source.mock.calls.map(([options]) => options!.signal!.aborted)).toEqual([true]);
+});
+
+test('a burst of writes is sent over several turns, also if none is answered', async () => {
+  const clock = systemClock();
+  const update = jest.fn(() => new Promise(() => {}));
+  const { leases } = withPacedLeases({ buckets: { leases: { update } } } as any, clock).buckets;
+  for (let index = 0; index < 300; index += 1) void leases.update(`a.${index}`, new Uint8Array(1), 0);
+  const sent = new Set<number>();
+  while (!sent.add(update.mock.calls.length).has(300)) await clock.sleep(0);
+  expect([...sent]).toEqual([128, 256, 300]);
 });
 
 test('a reader resumes, unless the bucket lacks its revision', async () => {
