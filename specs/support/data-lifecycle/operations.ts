@@ -147,8 +147,8 @@ export const OPERATIONS: Record<string, Operation> = {
       await site.stop(stopped);
       await site.troupe('restore', file, '--yes');
       await site.start(stopped);
-      // On the user's own server, a backup has only the streams that objects declare.
-      Object.assign(model, { records, streams }, !site.ownUrl && { usage });
+      // On the user's own server, a restore leaves the streams that exist.
+      Object.assign(model, { records }, !site.ownUrl && { streams, usage });
     },
   },
 
