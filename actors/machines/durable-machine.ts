@@ -1,7 +1,6 @@
 // The behavior of a user's kind. Its machine may use all of xstate, has an outbox, and shares commits among waiting
 // events. An exception fails only the message that caused it.
 
-import { HEADER } from '../../messaging/envelope.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import {
   type ActorHandle,
@@ -14,47 +13,39 @@ import {
   recordIn,
   UPGRADE,
 } from '../runtime/index.ts';
-import {
-  type DecideContext,
-  type MachineBehavior,
-  type MachineDecider,
-  noChange,
-  type ObjectWrite,
-} from './decisions/decide.ts';
-import {
-  DURABLE_RULES,
-  decideDurable,
-  eventsDueBefore,
-  isUserEvent,
-  replyTo,
-  wantsObject,
-} from './decisions/decide-durable.ts';
-import { withSentMessages } from './decisions/decide-outbox.ts';
+import { DURABLE_RULES, eventsDueBefore, isUserEvent } from './decisions/decide-durable.ts';
+import { completeDecision, decideStep } from './decisions/pipeline.ts';
+import { replyTo, wantsObject } from './decisions/replies.ts';
+import type {
+  DurableTurn,
+  MachineBehavior,
+  MachineDecider,
+  ObjectWrite,
+  StepRules,
+} from './decisions/turn.ts';
 import { Deferrals } from './deferral/deferrals.ts';
-import type { MachineDefinition, MachineHost } from './definition/definition.ts';
+import type { DurableDefinition, MachineHost } from './definition/definition.ts';
 import type { CallActor } from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
-import { asTimerStep, RetriedEffects } from './effects/retried-effects.ts';
+import { RetriedEffects } from './effects/retried-effects.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
-import { waitsForResult } from './failures/finished-attempts.ts';
-import { isMark, StuckTracker } from './failures/stuck.ts';
+import { StuckTracker } from './failures/stuck.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
-import { withAsks } from './outbox/ask-commits.ts';
 import { callsOf } from './outbox/calls.ts';
 import { Outbox } from './outbox/outbox.ts';
-import { maxRecordBytesOn } from './outbox/progress.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
-import { outboxOf, stateOf, wantedInvocations } from './record/stored-machine.ts';
+import { outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
-import { checkTimer, checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
-import { heldVersion, withMoves } from './releases/rollback.ts';
+import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
+import { heldVersion } from './releases/rollback.ts';
 import { isOutdated } from './xstate/declarations.ts';
 import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 
-export function durableMachine(definition: MachineDefinition, host: MachineHost): MachineBehavior {
-  const { kind, limits, upgrades, packing, stepper, release } = definition;
+export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
+  const { kind, limits, upgrades, packing, stepper, layout } = definition;
+  const rules = { ...DURABLE_RULES, stepper, layout };
   return {
     name: kind.kind,
     limits,
@@ -64,10 +55,10 @@ export function durableMachine(definition: MachineDefinition, host: MachineHost)
       isModifiedInPlace: true,
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
-    attach: (actor) => new DurableActor(definition, host, actor),
+    attach: (actor) => new DurableActor(definition, rules, host, actor),
     repeatReply: (request, record) => replyTo(definition, request, record),
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
-    effectsToResume: (record) => stepper!.resume(stateOf(record, definition)).effects,
+    effectsToResume: (record) => stepper.resume(layout.stateOf(record)).effects,
     dueBefore: (message, actor, clock) => eventsDueBefore(message, actor, definition, clock),
     needsActivation: (record) => wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined,
     groupCommit: {
@@ -75,9 +66,9 @@ export function durableMachine(definition: MachineDefinition, host: MachineHost)
       endsWith,
       wantsObject: (message) => wantsObject(definition, message),
     },
-    release: release && {
-      digest: release,
-      id: () => definition.announced!().id,
+    release: {
+      digest: definition.release,
+      id: () => definition.announced().id,
       isOutdated: (record) => isOutdated(record, definition),
       needsUpgradeNow: (record, nowMs) => needsUpgradeNow(record, definition, nowMs),
     },
@@ -103,33 +94,37 @@ function endsWith({ record, object, fact, effects }: Decision): boolean {
 }
 
 /** One activation. It outlives an object that is deleted and created again, but the invocations do not. */
-class DurableActor implements MachineDecider, RunningWork, EffectHooks, InvocationOwner {
-  readonly definition: MachineDefinition;
+class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHooks, InvocationOwner {
+  readonly definition: DurableDefinition;
   readonly host: MachineHost;
   readonly actor: ActorHandle;
   readonly effects: EffectRunner;
   readonly work: RunningWork = this;
+  readonly step = decideStep;
+  readonly complete = completeDecision;
+  private readonly rules: StepRules;
   /** Created when a message fails, or the record has a cause. */
   private tracker: StuckTracker | undefined;
   /** The record that the invocations follow. */
   private followed: LoadedRecord | undefined;
   /** Created when an invocation, an action or an entry effect needs them. */
-  private invocations: Invocations | undefined;
+  invocations: Invocations | undefined;
   /** Created when the record has an outbox, or an effect may use one. */
   private outbox: Outbox | undefined;
   /** Created when a deferred event needs more than a decision. */
-  private deferrals: Deferrals | undefined;
+  deferrals: Deferrals | undefined;
   private retried: RetriedEffects | undefined;
   private observed: readonly [record: ActorRecord | undefined, revision: number] = [undefined, 0];
 
-  constructor(definition: MachineDefinition, host: MachineHost, actor: ActorHandle) {
+  constructor(definition: DurableDefinition, rules: StepRules, host: MachineHost, actor: ActorHandle) {
     this.definition = definition;
+    this.rules = rules;
     this.host = host;
     this.actor = actor;
     this.effects = new EffectRunner(host, actor, definition, this);
   }
 
-  private get stuck(): StuckTracker {
+  get stuck(): StuckTracker {
     this.tracker ??= new StuckTracker(this.definition, this.host, this.actor);
     return this.tracker;
   }
@@ -137,7 +132,7 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
   enrich(message: ActorMessage): Promise<ActorMessage> | undefined {
     const { origin } = message;
     if (origin.type === 'timer' && origin.deadline === RECALL)
-      return this.openDeferrals().beforeRecall(message, this.contextAt(this.host.world.clock.now()));
+      return this.openDeferrals().beforeRecall(this.turnOf(message, this.actor.current?.record));
     // COMPAT(0.2.0): only its earlier versions show which timers of such a record have fired.
     if (message.event.type !== UPGRADE || this.actor.current?.record.actor.release) return undefined;
     return this.host.bucket.history(this.actor.key).then((entries) => {
@@ -146,50 +141,19 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
     });
   }
 
-  step(
-    message: ActorMessage,
-    loaded: LoadedRecord | undefined,
-    nowMs: number,
-    write?: ObjectWrite,
-  ): Decision {
-    const { type } = message.origin;
-    if (type === 'host' && isMark(message)) return noChange();
-    const hasResult = (ref: number) => this.invocations?.hasResult(ref) === true;
-    if (type === 'timer' && waitsForResult(message, loaded?.record, hasResult))
-      return noChange({ accepted: false });
-    const decision = this.decideHere(message, loaded, this.contextAt(nowMs), write);
-    const { hasCodecSpec } = this.definition.stepper!.charts;
-    return type === 'timer' ? asTimerStep(decision, hasCodecSpec) : decision;
-  }
-
-  /** Errors: also `UNAVAILABLE`, if the message is left to another release. */
-  private decideHere(
-    message: ActorMessage,
-    loaded: LoadedRecord | undefined,
-    context: DecideContext,
-    write?: ObjectWrite,
-  ): Decision {
-    const { origin, event } = message;
-    const record = loaded?.record;
-    this.deferrals?.checkTurn(message);
-    if (record && origin.type === 'timer') checkTimer(this, origin.deadline, record);
-    const moved =
-      record && event.type === UPGRADE
-        ? {
-            ...loaded,
-            record: withMoves(record, releasesIn(this.host.view, this.definition), this.definition),
-          }
-        : loaded;
-    let decision: Decision;
-    try {
-      decision = decideDurable(message, moved, context, write);
-    } catch (error) {
-      checkUnhandled(this, message, record, error);
-      throw error;
-    }
-    if (decision.headers?.[HEADER.result] === 'unchanged' && isUserEvent(message))
-      checkUnhandled(this, message, record);
-    return decision;
+  turnOf(message: ActorMessage, before: ActorRecord | undefined, write?: ObjectWrite): DurableTurn {
+    const { host, actor, definition, rules } = this;
+    return {
+      message,
+      before,
+      write,
+      nowMs: host.world.clock.now(),
+      host,
+      actor,
+      definition,
+      rules,
+      memory: this,
+    };
   }
 
   fail(message: ActorMessage, error: TroupeError): void {
@@ -209,35 +173,6 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
     else checkWrite(this, message);
   }
 
-  /** Adds the outbox, the `Stuck` condition and the declared reply. */
-  complete(decided: Decision, message: ActorMessage): Decision {
-    const { current } = this.actor;
-    const maySend = decided.effects.length > 0 || outboxOf(current?.record) !== undefined;
-    const sent = maySend ? this.withMessages(decided, message) : decided;
-    const versioned = sent === decided ? sent : { ...sent, record: this.actor.versioned(sent.record!) };
-    const mayBeStuck = this.tracker !== undefined || current?.record.actor.stuck !== undefined;
-    const decision = mayBeStuck ? this.stuck.complete(versioned, message) : versioned;
-    const after = decision.record ?? current?.record;
-    const value = after && replyTo(this.definition, message, after);
-    return value ? { ...decision, object: undefined, value } : decision;
-  }
-
-  private withMessages(decided: Decision, message: ActorMessage): Decision {
-    const { definition, actor, host } = this;
-    const traceparent = actor.span?.traceparent;
-    const context = this.contextAt(host.world.clock.now());
-    const sent = withSentMessages(decided, message, actor.current, context, traceparent);
-    // An upgrade can give an invocation that has run before a new ref.
-    if (message.event.type === UPGRADE) return sent;
-    const maxRecordBytes = maxRecordBytesOn(host.world.bus);
-    return withAsks(sent, actor.current?.record, { id: actor.id, definition, maxRecordBytes, traceparent });
-  }
-
-  private contextAt(nowMs: number): DecideContext {
-    const { definition, actor } = this;
-    return { id: actor.id, definition, stepper: definition.stepper!, rules: DURABLE_RULES, nowMs };
-  }
-
   perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type !== LOCAL) return this.effects.perform(effect, stored);
     this.retried?.exited(effect);
@@ -251,7 +186,7 @@ class DurableActor implements MachineDecider, RunningWork, EffectHooks, Invocati
   }
 
   started(effect: Effect, signal: AbortSignal): () => AbortSignal {
-    this.retried ??= new RetriedEffects(this.definition.stepper!.charts.hasCodecSpec);
+    this.retried ??= new RetriedEffects(this.definition.stepper.charts.hasCodecSpec);
     return this.retried.started(effect, signal);
   }
 

@@ -3,20 +3,32 @@ import './xstate/compatibility.ts';
 
 export { controller } from './controller.ts';
 export {
+  accepted,
   CHILD_QUARANTINED,
+  noChange,
+  RECONCILE,
+  storing,
+  withoutDeadline,
+} from './decisions/decide.ts';
+export { isUserEvent } from './decisions/decide-durable.ts';
+export { isQuery, replyTo } from './decisions/replies.ts';
+export {
   type MachineBehavior,
   type MachineDecider,
-  noChange,
   type ObjectWrite,
-  RECONCILE,
-} from './decisions/decide.ts';
-export { isQuery, isUserEvent, replyTo } from './decisions/decide-durable.ts';
-export type {
-  EffectScope,
-  EventDetails,
-  MachineDefinition,
-  MachineHost,
-  PerformEffect,
+  runStages,
+  type Stage,
+  type Turn,
+} from './decisions/turn.ts';
+export {
+  asDurable,
+  type DurableDefinition,
+  type EffectScope,
+  type EventDetails,
+  isDurable,
+  type MachineDefinition,
+  type MachineHost,
+  type PerformEffect,
 } from './definition/definition.ts';
 export { type InvocationOptions, invocationLimitsOf } from './definition/invocation-limits.ts';
 export { type LifecycleOptions, lifecycleOf } from './definition/lifecycle-options.ts';
@@ -39,14 +51,15 @@ export { targetOf } from './outbox/targets.ts';
 export { READ, Transport } from './outbox/transport.ts';
 export {
   digestIfIdle,
-  inputOf,
   type MachineRecord,
   messageOf,
   outboxOf,
   resultOf,
   type State,
   stateOf,
+  withFields,
 } from './record/stored-machine.ts';
+export { bytesOf } from './record/stored-outbox.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
 export { checkSubscriptions, startSubscriptions } from './subscriptions/subscriber.ts';
 export { ambiguousInvokes } from './upgrades/match-invokes.ts';
@@ -59,6 +72,7 @@ export { EDITED, isOutdated, releaseDigest, UpgradeNeeded, unknownState } from '
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';
 export { invokesOf } from './xstate/invoke-identity.ts';
-export { readContext, readStored, showStored, toJson } from './xstate/json.ts';
+export { readStored, showStored, toJson } from './xstate/json.ts';
+export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

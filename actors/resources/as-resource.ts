@@ -1,23 +1,25 @@
 // Makes a machine's behavior that of a Kubernetes object. It adds the write verbs with their admission, creation by a
 // first message, the status that clients write, size limits, reconciles, resource versions and Events.
-//
-// A built-in kind is `asResource(definition, controller(…))`, and a user's is `asResource(definition,
-// durableMachine(…))`.
 
-import { payloadAdvice } from '../../messaging/checks.ts';
 import type { ActorId } from '../../messaging/identity.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import type { Kind } from '../../schemas/kind.ts';
+import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import {
+  asDurable,
   CHILD_QUARANTINED,
+  controller,
+  durableMachine,
   EDITED,
   type Effect,
+  isDurable,
   isUserEvent,
-  type MachineBehavior,
   type MachineDecider,
   type MachineHost,
+  type ObjectWrite,
   RECONCILE,
+  runStages,
+  type Stage,
+  type Turn,
 } from '../machines/index.ts';
 import {
   type ActorHandle,
@@ -25,7 +27,6 @@ import {
   type ActorRecord,
   type Behavior,
   CREATE,
-  DELETE,
   type Decider,
   type Decision,
   type LoadedRecord,
@@ -33,7 +34,7 @@ import {
   type RunningWork,
   verbOf,
 } from '../runtime/index.ts';
-import { decideFirstMessage } from './admission/first-message.ts';
+import { admitFirstMessage } from './admission/first-message.ts';
 import { admitOnce } from './admission/slow-results.ts';
 import { type ActorDefinition, admissionOf } from './definition/definition.ts';
 import type { SharedRule } from './definition/observation.ts';
@@ -41,22 +42,28 @@ import { presentRecord, withResourceVersion } from './definition/stored-objects.
 import { ActorControl, CONTROL_EVENTS } from './operations/actor-control.ts';
 import { Reconciler } from './reconcile/reconciler.ts';
 import type { ResourceHost } from './registry/registry.ts';
-import { decideCorrection, withClientStatus } from './verbs/client-status.ts';
-import { resultHeaders } from './verbs/result-headers.ts';
-import { checkKindSize, MAX_OBJECT_BYTES } from './verbs/sizes.ts';
-import type { VerbOutcome } from './verbs/verbs.ts';
-
-/** Room in a NATS message for the actor's state and for headers. */
-const RESERVE_BYTES = 8 * 1024;
+import { clientStatusStage, decideCorrection } from './verbs/client-status.ts';
+import { checkObjectSize } from './verbs/sizes.ts';
+import { KUBERNETES_VERB_RULES, USER_VERB_RULES, type VerbRules } from './verbs/verb-context.ts';
 
 export type AsResourceHost = ResourceHost & MachineHost & { readonly sharedRule: SharedRule | undefined };
 
-export function asResource(
-  definition: ActorDefinition,
-  inner: MachineBehavior,
-  host: AsResourceHost,
-): Behavior {
+/** What the actors of one kind share. */
+interface Resource {
+  readonly definition: ActorDefinition;
+  readonly verbRules: VerbRules;
+  /** They follow each step of the machine (machines/decisions/pipeline.ts). */
+  readonly objectStages: readonly Stage<Turn>[];
+}
+
+export function asResource(definition: ActorDefinition, host: AsResourceHost): Behavior {
   const { kind, isHosted } = definition;
+  const inner = isDurable(definition) ? durableMachine(definition, host) : controller(definition, host);
+  const resource = {
+    definition,
+    verbRules: isHosted ? USER_VERB_RULES : KUBERNETES_VERB_RULES,
+    objectStages: [clientStatusStage(definition), checkObjectSize, withObjectRevision],
+  };
   const { dueBefore, effectsToResume } = inner;
   // A kind that allocates addresses reads first, since a needless allocation would have to be freed.
   const allocates = admissionOf(definition).some(({ kinds, reserve }) => reserve && !kinds);
@@ -65,7 +72,7 @@ export function asResource(
     shardGroup: isHosted ? kind.plural : undefined,
     keyRetention: definition.keyRetention,
     isConfidential: kind.confidential !== undefined,
-    attach: (actor) => new ResourceActor(definition, inner.attach(actor), host, actor),
+    attach: (actor) => new ResourceActor(resource, inner.attach(actor), host, actor),
     repeatReply: (request, { record, revision }) =>
       inner.repeatReply(request, record) ?? presentRecord(record, revision),
     present: withResourceVersion,
@@ -83,15 +90,19 @@ export function asResource(
 class ResourceActor implements Decider {
   readonly id: ActorId;
   readonly definition: ActorDefinition;
+  readonly verbRules: VerbRules;
+  private readonly objectStages: readonly Stage<Turn>[];
   private readonly inner: MachineDecider;
   private readonly host: AsResourceHost;
   private readonly actor: ActorHandle;
   private reconciler: Reconciler | undefined;
   private control: ActorControl | undefined;
 
-  constructor(definition: ActorDefinition, inner: MachineDecider, host: AsResourceHost, actor: ActorHandle) {
+  constructor(resource: Resource, inner: MachineDecider, host: AsResourceHost, actor: ActorHandle) {
     this.id = actor.id;
-    this.definition = definition;
+    this.definition = resource.definition;
+    this.verbRules = resource.verbRules;
+    this.objectStages = resource.objectStages;
     this.inner = inner;
     this.host = host;
     this.actor = actor;
@@ -105,7 +116,7 @@ class ResourceActor implements Decider {
 
   private openControl(): void {
     const { work } = this.inner;
-    this.control ??= work && new ActorControl(this.definition, this.host, this.actor, work);
+    this.control ??= work && new ActorControl(asDurable(this.definition), this.host, this.actor, work);
   }
 
   prepare(message: ActorMessage): ActorMessage {
@@ -122,52 +133,47 @@ class ResourceActor implements Decider {
     const { current } = actor;
     const controlled = this.control?.decide(message);
     if (controlled) return controlled;
-    const complete = (decision: Decision) => inner.complete?.(decision, message) ?? decision;
     if (verbOf(message.event)) {
       inner.checkRelease?.(message);
-      return admitOnce(this, message, current, host, (outcome) =>
-        complete(this.step(message, actor.current, outcome)),
+      return admitOnce(this, message, current, host, (write) =>
+        this.run(message, actor.current?.record, write),
       );
     }
     const enriching = inner.enrich?.(message);
-    if (enriching) return enriching.then((enriched) => complete(this.step(enriched, current)));
-    if (!current && this.definition.initialSpec && isUserEvent(message))
-      return decideFirstMessage(this, message, host, (...args) => this.step(...args), complete).catch(
-        (error) => {
-          inner.checkRelease?.(message, error);
-          throw error;
-        },
-      );
-    return complete(this.step(message, current));
+    if (enriching) return enriching.then((enriched) => this.run(enriched, current?.record));
+    if (current || !this.definition.initialSpec || !isUserEvent(message))
+      return this.run(message, current?.record);
+    const run = (creation: ActorMessage, write: ObjectWrite) => this.runFirst(creation, write, message);
+    return admitFirstMessage(this, message, host, run).catch((error) => {
+      inner.checkRelease?.(message, error);
+      throw error;
+    });
   }
 
-  /** `outcome` is the result of admission, for a write verb. */
-  private step(message: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome): Decision {
-    const { actor, definition } = this;
-    const { bus, clock } = this.host.world;
-    const nowMs = clock.now();
-    const before = loaded?.record;
-    const write = outcome && {
-      object: outcome.object,
-      event: outcome.event,
-      headers: resultHeaders(outcome),
-    };
-    const stepped = () => this.inner.step(message, loaded, nowMs, write);
-    const hasClientStatus = outcome ?? before?.actor.clientStatus ?? before?.actor.correctedStatus;
-    const decision = hasClientStatus
-      ? (decideCorrection(message, before) ??
-        withClientStatus(stepped(), before, outcome, { definition, nowMs }))
-      : stepped();
-    if (decision.object && message.event.type !== DELETE)
-      checkObjectSize(
-        definition.kind,
-        actor.id,
-        actor.current?.record.object,
-        actor.bytesOf(decision.object),
-        bus.maxPayloadBytes,
-      );
-    const record = decision.record && actor.versioned(decision.record);
-    return record === decision.record ? decision : Object.assign({}, decision, { record });
+  private run(message: ActorMessage, before: ActorRecord | undefined, write?: ObjectWrite): Decision {
+    const turn = this.inner.turnOf(message, before, write);
+    return this.complete(this.step(turn), turn);
+  }
+
+  /** The creation and the first message are two steps in one commit. */
+  private runFirst(creation: ActorMessage, write: ObjectWrite, message: ActorMessage): Decision {
+    const turn = this.inner.turnOf(message, undefined);
+    const created = this.step({ ...turn, message: creation, write });
+    const handled = this.step({ ...turn, before: created.record });
+    const record = handled.record ?? created.record;
+    const effects = [...created.effects, ...handled.effects];
+    return this.complete({ ...handled, record, effects, fact: 'created' }, turn);
+  }
+
+  private step(turn: Turn): Decision {
+    const correction = decideCorrection(turn);
+    if (correction) return withObjectRevision(correction, turn);
+    return runStages(this.objectStages, this.inner.step(turn), turn);
+  }
+
+  private complete(stepped: Decision, turn: Turn): Decision {
+    const decision = this.inner.complete?.(stepped, turn) ?? stepped;
+    return decision.record === stepped.record ? decision : withObjectRevision(decision, turn);
   }
 
   perform(effect: Effect, stored: LoadedRecord, isCommitted: boolean): void {
@@ -204,24 +210,9 @@ class ResourceActor implements Decider {
   }
 }
 
-/** Errors: `TOO_LARGE`. A change that does not enlarge the object always passes. */
-function checkObjectSize(
-  kind: Kind,
-  id: ActorId,
-  before: KubeObject | undefined,
-  bytes: number,
-  maxPayloadBytes: number,
-): void {
-  const room = maxPayloadBytes - RESERVE_BYTES;
-  if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
-  checkKindSize(kind, id, bytes);
-  if (bytes <= room) return;
-  const text = `${bytes} bytes exceed the NATS message limit of ${room}`;
-  throw new TroupeError('TOO_LARGE', `${id.plural} "${id.name}": ${text}${payloadAdvice(maxPayloadBytes)}`);
-}
-
-function bytesOf(object: KubeObject): number {
-  return Buffer.byteLength(JSON.stringify(object));
+function withObjectRevision(decision: Decision, { actor }: Turn): Decision {
+  const record = decision.record && actor.versioned(decision.record);
+  return record === decision.record ? decision : { ...decision, record };
 }
 
 function markQuarantined(object: KubeObject, { since, event, message }: Quarantine): KubeObject {

@@ -2,13 +2,7 @@
 // inspector and the NATS API.
 import { SECRET_PLURAL } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import {
-  controller,
-  digestIfIdle,
-  durableMachine,
-  type EventDetails,
-  type MachineHost,
-} from '../machines/index.ts';
+import { digestIfIdle, type EventDetails, type MachineHost } from '../machines/index.ts';
 import { Runtime } from '../runtime/index.ts';
 import { ApiService } from './api/api-service.ts';
 import { NodeRequestHandler } from './api/node-request-handler.ts';
@@ -87,8 +81,7 @@ export class Host extends Runtime implements MachineHost {
 
   private registerKind(plural: string): void {
     const definition = this.registry.get(plural);
-    const machine = definition?.stepper ? durableMachine : controller;
-    this.register(plural, definition && asResource(definition, machine(definition, this), this));
+    this.register(plural, definition && asResource(definition, this));
   }
 
   recordEvent({ kind, apiVersion, metadata }: KubeObject, details: EventDetails): void {

@@ -2,13 +2,12 @@
 // release decides what is public, even for an actor that an earlier release stored. Pure.
 import type { StateValue } from 'xstate';
 import {
-  inputOf,
+  asDurable,
+  type DurableDefinition,
   isOutdated,
-  readContext,
   readStored,
   resultOf,
   type State,
-  stateOf,
   upgradeStep,
 } from '../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
@@ -34,15 +33,17 @@ export interface Version {
 
 /** Throws what the kind's `publicContext` throws. */
 export function publicSnapshot(target: Target, { revision, record }: Version, nowMs: number): PublicSnapshot {
-  const { definition } = target;
-  const found = record ? storedState(target, record, nowMs) : initialState(target, nowMs);
+  const definition = asDurable(target.definition);
+  const found = record
+    ? storedState(definition, target.id, record, nowMs)
+    : initialState(definition, target.id, nowMs);
   if (!found) return { revision, exists: false, status: 'stopped', value: {}, tags: [], context: {} };
   const { state, object } = found;
   const result = resultOf(state.machine);
   const given = {
     id: idOf(object),
     value: state.value,
-    context: readContext(state.context, definition.isPlain),
+    context: definition.layout.readContext(state.context),
   };
   const context = plainJson(definition.publicContext?.({ ...given, object, ...readStored(result) }) ?? {});
   if (!isPlainObject(context)) throw new TypeError(`${object.kind}: publicContext must return an object`);
@@ -54,7 +55,7 @@ export function publicSnapshot(target: Target, { revision, record }: Version, no
 type Found = { readonly state: State; readonly object: KubeObject };
 
 /** An idle actor is upgraded only before its next message, so this shows what that upgrade will store. */
-function storedState({ definition, id }: Target, stored: ActorRecord, nowMs: number): Found {
+function storedState(definition: DurableDefinition, id: ActorId, stored: ActorRecord, nowMs: number): Found {
   const record = inNewestVersion(stored, definition, keyOf(id));
   const { object } = record;
   try {
@@ -62,10 +63,10 @@ function storedState({ definition, id }: Target, stored: ActorRecord, nowMs: num
   } catch {
     // During a rolling update, a newer release can store a state that this one lacks.
   }
-  return { state: stateOf(record, definition), object };
+  return { state: definition.layout.stateOf(record), object };
 }
 
-function initialState({ definition, id }: Target, nowMs: number): Found | undefined {
+function initialState(definition: DurableDefinition, id: ActorId, nowMs: number): Found | undefined {
   if (!definition.initialSpec) return undefined;
   const { apiVersion, kind, codec } = definition.kind;
   const metadata = { name: id.name, ...(id.namespace && { namespace: id.namespace }) };
@@ -73,7 +74,10 @@ function initialState({ definition, id }: Target, nowMs: number): Found | undefi
     const decoded = codec.decode({ apiVersion, kind, metadata, spec: definition.initialSpec(id) });
     if (decoded._tag === 'Left') return undefined;
     const object = decoded.right as KubeObject;
-    return { state: definition.stepper!.start(inputOf(object, definition), nowMs, idOf(object)), object };
+    return {
+      state: definition.stepper.start(definition.layout.inputOf(object), nowMs, idOf(object)),
+      object,
+    };
   } catch {
     // The machine needs a field that only a real creation sets.
     return undefined;

@@ -6,19 +6,22 @@
 import type { AnyStateMachine } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type {
-  ActorMessage,
-  ActorRecord,
-  Decision,
-  DeferredEvent,
-  LoadedRecord,
-} from '../../runtime/index.ts';
+import type { ActorRecord, Decision, DeferredEvent } from '../../runtime/index.ts';
 import { isDeferral, RECALL } from '../record/stored-deferred.ts';
-import { messageOf, stateOf } from '../record/stored-machine.ts';
+import { messageOf, withFields } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import type { Step } from '../xstate/step.ts';
-import { type DecideContext, decisionFromStep, noChange, recommitted } from './decide.ts';
+import {
+  accepted,
+  decisionFromStep,
+  noChange,
+  recommitted,
+  stepOn,
+  storing,
+  withoutDeadline,
+} from './decide.ts';
+import type { Commit, Turn } from './turn.ts';
 
 /** Each commit stores all of them. A larger event is taken if it is the only one. */
 export const DEFERRAL_LIMITS = { events: 256, bytes: 64 * 1024 };
@@ -31,10 +34,9 @@ export type Recalled = { readonly entry: DeferredEvent } & (
 
 /** Stores the event of a sender that needs no reply. Errors: `deferral` for an `ask`; `TOO_MANY_REQUESTS`. */
 export function decideDeferral(
-  message: ActorMessage,
+  { message, nowMs }: Turn,
   before: ActorRecord,
   deferral: TroupeError,
-  nowMs: number,
 ): Decision {
   const { id, from, event, options } = message;
   if (options?.mustHandle && options.wants !== 'nothing') throw deferral;
@@ -44,21 +46,18 @@ export function decideDeferral(
     const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
     throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
   }
-  const { object, actor } = recommitted(before, nowMs);
-  const headers = { [HEADER.result]: 'configured' };
-  return { ...noChange(), record: { object, actor: { ...actor, deferred } }, object, headers };
+  const record = withFields(recommitted(before, nowMs), { deferred });
+  return { ...storing(record), object: record.object, headers: { [HEADER.result]: 'configured' } };
 }
 
-export function nextRecalled(
-  record: ActorRecord,
-  { definition, stepper, nowMs }: DecideContext,
-): Recalled | undefined {
+export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefined {
+  const { definition } = turn;
   const stillDeferred = new Set<string>();
   for (const entry of record.actor.deferred ?? []) {
     const { type } = entry.event;
     if (stillDeferred.has(type)) continue;
     try {
-      const step = stepper.step(stateOf(record, definition), definition.decodeEvent(entry.event), nowMs);
+      const step = stepOn(turn, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;
       return { entry, error: new TroupeError('CONFLICT', text) };
@@ -77,30 +76,23 @@ export function nextRecalled(
 }
 
 /** An event that the machine does not take is removed only if the message's `dropped` names it as a dead letter. */
-export function decideRecall(
-  message: ActorMessage,
-  { record }: LoadedRecord,
-  context: DecideContext,
-): Decision {
-  const next = nextRecalled(record, context);
-  const isKept = !next || (next.error && message.event.dropped !== next.entry.id);
+export function decideRecall(turn: Turn, record: ActorRecord): Decision {
+  const next = nextRecalled(turn, record);
+  const isKept = !next || (next.error && turn.message.event.dropped !== next.entry.id);
   if (isKept && (next || !(RECALL in record.actor.deadlines))) return noChange({ accepted: false });
   const rest = record.actor.deferred?.filter((one) => one !== next?.entry) ?? [];
-  const { [RECALL]: _fired, ...deadlines } = record.actor.deadlines;
-  const before = {
-    ...record,
-    actor: { ...record.actor, deadlines, deferred: rest.length > 0 ? rest : undefined },
-  };
-  const value = { accepted: true };
-  if (!next || next.error) return { ...noChange(value), record: recommitted(before, context.nowMs) };
-  const recalled = { ...message, event: next.entry.event };
-  return { ...decisionFromStep(before, next.step, recalled, context), object: undefined, value };
+  const fired = withFields(withoutDeadline(record, RECALL), { deferred: rest.length > 0 ? rest : undefined });
+  if (!next || next.error) return accepted(storing(recommitted(fired, turn.nowMs)));
+  return accepted(decisionFromStep(turn, next.step, fired));
 }
 
-/** The deadlines of a record that has deferred events. */
-export function withRecall(record: ActorRecord, context: DecideContext): Readonly<Record<string, number>> {
-  const { [RECALL]: since = context.nowMs, ...deadlines } = record.actor.deadlines;
-  return nextRecalled(record, context) ? { ...deadlines, [RECALL]: since } : deadlines;
+/** Keeps the deadline RECALL due for as long as the machine would no longer defer one of the stored events. */
+export function withRecall(decision: Commit, turn: Turn): Commit {
+  const { record } = decision;
+  if (!record.actor.deferred) return decision;
+  const { [RECALL]: since = turn.nowMs, ...others } = record.actor.deadlines;
+  const deadlines = nextRecalled(turn, record) ? { ...others, [RECALL]: since } : others;
+  return { ...decision, record: withFields(record, { deadlines }) };
 }
 
 const guarded = new WeakMap<AnyStateMachine, readonly string[]>();

@@ -12,19 +12,18 @@ import {
   DELETE,
   type Decision,
   isPending,
-  type LoadedRecord,
   type NewMessage,
+  type Origin,
   type OutboxMessage,
   PROGRESS,
   type StoredOutbox,
   UPGRADE,
 } from '../../runtime/index.ts';
 import type { OutboxFailed } from '../definition/outbox-protocol.ts';
-import { resultOfAsk } from '../outbox/ask-commits.ts';
 import { applyProgress, type Progress } from '../outbox/progress.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
-import { outboxOf, stateOf, withOutbox } from '../record/stored-machine.ts';
+import { outboxOf, withOutbox } from '../record/stored-machine.ts';
 import {
   ACTOR_HEADROOM,
   bytesOf,
@@ -37,7 +36,9 @@ import {
 } from '../record/stored-outbox.ts';
 import { localEffect, SEND } from '../xstate/protocol.ts';
 import { withSlots } from '../xstate/slots.ts';
-import { type DecideContext, noChange } from './decide.ts';
+import { noChange, storing } from './decide.ts';
+import { resultOfAsk } from './decide-asks.ts';
+import type { DurableTurn } from './turn.ts';
 
 /** The event by which a machine learns that a message of `sendTo` or `publish` was refused or is undeliverable. */
 const OUTBOX_FAILED = 'outbox.failed';
@@ -46,32 +47,22 @@ const OUTBOX_FAILED = 'outbox.failed';
 const MAX_SHARED_BYTES = 256 * 1024;
 
 /** An event that would create the next actor is retried, unless two deleted actors could wait for each other. */
-export function deletedError(
-  { options }: ActorMessage,
-  { messages }: StoredOutbox,
-  { id, definition }: DecideContext,
-): TroupeError {
-  if (!definition.initialSpec || (options?.isSenderDeleted && messages)) return notFound(id);
+export function deletedError({ message, before, actor: { id }, definition }: DurableTurn): TroupeError {
+  if (!definition.initialSpec || (message.options?.isSenderDeleted && outboxOf(before)?.messages))
+    return notFound(id);
   const text = `${definition.kind.kind} "${id.name}" is being deleted, and its outbox is not empty yet`;
   return new TroupeError('UNAVAILABLE', text);
 }
 
 /** Moves the messages that a decision sends into its record. Errors: `TOO_MANY_REQUESTS`. */
-export function withSentMessages(
-  decision: Decision,
-  message: ActorMessage,
-  loaded: LoadedRecord | undefined,
-  context: DecideContext,
-  traceparent?: string,
-): Decision {
-  if (!decision.record || message.event.type === PROGRESS) return decision;
-  let before = outboxOf(loaded?.record);
-  if (message.event.type === UPGRADE && before?.slots)
-    before = withMovedSlots(
-      before,
-      context.stepper.resume(stateOf(decision.record, context.definition)).effects,
-    );
-  return withSends(message.id, decision, before, headroomFor(message), context, traceparent);
+export function withSentMessages(decision: Decision, turn: DurableTurn): Decision {
+  const { message, rules, actor } = turn;
+  const { record, effects } = decision;
+  let outbox = outboxOf(turn.before);
+  if (!record || (effects.length === 0 && !outbox) || message.event.type === PROGRESS) return decision;
+  if (message.event.type === UPGRADE && outbox?.slots)
+    outbox = withMovedSlots(outbox, rules.stepper.resume(rules.layout.stateOf(record)).effects);
+  return withSends(decision, outbox, headroomFor(message), turn, actor.span?.traceparent);
 }
 
 /** The result of an effect has no sender that could retry it, so only the size of a record limits what it sends. */
@@ -81,17 +72,16 @@ function headroomFor({ origin, event }: ActorMessage): number {
 }
 
 function withSends(
-  messageId: string,
   decision: Decision,
   before: StoredOutbox | undefined,
   headroom: number,
-  { id, nowMs }: DecideContext,
+  { message, actor, nowMs }: DurableTurn,
   traceparent?: string,
 ): Decision {
-  const sent = messagesIn(decision, id).map((one) => ('to' in one ? { ...one, traceparent } : one));
+  const sent = messagesIn(decision, actor.id).map((one) => ('to' in one ? { ...one, traceparent } : one));
   const record = decision.record!;
   const effects = withSlots(decision.effects.filter(({ type }) => type !== SEND));
-  const slots = slotsAfter(before?.slots, effects, messageId);
+  const slots = slotsAfter(before?.slots, effects, message.id);
   if (sent.length === 0 && !before && !slots) return decision;
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
   if (sent.length > 0) checkRoom(added, headroom);
@@ -140,63 +130,42 @@ function retained(decision: Decision, nowMs: number): Decision {
   };
 }
 
-/** `decide` passes a failure, or the reply to an `askActor`, on to the machine. */
-export function decideProgress(
-  message: ActorMessage,
-  loaded: LoadedRecord | undefined,
-  context: DecideContext,
-  decide: (outcome: ActorMessage) => Decision,
-): Decision {
+/** `step` passes a failure, or the reply to an `askActor`, on to the machine. */
+export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) => Decision): Decision {
+  const { message, definition } = turn;
   const progress = message.event.progress as Progress;
-  const before = loaded?.record.object.metadata.uid === progress.uid ? loaded?.record : undefined;
+  const { uid } = progress;
+  const before = turn.before?.object.metadata.uid === uid ? turn.before : undefined;
   const { outbox, verdicts, answered, failed } = applyProgress(before, progress);
-  if (!before || outbox === outboxOf(before)) return { ...noChange(), value: verdicts };
-  const record = before;
+  if (!before || outbox === outboxOf(before)) return noChange(verdicts);
+  const stepWith = (event: AnyEventObject, origin: Origin) =>
+    step({ ...turn, message: { ...message, event, origin } });
+  const withProgress = (decision: Decision, headroom = Infinity) =>
+    withSends({ ...decision, object: undefined, value: verdicts }, outbox, headroom, turn);
   const mayStep = !outbox?.isDeleted && !progress.isMinimal;
-  const result =
-    answered && !failed && mayStep && resultOfAsk(before, answered, context.definition, message.id);
+  const result = answered && !failed && mayStep && resultOfAsk(before, answered, definition, message.id);
   if (result) {
     try {
-      const step = decide({ ...message, event: result, origin: { type: 'report', uid: progress.uid } });
-      if (step.record && bytesOf(step.record) <= Math.min(progress.maxRecordBytes, MAX_SHARED_BYTES))
-        return withSends(
-          message.id,
-          { ...step, object: undefined, value: verdicts },
-          outbox,
-          ACTOR_HEADROOM,
-          context,
-        );
+      const decision = stepWith(result, { type: 'report', uid });
+      if (decision.record && bytesOf(decision.record) <= Math.min(progress.maxRecordBytes, MAX_SHARED_BYTES))
+        return withProgress(decision, ACTOR_HEADROOM);
     } catch {
       // The invocation reports its result after this commit, and the error then recurs.
     }
   }
   if (failed && !callOf(failed.message) && mayStep) {
     try {
-      const event = failureEvent(failed.message, failed.refusal);
-      const step = decide({ ...message, event, origin: { type: 'result', uid: progress.uid } });
-      if (step.record)
-        return withSends(
-          message.id,
-          { ...step, object: undefined, value: verdicts },
-          outbox,
-          Infinity,
-          context,
-        );
+      const decision = stepWith(failureEvent(failed.message, failed.refusal), { type: 'result', uid });
+      if (decision.record) return withProgress(decision);
     } catch (error) {
       // The machine cannot take an event now, and the progress is repeated.
       if (hasCode(error, 'UNAVAILABLE')) throw error;
       // A machine that throws on the report must not block its outbox. The dead letter is stored anyway.
       const effects = [localEffect((runtime) => runtime.run(OUTBOX_FAILED, () => Promise.reject(error)))];
-      return withSends(
-        message.id,
-        { ...noChange(), record, effects, value: verdicts },
-        outbox,
-        Infinity,
-        context,
-      );
+      return withProgress({ ...storing(before), effects });
     }
   }
-  return withSends(message.id, { ...noChange(), record, value: verdicts }, outbox, Infinity, context);
+  return withProgress(storing(before));
 }
 
 function receiverOf(key: string): OutboxFailed['to'] {

@@ -3,9 +3,9 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/index.ts';
-import type { DecideContext } from '../decisions/decide.ts';
 import { nextRecalled } from '../decisions/decide-deferred.ts';
-import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
+import type { Turn } from '../decisions/turn.ts';
+import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
@@ -13,7 +13,7 @@ import { HeldAsks } from './held-asks.ts';
 
 interface Owner {
   readonly host: MachineHost;
-  readonly definition: MachineDefinition;
+  readonly definition: DurableDefinition;
   readonly actor: ActorHandle;
 }
 
@@ -53,9 +53,9 @@ export class Deferrals {
   }
 
   /** Stores the next event as a dead letter if the machine does not take it, before the commit that removes it. */
-  beforeRecall(message: ActorMessage, context: DecideContext): Promise<ActorMessage> | undefined {
-    const record = this.owner.actor.current?.record;
-    const next = record && nextRecalled(record, context);
+  beforeRecall(turn: Turn): Promise<ActorMessage> | undefined {
+    const { message, before } = turn;
+    const next = before && nextRecalled(turn, before);
     if (!next?.error) return undefined;
     checkStoredEvent(this.owner, next.entry.event.type);
     const event = { ...message.event, dropped: next.entry.id };

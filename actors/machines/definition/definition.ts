@@ -3,10 +3,12 @@ import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { StartedRelease } from '../../../schemas/custom/releases.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ActorLimits, ActorRecord, RecordCodec, Runtime, Sender, View } from '../../runtime/index.ts';
 import type { State } from '../record/stored-machine.ts';
+import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
@@ -72,7 +74,7 @@ export type PerformEffect<Own = KubeObject> = (
 ) => Promise<AnyEventObject | undefined>;
 
 /** `Own` is the type of the objects that the hooks receive. */
-export interface MachineDefinition<Own = KubeObject>
+export interface CommonDefinition<Own = KubeObject>
   extends Omit<RecordCodec, 'isModifiedInPlace' | 'heldVersion'> {
   readonly kind: Kind;
   readonly machine: AnyStateMachine;
@@ -81,34 +83,64 @@ export interface MachineDefinition<Own = KubeObject>
   readonly effects: Readonly<Record<string, PerformEffect>>;
   /** Computes the object's status from the state at every commit. */
   readonly status?: (state: State & { readonly object: Own }) => Record<string, unknown> | undefined;
+  /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
+  readonly replyIfMissing?: (event: AnyEventObject) => unknown;
+  readonly limits?: Partial<ActorLimits>;
+}
+
+/** A built-in kind. */
+export interface ControllerDefinition<Own = KubeObject> extends CommonDefinition<Own> {
   /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
   readonly reply?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
-  /** A user's kind: by event type, computes the reply to `ask` from the event and the committed state. */
+  /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
+  readonly isPlain?: boolean;
+  /** Throws when a step cannot be stored or performed. */
+  readonly checkStep?: CheckStep;
+}
+
+interface DurableFields {
+  /** @internal */
+  readonly layout: Layout;
+  /** Runs the machine of a user's kind, which may use all of xstate. */
+  readonly stepper: MachineSteps;
+  readonly invocations: InvocationLimits;
+  /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
+  readonly release: () => string;
+  /** What the replicas of other releases learn about this one. */
+  readonly announced: () => Pick<StartedRelease, 'id' | 'handlers'>;
+  /** By event type, computes the reply to `ask` from the event and the committed state. */
   // biome-ignore lint/suspicious/noExplicitAny: the type of the state depends on the kind's machine.
   readonly replies?: Readonly<Record<string, (state: any) => unknown>>;
-  /** @internal A user's kind: computes the context that the HTTP handler shows. */
+  /** @internal Computes the context that the HTTP handler shows. */
   readonly publicContext?: (state: object) => unknown;
   /** @internal The `events` option of a user's kind. */
   readonly eventCodec?: unknown;
-  /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
-  readonly replyIfMissing?: (event: AnyEventObject) => unknown;
-  /** An ordinary machine: the object's spec is its input, and the object is not in its context. */
-  readonly isPlain?: boolean;
   /** The spec of an actor that its first message creates. If absent, such a message fails with NOT_FOUND. */
   readonly initialSpec?: (id: ActorId) => unknown;
   readonly subscribes?: readonly StreamSubscription[];
   /** The expiry and schedules of a user's kind. */
   readonly lifecycle?: LifecycleOptions;
-  readonly invocations?: InvocationLimits;
-  /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
-  readonly release?: () => string;
-  /** What the replicas of other releases learn about this one. */
-  readonly announced?: () => Pick<StartedRelease, 'id' | 'handlers'>;
-  /** Runs the machine of a user's kind, which may use all of xstate. */
-  readonly stepper?: MachineSteps;
-  /** Throws when a step cannot be stored or performed. */
-  readonly checkStep?: CheckStep;
-  readonly limits?: Partial<ActorLimits>;
+}
+
+/** A user's kind. */
+export interface DurableDefinition extends CommonDefinition, DurableFields {}
+
+/** Either of the two, as a program passes it to a host. */
+export interface MachineDefinition<Own = KubeObject>
+  extends ControllerDefinition<Own>,
+    Partial<DurableFields> {}
+
+export function isDurable<T extends MachineDefinition>(definition: T): definition is T & DurableDefinition {
+  return definition.stepper !== undefined;
+}
+
+/** Errors: `INVALID`. */
+export function asDurable<T extends MachineDefinition>(definition: T): T & DurableDefinition {
+  if (isDurable(definition)) return definition;
+  throw new TroupeError(
+    'INVALID',
+    `${definition.kind.kind}: a service can host only kinds from defineKind({ kind })`,
+  );
 }
 
 /** The runtime of a host, with the services that effects need besides. */

@@ -13,7 +13,7 @@ import {
   type LoadedRecord,
   type Origin,
 } from '../../runtime/index.ts';
-import type { EffectScope, EventDetails, MachineDefinition, MachineHost } from '../definition/definition.ts';
+import type { CommonDefinition, EffectScope, EventDetails, MachineHost } from '../definition/definition.ts';
 import type { CallActor } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 
@@ -31,10 +31,10 @@ export interface EffectHooks {
 export class EffectRunner {
   private readonly host: MachineHost;
   private readonly actor: ActorHandle;
-  private readonly effects: MachineDefinition['effects'];
+  private readonly effects: CommonDefinition['effects'];
   private readonly hooks: EffectHooks | undefined;
 
-  constructor(host: MachineHost, actor: ActorHandle, { effects }: MachineDefinition, hooks?: EffectHooks) {
+  constructor(host: MachineHost, actor: ActorHandle, { effects }: CommonDefinition, hooks?: EffectHooks) {
     this.host = host;
     this.actor = actor;
     this.effects = effects;

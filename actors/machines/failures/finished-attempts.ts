@@ -1,29 +1,28 @@
 // Keeps the `timeoutMs` of `withRetry` from failing an attempt that has finished, while its result is not stored yet.
 
-import type { ActorMessage, ActorRecord, Ref } from '../../runtime/index.ts';
+import type { ActorRecord, Ref } from '../../runtime/index.ts';
 
 /** The event of the timer that `withRetry` sets for an attempt. */
 const ATTEMPT_TIMEOUT = 'xstate.after.timeout.troupe.retry.running';
 
 /**
- * True if the message is a timer that must wait for the result of an attempt. `hasResult` knows the results that wait
+ * True if the timer must wait for the result of an attempt. `invocations` knows the results that wait
  * in this activation. After a crash, the stored cause is the only evidence that the attempt had finished.
  */
 export function waitsForResult(
-  { origin }: ActorMessage,
-  record: ActorRecord | undefined,
-  hasResult: (ref: Ref) => boolean,
+  id: string,
+  { actor: { machine, deadlines, stuck = [] } }: ActorRecord,
+  invocations: { hasResult(ref: Ref): boolean } | undefined,
 ): boolean {
-  if (origin.type !== 'timer' || !record?.actor.machine?.timers) return false;
-  const { machine, deadlines, stuck = [] } = record.actor;
+  if (!machine?.timers) return false;
   const isStuckOn = (ref: Ref) =>
     stuck.some(({ source }) => source.type === 'invocation' && source.ref === ref);
   // Timers with the same time fire in the order in which they were set, whichever of them the message names.
-  const first = Object.keys(deadlines).find((id) => deadlines[id] === deadlines[origin.deadline]);
-  return [origin.deadline, first].some((deadline) => {
+  const first = Object.keys(deadlines).find((one) => deadlines[one] === deadlines[id]);
+  return [id, first].some((deadline) => {
     const timer = deadline === undefined ? undefined : machine.timers![deadline];
     const attempt =
       timer?.id === ATTEMPT_TIMEOUT ? machine.actors?.[timer.from]?.children?.attempt : undefined;
-    return attempt !== undefined && (hasResult(attempt) || isStuckOn(attempt));
+    return attempt !== undefined && (invocations?.hasResult(attempt) || isStuckOn(attempt));
   });
 }

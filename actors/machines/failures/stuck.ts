@@ -19,9 +19,9 @@ import {
   type StuckSource,
   upgradeRecord,
 } from '../../runtime/index.ts';
-import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
+import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
-import { messageOf, outboxOf, ROOT, stateOf } from '../record/stored-machine.ts';
+import { messageOf, outboxOf, ROOT, withFields } from '../record/stored-machine.ts';
 import { withStuck } from '../record/stored-stuck.ts';
 import { isOutdated } from '../xstate/declarations.ts';
 import { NotJsonError } from '../xstate/json.ts';
@@ -46,13 +46,13 @@ export function isMark({ event }: ActorMessage): boolean {
 }
 
 export class StuckTracker {
-  private readonly definition: MachineDefinition;
+  private readonly definition: DurableDefinition;
   private readonly host: MachineHost;
   private readonly actor: ActorHandle;
   /** True if the result of an effect has failed in this activation, which then repeats it. */
   private repeatsResult = false;
 
-  constructor(definition: MachineDefinition, host: MachineHost, actor: ActorHandle) {
+  constructor(definition: DurableDefinition, host: MachineHost, actor: ActorHandle) {
     this.definition = definition;
     this.host = host;
     this.actor = actor;
@@ -95,21 +95,16 @@ export class StuckTracker {
   }
 
   /** Adds the causes that still hold to a decision. It needs a commit if they change, also if the machine does not. */
-  complete(decision: Decision, message: ActorMessage): Decision {
-    const before = this.actor.current?.record;
+  complete(decision: Decision, message: ActorMessage, before: ActorRecord): Decision {
     const added = (message.event as { [CAUSE]?: StuckCause })[CAUSE];
-    if (!before || decision.remove || !(added ?? before.actor.stuck)) return decision;
+    if (decision.remove) return decision;
     const { stuck = [] } = before.actor;
     const causes = (added ? withCause(stuck, added) : stuck).filter(({ source }) =>
       this.holds(source, message, before, decision.record ?? before),
     );
     if (!decision.record && sameJson(causes, stuck)) return decision;
     const event = { id: message.id, type: added ? MARK : 'kernel.unstuck' };
-    const { object, actor } = decision.record ?? {
-      object: before.object,
-      actor: { ...before.actor, event },
-    };
-    const record = this.actor.versioned(withStuck({ object, actor }, causes));
+    const record = withStuck(decision.record ?? withFields(before, { event }), causes);
     return { ...decision, record, object: decision.object && record.object };
   }
 
@@ -143,7 +138,7 @@ export class StuckTracker {
     const { definition } = this;
     try {
       if (isOutdated(record, definition)) upgradeStep(record, definition, this.host.world.clock.now());
-      else definition.stepper!.read(stateOf(record, definition)).snapshotOf(ROOT);
+      else definition.stepper.read(definition.layout.stateOf(record)).snapshotOf(ROOT);
       return undefined;
     } catch (error) {
       return error;

@@ -7,9 +7,9 @@ import type { AnyEventObject } from 'xstate';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, LoadedRecord, Ref } from '../../runtime/index.ts';
-import type { EffectScope, MachineDefinition, MachineHost } from '../definition/definition.ts';
+import type { DurableDefinition, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
-import { messageOf, ROOT, stateOf, wantedInvocations } from '../record/stored-machine.ts';
+import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import type { ActorReader, Report, StepRuntime } from '../xstate/protocol.ts';
 import { ASKING_LOGIC, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
@@ -35,7 +35,7 @@ interface Run {
 export interface InvocationOwner {
   readonly actor: ActorHandle;
   readonly host: MachineHost;
-  readonly definition: MachineDefinition;
+  readonly definition: DurableDefinition;
   readonly effects: EffectRunner;
 }
 
@@ -239,7 +239,7 @@ export class Invocations implements StepRuntime {
 
   private read(): ActorReader {
     const { definition } = this.owner;
-    this.reader ??= definition.stepper!.read(stateOf(this.current.record, definition));
+    this.reader ??= definition.stepper.read(definition.layout.stateOf(this.current.record));
     return this.reader;
   }
 

@@ -6,7 +6,7 @@
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
-import type { MachineDefinition, MachineHost } from '../definition/definition.ts';
+import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import type { Report } from '../xstate/protocol.ts';
 import { Permits } from './permits.ts';
@@ -25,7 +25,7 @@ const suspectsByView = new WeakMap<object, Suspects>();
 export interface StartsOptions {
   readonly actor: ActorHandle;
   readonly host: MachineHost;
-  readonly definition: MachineDefinition;
+  readonly definition: DurableDefinition;
   stored(): StoredMachine | undefined;
   report(report: Report): void;
 }
@@ -76,7 +76,7 @@ export class Starts {
       start.run();
     };
     const work = { ...start, key: retry ? parent : ref, name: retry?.src ?? src, run };
-    const isCounted = !start.isHarmless && definition.invocations!.crashLimit !== Infinity;
+    const isCounted = !start.isHarmless && definition.invocations.crashLimit !== Infinity;
     if (isCounted && isRestart && host.mustResumeEffects(actor.id)) this.interrupted.add(work.key);
     const isSuspect = isCounted && !!this.restartsOf(work).suspicion;
     if (this.interrupted.has(work.key)) {
@@ -110,7 +110,7 @@ export class Starts {
     const { host, definition, report } = this.options;
     const { ref: from, key, name, ended } = work;
     const { count, suspicion = 0, strikes = 0 } = this.restartsOf(work);
-    if (strikes >= definition.invocations!.crashLimit) {
+    if (strikes >= definition.invocations.crashLimit) {
       const text = `"${name}" is not started again: its process died ${count + 1} times while it was running`;
       report({
         type: 'error',
@@ -161,7 +161,7 @@ export class Starts {
 
   private withPermit({ name, ended }: Work, next: () => void): void {
     const { actor, host, definition } = this.options;
-    const limits = definition.invocations!;
+    const limits = definition.invocations;
     if (limits.total === undefined && limits.actors.size === 0) return void next();
     const permits = permitsByHost.get(host) ?? new Permits(limits);
     permitsByHost.set(host, permits);

@@ -5,11 +5,9 @@ import type { AnyEventObject } from 'xstate';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { nextTime } from '../../../schemas/workload/schedule.ts';
 import type { ActorRecord } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { checkCron, durationMs, valueFor } from '../definition/lifecycle-options.ts';
-import { stateOf } from '../record/stored-machine.ts';
 import { isFinalState } from '../xstate/declarations.ts';
-import { readContext } from '../xstate/json.ts';
 
 const DELETE = 'troupe.expire.self';
 const IDLE = 'troupe.expire.idle';
@@ -31,7 +29,7 @@ export function dueExpiry({ actor: { deadlines } }: ActorRecord, nowMs: number):
 }
 
 /** The event of a schedule's timer; undefined if the kind no longer has the schedule. */
-export function scheduledEvent(id: string, { lifecycle }: MachineDefinition): AnyEventObject | undefined {
+export function scheduledEvent(id: string, { lifecycle }: DurableDefinition): AnyEventObject | undefined {
   const schedules = Object.entries(lifecycle?.schedules ?? {});
   return schedules.find(([name]) => id.startsWith(`${SCHEDULE}${name} (`))?.[1].event;
 }
@@ -46,7 +44,7 @@ interface Cause {
 /** The deadlines that a record should have. Those of the machine are kept. Throws for a bad duration or schedule. */
 export function withKernelTimers(
   record: ActorRecord,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   { nowMs, isActivity, deletesSelf }: Cause,
 ): Record<string, number> {
   const { object, actor } = record;
@@ -56,10 +54,10 @@ export function withKernelTimers(
   if (deletesSelf || DELETE in before) deadlines[DELETE] = before[DELETE] ?? nowMs;
   const { expireAfter, schedules } = definition.lifecycle ?? {};
   if (!expireAfter && !schedules) return deadlines;
-  const stored = stateOf(record, definition);
+  const stored = definition.layout.stateOf(record);
   const state = {
     ...stored,
-    context: readContext(stored.context, definition.isPlain),
+    context: definition.layout.readContext(stored.context),
     object,
     id: idOf(object),
   };

@@ -6,8 +6,8 @@
 import type { AnyStateNode } from 'xstate';
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, localDeadlines } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
-import { inputOf, ROOT, stateOf } from '../record/stored-machine.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
+import { ROOT } from '../record/stored-machine.ts';
 import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { activeMachines, EDITED, isOutdated, releaseOf, timerKey } from '../xstate/declarations.ts';
 import type { Step } from '../xstate/step.ts';
@@ -17,29 +17,29 @@ import { withKernelTimers } from './kernel-timers.ts';
 /** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
 export function upgradeStep(
   stored: ActorRecord,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   nowMs: number,
   past: readonly ActorRecord[] = [],
 ): Step {
   const record = stored.actor.release ? stored : withRelease(stored, definition, past);
   const { object, actor } = record;
-  const step = upgradeMachine(definition.stepper as MachineStepper, stateOf(record, definition), {
+  const step = upgradeMachine(definition.stepper as MachineStepper, definition.layout.stateOf(record), {
     declared: actor.release?.declared ?? [],
     isEdited: EDITED in actor.deadlines,
     deadlines: localDeadlines(actor, nowMs),
-    input: inputOf(object, definition),
+    input: definition.layout.inputOf(object),
     nowMs,
   });
   return { ...step, disarm: [...step.disarm, EDITED] };
 }
 
 /** True if the upgrade of a stored record cannot wait for the actor's next message. */
-export function needsUpgradeNow(stored: ActorRecord, definition: MachineDefinition, nowMs: number): boolean {
+export function needsUpgradeNow(stored: ActorRecord, definition: DurableDefinition, nowMs: number): boolean {
   if (!isOutdated(stored, definition)) return false;
   try {
     const record = inNewestVersion(stored, definition, '');
     const { object, actor } = record;
-    const status = definition.status!({ ...stateOf(record, definition), object });
+    const status = definition.status!({ ...definition.layout.stateOf(record), object });
     return (
       actor.deferred !== undefined ||
       !sameJson(actor.value, stored.actor.value) ||
@@ -56,7 +56,7 @@ export function needsUpgradeNow(stored: ActorRecord, definition: MachineDefiniti
 /** Infers both from the earlier versions. Without those, a timer that may have fired does not fire again. */
 function withRelease(
   record: ActorRecord,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   all: readonly ActorRecord[],
 ): ActorRecord {
   const { object, actor } = record;
@@ -64,7 +64,7 @@ function withRelease(
   const fields = new Set(past.flatMap(({ context }) => Object.keys(context)));
   const unset = [...fields].filter((field) => !Object.hasOwn(actor.context, field));
   const isComplete = past.some(({ createdBy, applied }) => createdBy === applied);
-  const [root] = activeMachines(definition.stepper!.charts, actor);
+  const [root] = activeMachines(definition.stepper.charts, actor);
   const timers = (root?.nodes ?? []).flatMap((node) => {
     const hasChanged = Object.keys(actor.deadlines).some(
       (id) => id.endsWith(`.${node.id}`) && !node.after.some(({ eventType }) => eventType === id),

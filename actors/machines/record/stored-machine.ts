@@ -1,10 +1,10 @@
 // The record of an actor that runs a machine. Beyond its state value and context, a user's machine can have child
 // actors, history and timer payloads. They are in the field `machine`, which is absent while it has used none of them.
 
-import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type ActorRecord,
+  type ActorState,
   isPending,
   type Ref,
   type StoredMachine,
@@ -77,39 +77,18 @@ type FullContext<T, Context> = string extends keyof Context
   ? State['context']
   : Context & { readonly object: T };
 
-/** How a kind's machine sees its record. */
-interface Layout {
-  /** The context does not include the object. */
-  readonly isPlain?: boolean;
-  /** Only a user's machine has its own stepper, and an ID. */
-  readonly stepper?: unknown;
-}
-
-/** Rebuilds the machine's state from a record. */
+/** Rebuilds the state of a machine whose context includes its object, as that of each built-in kind does. */
 export function stateOf<T, Context extends object>(
   record: ActorRecord<T, Context>,
-  layout?: Layout,
+  id?: string,
 ): State<FullContext<T, Context>> {
   const { value, context, machine } = record.actor;
-  const id = layout?.stepper ? idOf(record.object as KubeObject) : undefined;
-  if (layout?.isPlain) return { id, value, context: context as never, machine };
   // On Node.js 20, a literal that starts with a spread and then adds a field is several times slower.
   return { id, value, context: Object.assign({}, context, { object: record.object }), machine };
 }
 
-export function inputOf(object: KubeObject, { isPlain }: Layout): unknown {
-  return isPlain ? (object.spec ?? {}) : { object };
-}
-
-/** Separates the object from the rest of a machine's context. `written` is the object that the step started with. */
-export function splitContext(
-  state: State,
-  written: KubeObject,
-  { isPlain }: Layout,
-): { object: KubeObject; context: Record<string, unknown> } {
-  if (isPlain) return { object: written, context: state.context };
-  const { object, ...context } = state.context;
-  return { object, context };
+export function withFields({ object, actor }: ActorRecord, fields: Partial<ActorState>): ActorRecord {
+  return { object, actor: Object.assign({}, actor, fields) };
 }
 
 /** The messages to actors and subjects that are committed and not yet delivered. */

@@ -9,7 +9,7 @@ import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { type Releases, releasesOf, type StartedRelease } from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Runtime, View } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { handlerOf } from '../xstate/handlers.ts';
 
 /** How long messages wait for a release that has no replica, which may be starting or restarting. */
@@ -17,7 +17,7 @@ const WAIT_MS = 120_000;
 
 export type ReleasesHost = Pick<Runtime, 'world' | 'view' | 'limits' | 'releases'>;
 
-export function releasesIn(view: View, { kind }: Pick<MachineDefinition, 'kind'>): Releases {
+export function releasesIn(view: View, { kind }: Pick<DurableDefinition, 'kind'>): Releases {
   const key = keyOf({ plural: definitionKind.plural, namespace: '', name: fromToken(kind.plural) });
   return releasesOf(view.get(key)?.record.object);
 }
@@ -33,12 +33,12 @@ export interface Unhandled {
 }
 
 /** Throws `UNAVAILABLE` if another release may handle the event that this one does not. */
-export function passOnEvent(host: ReleasesHost, definition: MachineDefinition, unhandled: Unhandled): void {
+export function passOnEvent(host: ReleasesHost, definition: DurableDefinition, unhandled: Unhandled): void {
   const { actor, type, isInvalid, canWait } = unhandled;
   const { started } = releasesIn(host.view, definition);
   const { running } = host.releases;
   if (started.length < 2 && running.length === 0) return;
-  const { id, handlers } = definition.announced!();
+  const { id, handlers } = definition.announced();
   const own = handlerOf(handlers, type);
   // A release that the view does not show yet is the newest.
   const position = started.findIndex((one) => one.id === id);
@@ -53,7 +53,7 @@ export function passOnEvent(host: ReleasesHost, definition: MachineDefinition, u
 /** Throws `UNAVAILABLE` if the release that stored the actor, which this one cannot continue, may still do so. */
 export function passOnActor(
   host: ReleasesHost,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   actor: ActorId,
   digest: string | undefined,
 ): void {

@@ -5,7 +5,7 @@ import { isRefusal } from '../../../messaging/outcome.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { type ActorMessage, type ActorRecord, DELETE, verbOf } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { timerEventType } from '../record/stored-machine.ts';
 import { isOutdated } from '../xstate/declarations.ts';
 import { handlerOf, WRITES } from '../xstate/handlers.ts';
@@ -13,7 +13,7 @@ import { passOnActor, passOnEvent, type ReleasesHost } from './kind-releases.ts'
 
 export interface ReleaseActor {
   readonly host: ReleasesHost;
-  readonly definition: MachineDefinition;
+  readonly definition: DurableDefinition;
   readonly actor: { readonly id: ActorId };
 }
 
@@ -45,7 +45,7 @@ export function checkWrite({ host, definition, actor }: ReleaseActor, { event }:
 
 /** Another release may have scheduled or stored an event that this one would ignore. Errors: `UNAVAILABLE`. */
 export function checkStoredEvent({ host, definition, actor }: ReleaseActor, type: string): void {
-  if (!type.startsWith('xstate.') && handlerOf(definition.announced!().handlers, type) === '')
+  if (!type.startsWith('xstate.') && handlerOf(definition.announced().handlers, type) === '')
     passOnEvent(host, definition, { actor: actor.id, type, canWait: true });
 }
 

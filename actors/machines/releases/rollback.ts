@@ -5,7 +5,7 @@ import { idOfKey } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import type { Releases } from '../../../schemas/custom/releases.ts';
 import { type ActorRecord, type Runtime, UPGRADE, versionOf } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import { asDurable, type DurableDefinition, type MachineDefinition } from '../definition/definition.ts';
 import { renameStates } from '../upgrades/rename-states.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import { isOutdated } from '../xstate/declarations.ts';
@@ -17,9 +17,9 @@ const CHECK_MS = 2_000;
 /** The record version above which this release must not write; undefined without a rollback. */
 export function heldVersion(
   { rollback, started }: Releases,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
 ): number | undefined {
-  const own = rollback && started.find(({ id }) => id === definition.announced!().id);
+  const own = rollback && started.find(({ id }) => id === definition.announced().id);
   return own && own.serial <= rollback.serial && own.version > rollback.version
     ? rollback.version
     : undefined;
@@ -29,7 +29,7 @@ export function heldVersion(
 export function withMoves(
   record: ActorRecord,
   { rollback, started }: Releases,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
 ): ActorRecord {
   const { release, value } = record.actor;
   const isRolledBack =
@@ -42,7 +42,8 @@ export function withMoves(
 }
 
 /** Rewrites the records that a rollback concerns, until the host stops. */
-export function followRollbacks(host: Runtime, definition: MachineDefinition): void {
+export function followRollbacks(host: Runtime, given: MachineDefinition): void {
+  const definition = asDurable(given);
   const { view, world, stopped } = host;
   let isRunning = false;
   let finished: string | undefined;
@@ -71,7 +72,7 @@ export function followRollbacks(host: Runtime, definition: MachineDefinition): v
 }
 
 /** Resolves to the number of records that needed it, including those of other replicas. */
-async function rewrite(host: Runtime, definition: MachineDefinition): Promise<number> {
+async function rewrite(host: Runtime, definition: DurableDefinition): Promise<number> {
   const releases = releasesIn(host.view, definition);
   const version = heldVersion(releases, definition) ?? Infinity;
   if (version === Infinity && Object.keys(releases.rollback!.moves).length === 0) return 0;

@@ -5,7 +5,7 @@ import type { Timer } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Runtime } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import { asDurable, type MachineDefinition } from '../definition/definition.ts';
 import { consumerOf, type StreamSubscription } from '../definition/subscription.ts';
 import { passOnEvent } from '../releases/kind-releases.ts';
 import { STREAMS } from '../xstate/handlers.ts';
@@ -58,7 +58,7 @@ async function subscribe(
   const { key, stream } = options;
   const actor = { plural: kind.plural, namespace: '', name: key };
   const isOwner = () => !stopped.aborted && host.accepts(actor);
-  const beforeDrop = () => passOnEvent(host, definition, { actor, type: STREAMS, canWait: true });
+  const beforeDrop = () => passOnEvent(host, asDurable(definition), { actor, type: STREAMS, canWait: true });
   let [failures, revision] = [0, 0];
   // Not retry(): it runs until the host stops, and the progress of a reader resets the back-off.
   while (!stopped.aborted) {

@@ -3,7 +3,7 @@
 
 import type { AnyStateNode } from 'xstate';
 import type { ActorRecord } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import { activeNodes, isFinalState } from '../xstate/declarations.ts';
 
@@ -14,7 +14,7 @@ const cachedByRoot = new WeakMap<AnyStateNode, Map<string, ReadonlySet<string>>>
 
 /** The paths of the active states and of those that can follow. Throws `UpgradeNeeded`. */
 export function reachableStates(
-  { machine: { root } }: MachineDefinition,
+  { machine: { root } }: DurableDefinition,
   { actor }: ActorRecord,
 ): ReadonlySet<string> {
   if (actor.machine?.status !== undefined) return reachableFrom(root, actor.value, true);

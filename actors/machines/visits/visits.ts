@@ -5,7 +5,7 @@ import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isInState } from '../../../schemas/field-selector.ts';
 import type { ActorMessage, ActorRecord, Visits } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import type { Step } from '../xstate/step.ts';
 
@@ -18,7 +18,7 @@ function awaitedStates(options: Options): string[] {
 }
 
 /** Errors: `BAD_REQUEST`. */
-export function checkUntil({ kind, machine }: MachineDefinition, options: Options, isQuery: boolean): void {
+export function checkUntil({ kind, machine }: DurableDefinition, options: Options, isQuery: boolean): void {
   if (isQuery) throw new TroupeError('BAD_REQUEST', 'until: a query changes no state to wait for');
   const paths = nodesOf(machine.root)
     .filter(({ parent, type }) => parent && type !== 'history')

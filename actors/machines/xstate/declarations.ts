@@ -105,8 +105,8 @@ export function isFinalState(node: AnyStateNode, value: unknown): boolean {
 
 /** The fields of a kind's definition that identify its release. */
 interface Released {
-  readonly release?: () => string;
-  readonly stepper?: { readonly charts: Charts };
+  readonly release: () => string;
+  readonly stepper: { readonly charts: Charts };
   readonly upgrades?: readonly unknown[];
 }
 
@@ -151,8 +151,7 @@ export const EDITED = 'troupe.edited';
 /** True if the record must be upgraded before its machine runs. */
 export function isOutdated(record: ActorRecord, { release }: Released): boolean {
   const { actor } = record;
-  if (!release || (actor.release?.digest === release() && actor.deadlines[EDITED] === undefined))
-    return false;
+  if (actor.release?.digest === release() && actor.deadlines[EDITED] === undefined) return false;
   // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
   return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;
 }
@@ -172,9 +171,9 @@ function declaredIn(charts: Charts, state: State): string[] {
 
 /** The `release` field for a record that this definition stores. */
 export function releaseOf(record: ActorRecord, definition: Released): ActorState['release'] {
-  const declared = declaredIn(definition.stepper!.charts, record.actor);
+  const declared = declaredIn(definition.stepper.charts, record.actor);
   return {
-    digest: definition.release!(),
+    digest: definition.release(),
     ...(declared.length > 0 && { declared }),
     ...(definition.upgrades && { state: record.actor.value }),
   };

@@ -44,13 +44,6 @@ export function readStored<T>(stored: T): T {
   return mapTagged(stored, (fields) => unescaped(fields, readStored) ?? untagged(fields, readStored)) as T;
 }
 
-/** The same for a context. Unless the machine is plain, the context includes the object, which is JSON. */
-export function readContext<T extends object>(context: T, isPlain: boolean | undefined): T {
-  if (isPlain) return readStored(context);
-  const { object, ...own } = context as { object?: unknown };
-  return { ...readStored(own), object } as T;
-}
-
 /** A stored value as a status shows it: refs and errors keep their tags, and other values have their plain form. */
 export function showStored(stored: unknown): unknown {
   if (isOrdinary(stored)) return stored;

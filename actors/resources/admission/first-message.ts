@@ -5,24 +5,20 @@
 import { fromToken, keyOf } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { inputOf, isQuery } from '../../machines/index.ts';
-import { type ActorMessage, CREATE, type Decision, type LoadedRecord } from '../../runtime/index.ts';
+import { asDurable, isQuery, type ObjectWrite } from '../../machines/index.ts';
+import { type ActorMessage, CREATE, type Decision } from '../../runtime/index.ts';
 import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
-import type { VerbOutcome } from '../verbs/verbs.ts';
 import type { PipelineHost } from './chain.ts';
 import { checkCreation } from './creation.ts';
 import type { AdmittedActor } from './pipeline.ts';
 import { admitOnce } from './slow-results.ts';
 
-type Decide = (message: ActorMessage, loaded: LoadedRecord | undefined, outcome?: VerbOutcome) => Decision;
-
-/** `complete` adds the reply. Errors: those of a create, and those of the event. */
-export async function decideFirstMessage(
+/** `decide` gets the admitted creation. Errors: those of a create, and those of the event. */
+export async function admitFirstMessage(
   actor: AdmittedActor,
   message: ActorMessage,
   host: VerbHost & PipelineHost,
-  decide: Decide,
-  complete: (decision: Decision) => Decision,
+  decide: (creation: ActorMessage, write: ObjectWrite) => Decision,
 ): Promise<Decision> {
   const { id, definition } = actor;
   definition.decodeEvent(message.event);
@@ -43,23 +39,15 @@ export async function decideFirstMessage(
     options: { fieldValidation: 'Strict', ...(isRead && { dryRun: true }) },
     answer: () => {},
   };
-  return admitOnce(actor, creation, undefined, host, (outcome) => {
-    const created = decide(creation, undefined, outcome);
-    const handled = decide(message, { record: created.record!, revision: 0 });
-    return complete({
-      ...handled,
-      record: handled.record ?? created.record,
-      effects: [...created.effects, ...handled.effects],
-      fact: 'created',
-    });
-  });
+  return admitOnce(actor, creation, undefined, host, (write) => decide(creation, write));
 }
 
 /** True if a new actor follows other objects, or starts with an effect or an invocation. */
 function startsWork(definition: ActorDefinition, object: KubeObject): boolean {
   if (definition.observe) return true;
   try {
-    return !definition.stepper!.start(inputOf(object, definition)).settled;
+    const { stepper, layout } = asDurable(definition);
+    return !stepper.start(layout.inputOf(object)).settled;
   } catch {
     // The machine needs a field that admission sets, so this cannot tell.
     return true;

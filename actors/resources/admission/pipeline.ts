@@ -11,6 +11,7 @@ import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
+import type { ObjectWrite } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type CommitListener,
@@ -21,6 +22,8 @@ import {
 } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import { withManagedFields } from '../verbs/ownership/managed-fields.ts';
+import { resultHeaders } from '../verbs/result-headers.ts';
+import type { VerbRules } from '../verbs/verb-context.ts';
 import { performVerb, type VerbOutcome } from '../verbs/verbs.ts';
 import { type PendingRequest, type PipelineHost, runMutation, runPhase } from './chain.ts';
 import { paced } from './pacing.ts';
@@ -28,12 +31,13 @@ import { paced } from './pacing.ts';
 export interface AdmittedActor {
   readonly id: ActorId;
   readonly definition: ActorDefinition;
+  readonly verbRules: VerbRules;
 }
 
 /** A plugin can warn about each item of a list. */
 const MAX_WARNINGS = 100;
 
-type Step = (outcome: VerbOutcome) => Decision;
+type Step = (write: ObjectWrite) => Decision;
 
 /** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
 export async function admit(
@@ -116,7 +120,7 @@ function writeOf(message: ActorMessage, stored: Kind) {
 
 /** Returns a function that runs the next stage of the verb: first merge and decode, then schema validation. */
 function startVerb(
-  { id, definition }: AdmittedActor,
+  { id, definition, verbRules }: AdmittedActor,
   write: Parameters<typeof performVerb>[0],
   kind: Kind,
   current: Parameters<typeof performVerb>[1]['current'],
@@ -128,6 +132,7 @@ function startVerb(
   const context = {
     id,
     definition: kind === stored ? definition : { ...definition, kind },
+    rules: verbRules,
     current,
     now: timestamp(nowMs),
     nowMs,
@@ -153,12 +158,13 @@ function startVerb(
 }
 
 function decide(step: Step, outcome: VerbOutcome, { dryRun, options }: PendingRequest): Decision {
+  const write = { object: outcome.object, event: outcome.event, headers: resultHeaders(outcome) };
   try {
-    return dryRun ? withRequestErrors(() => step(outcome)) : step(outcome);
+    return dryRun ? withRequestErrors(() => step(write)) : step(write);
   } catch (error) {
     // As in Kubernetes, an update that fits only without managedFields is stored without them.
     if (!hasCode(error, 'TOO_LARGE') || options.serverSide) throw error;
-    return step({ ...outcome, object: withManagedFields(outcome.object, undefined) });
+    return step({ ...write, object: withManagedFields(outcome.object, undefined) });
   }
 }
 

@@ -7,6 +7,7 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
+import type { ObjectWrite } from '../../machines/index.ts';
 import {
   type ActorEvent,
   type ActorMessage,
@@ -26,8 +27,7 @@ import { admit } from '../admission/pipeline.ts';
 import { withResourceVersion } from '../definition/stored-objects.ts';
 import { revisionOffset } from '../events/event-reader.ts';
 import { passiveActor } from '../kinds/passive.ts';
-import { resultHeaders } from '../verbs/result-headers.ts';
-import type { VerbOutcome } from '../verbs/verbs.ts';
+import { KUBERNETES_VERB_RULES } from '../verbs/verb-context.ts';
 
 /** Size limits, since the NATS server keeps the Events bucket in memory. */
 const MAX_EVENT_BYTES = 64 * 1024;
@@ -59,13 +59,13 @@ export async function writeEvent(
         headers: { [HEADER.result]: result },
       };
     }
-    const actor = { id, definition: eventDefinition };
+    const actor = { id, definition: eventDefinition, verbRules: KUBERNETES_VERB_RULES };
     const {
       record,
       remove,
       object,
       headers = {},
-    } = await admit(actor, message, loaded, host, (outcome) => decisionOf(outcome, message));
+    } = await admit(actor, message, loaded, host, (write) => decisionOf(write, message));
     if (!record) return { value: loaded ? withResourceVersion(object!, loaded.revision) : object, headers };
     if (!remove && (await bucket.usage()).sizeBytes > MAX_BUCKET_BYTES) {
       const details = { causes: [], retryAfterSeconds: 60 };
@@ -94,11 +94,10 @@ export async function writeEvent(
   }
 }
 
-function decisionOf(outcome: VerbOutcome, message: ActorMessage): Decision {
-  const { event } = outcome;
+function decisionOf({ object: written, event, headers }: ObjectWrite, message: ActorMessage): Decision {
   // As in Kubernetes, an Event has no generation.
-  const { generation: _, ...metadata } = outcome.object.metadata;
-  const object = { ...outcome.object, metadata };
+  const { generation: _, ...metadata } = written.metadata;
+  const object = { ...written, metadata };
   const { name, deletionTimestamp, finalizers } = object.metadata;
   const remove = deletionTimestamp !== undefined && !finalizers?.length;
   if (!remove && Buffer.byteLength(JSON.stringify(object)) > MAX_EVENT_BYTES) {
@@ -108,5 +107,5 @@ function decisionOf(outcome: VerbOutcome, message: ActorMessage): Decision {
     );
   }
   const record = event && { object, actor: { ...plainRecord(object).actor, applied: message.id } };
-  return { record, remove, effects: [], object, value: undefined, headers: resultHeaders(outcome) };
+  return { record, remove, effects: [], object, value: undefined, headers };
 }

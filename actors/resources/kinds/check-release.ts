@@ -12,6 +12,8 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   ambiguousInvokes,
+  asDurable,
+  type DurableDefinition,
   isOutdated,
   messageOf,
   UpgradeNeeded,
@@ -35,7 +37,8 @@ interface CheckHost {
 }
 
 /** Returns the CustomResourceDefinition to publish. Errors: `INVALID`, with the upgrades to write. */
-export async function checkRelease(definition: ActorDefinition, host: CheckHost): Promise<KubeObject> {
+export async function checkRelease(given: ActorDefinition, host: CheckHost): Promise<KubeObject> {
+  const definition = asDurable(given);
   const crd = definition.crd!;
   const id = { plural: definitionKind.plural, namespace: '', name: crd.metadata.name };
   const stored = host.view.get(keyOf(id))?.record.object;
@@ -60,7 +63,7 @@ export async function checkRelease(definition: ActorDefinition, host: CheckHost)
 
 /** Upgrades each record without storing the result. */
 async function storedProblems(
-  definition: ActorDefinition,
+  definition: ActorDefinition & DurableDefinition,
   { world, view }: CheckHost,
   releases: Releases,
   isRollback: boolean,
@@ -99,7 +102,7 @@ async function storedProblems(
 
 /** While the last release runs, an actor can still enter a state that this one cannot continue. */
 async function rollingProblems(
-  { kind, stepper }: ActorDefinition,
+  { kind, stepper }: DurableDefinition,
   last: CheckedRelease,
   own: CheckedRelease,
   { world, cluster }: CheckHost,
@@ -107,7 +110,7 @@ async function rollingProblems(
   if (own.version !== last.version) return [];
   const problems = [
     ...last.states.filter((state) => !own.states.includes(state)).map((state) => unknownState(state).message),
-    ...ambiguousInvokes(last.invokes ?? [], stepper!.charts.root),
+    ...ambiguousInvokes(last.invokes ?? [], stepper.charts.root),
   ];
   if (problems.length === 0 || !(await hasHost(world.bus, subjectsOf(cluster), kind.plural))) return [];
   const why = 'running replicas can still enter it; or stop them first';

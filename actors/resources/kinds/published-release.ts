@@ -3,7 +3,15 @@
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { type CheckedRelease, latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { type Charts, handlersOf, invokesOf, nodesOf, STREAMS, WRITES } from '../../machines/index.ts';
+import {
+  type Charts,
+  type DurableDefinition,
+  handlersOf,
+  invokesOf,
+  nodesOf,
+  STREAMS,
+  WRITES,
+} from '../../machines/index.ts';
 import { newestVersion } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import type { Options } from './user-options.ts';
@@ -30,12 +38,12 @@ export function announcedRelease(
 
 /** The annotation after this release has started. It is unchanged if the release was also the last one to start. */
 export function publishedRelease(
-  definition: ActorDefinition,
+  definition: DurableDefinition,
   { checked: last, started, rollback }: Releases,
   nowMs: number,
 ): CheckedRelease {
-  const { id, handlers } = definition.announced!();
-  const [digest, version] = [definition.release!(), newestVersion(definition)];
+  const { id, handlers } = definition.announced();
+  const [digest, version] = [definition.release(), newestVersion(definition)];
   // COMPAT(0.3.0): that release does not list itself.
   const unlisted = last && {
     id: last.digest,
@@ -58,7 +66,7 @@ export function publishedRelease(
     states: nodesOf(definition.machine.root).flatMap(({ path, type }) =>
       type === 'history' ? [] : path.join('.'),
     ),
-    invokes: invokesOf(definition.stepper!.charts.root),
+    invokes: invokesOf(definition.stepper.charts.root),
     releases: all.filter((one) => kept.includes(one)),
   };
 }

@@ -14,13 +14,15 @@ import {
   checkedSubscriptions,
   DELETE_SELF,
   invocationLimitsOf,
+  type Layout,
   lifecycleOf,
   type PerformEffect,
+  PLAIN_LAYOUT,
   prepareMachine,
-  readContext,
   readStored,
   releaseDigest,
   resultOf,
+  SPEC_LAYOUT,
   showStored,
 } from '../../machines/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
@@ -69,6 +71,7 @@ export function fromUserOptions(options: Options) {
     effects.map(([name]) => name),
     spec,
   );
+  const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
   const release = releaseDigest(options.machine, prepared.stepper.charts, [
     upgrades?.length,
@@ -80,6 +83,7 @@ export function fromUserOptions(options: Options) {
     ...prepared,
     release,
     announced: announcedRelease(options, crd, prepared.stepper.charts, release),
+    layout,
     isPlain: !spec,
     decodeEvent: spec || events ? eventDecoderFor(options) : uncheckedEvent,
     initialSpec: initialSpecFor(options, refuse),
@@ -87,11 +91,11 @@ export function fromUserOptions(options: Options) {
     invocations: invocationLimitsOf(options, prepared.stepper.charts, refuse),
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
-    status: statusFor(options),
+    status: statusFor(options, layout),
     publicContext: checkedPublicContext(options, refuse),
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
-    replies: checkedReplies(options.replies, !spec, refuse),
+    replies: checkedReplies(options.replies, layout, refuse),
     keyRetention: keyRetentionOf(options.requestIds, refuse),
     observe: owns.length + watches.length > 0 ? observeRelated(owns, watches) : undefined,
     owns,
@@ -109,12 +113,12 @@ function uncheckedEvent(json: unknown): AnyEventObject {
   return (isOrdinary(json) ? json : withValues(json)) as AnyEventObject;
 }
 
-function statusFor({ spec, status }: Options): ActorDefinition['status'] {
+function statusFor({ spec, status }: Options, layout: Layout): ActorDefinition['status'] {
   return ({ value, context, object, machine }) => {
     const result = resultOf(machine);
     if (!status)
       return showStored({ phase: value, ...(!spec && { context }), ...result }) as Record<string, unknown>;
-    const state = { id: idOf(object), value, context: readContext(context, !spec), object: object as Own };
+    const state = { id: idOf(object), value, context: layout.readContext(context), object: object as Own };
     return plainJson(status({ ...state, ...readStored(result) }));
   };
 }
@@ -166,7 +170,7 @@ function wrapUserEffect(
 /** Checks the `replies` option of a kind. */
 function checkedReplies(
   replies: unknown,
-  isPlain: boolean,
+  layout: Layout,
   refuse: (text: string) => Error,
 ): ActorDefinition['replies'] {
   if (replies === undefined) return undefined;
@@ -175,8 +179,7 @@ function checkedReplies(
   if (!isValid) throw refuse('replies must have a function for each event type');
   const wrapped = Object.entries(replies as NonNullable<ActorDefinition['replies']>).map(([type, reply]) => [
     type,
-    (state: { readonly context: object }) =>
-      reply({ ...state, context: readContext(state.context, isPlain) }),
+    (state: { readonly context: object }) => reply({ ...state, context: layout.readContext(state.context) }),
   ]);
   return Object.fromEntries(wrapped);
 }

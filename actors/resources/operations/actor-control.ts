@@ -8,13 +8,16 @@
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
+  type DurableDefinition,
   EDITED,
   type MachineHost,
   messageOf,
   noChange,
   READ,
   RECONCILE,
+  storing,
   upgradeStep,
+  withFields,
 } from '../../machines/index.ts';
 import {
   type ActorHandle,
@@ -31,7 +34,6 @@ import {
   upgradeRecord,
   WAKE,
 } from '../../runtime/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
 import { edited } from './operated-record.ts';
 import { Waiters } from './waiters.ts';
 
@@ -52,7 +54,7 @@ const YIELD_MS = 500;
 const MAX_HELD = 10_000;
 
 export class ActorControl implements RunningWork {
-  private readonly definition: ActorDefinition;
+  private readonly definition: DurableDefinition;
   private readonly host: MachineHost;
   private readonly actor: ActorHandle;
   private readonly inner: RunningWork;
@@ -63,7 +65,7 @@ export class ActorControl implements RunningWork {
   /** The work has not been told of a commit that may have left any state. */
   private hasMissedCommit = false;
 
-  constructor(definition: ActorDefinition, host: MachineHost, actor: ActorHandle, inner: RunningWork) {
+  constructor(definition: DurableDefinition, host: MachineHost, actor: ActorHandle, inner: RunningWork) {
     this.definition = definition;
     this.host = host;
     this.actor = actor;
@@ -99,9 +101,9 @@ export class ActorControl implements RunningWork {
 
   /** A rollback needs the record in an earlier version, and any commit stores that. */
   private storeAgain({ id }: ActorMessage): Decision {
-    const { object, actor } = this.actor.current!.record;
-    const event = { id, type: UPGRADE };
-    return { ...noChange(), record: this.actor.versioned({ object, actor: { ...actor, event } }) };
+    return storing(
+      this.actor.versioned(withFields(this.actor.current!.record, { event: { id, type: UPGRADE } })),
+    );
   }
 
   private mustHold(message: ActorMessage): boolean {

@@ -7,6 +7,7 @@ import { HOLD_MS, PENDING, type WaitRequest } from '../../../messaging/state-wai
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
   checkUntil,
+  type DurableDefinition,
   isOutdated,
   type MachineHost,
   messageOf,
@@ -23,7 +24,6 @@ import {
   type LoadedRecord,
   recordIn,
 } from '../../runtime/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { RecentVisits } from './recent-visits.ts';
 
@@ -34,7 +34,7 @@ const MAX_BYTES = 16 * 1024 * 1024;
 type Waiter = ActorMessage & { readonly event: { readonly wait: WaitRequest } };
 
 export class Waiters {
-  private readonly definition: ActorDefinition;
+  private readonly definition: DurableDefinition;
   private readonly host: MachineHost;
   private readonly actor: ActorHandle;
   private readonly held = new Map<Waiter, Timer>();
@@ -45,7 +45,7 @@ export class Waiters {
   private reachable: ReadonlySet<string> | undefined;
   private versions: Promise<LoadedRecord[]> | undefined;
 
-  constructor(definition: ActorDefinition, host: MachineHost, actor: ActorHandle) {
+  constructor(definition: DurableDefinition, host: MachineHost, actor: ActorHandle) {
     this.definition = definition;
     this.host = host;
     this.actor = actor;

@@ -7,18 +7,18 @@
 import { HEADER } from '../../../messaging/envelope.ts';
 import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActorMessage, ActorRecord, Decision } from '../../runtime/index.ts';
+import { accepted, type Stage, storing, type Turn, withoutDeadline } from '../../machines/index.ts';
+import type { ActorRecord, Decision } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
-import type { VerbOutcome } from './verbs.ts';
 
 /** The ID of the deadline that applies the correction. */
 const CORRECTION = 'kernel.status';
 
 type Status = Readonly<Record<string, unknown>>;
 
-interface StatusContext {
-  readonly definition: ActorDefinition;
-  readonly nowMs: number;
+interface Selection {
+  field(name: string): boolean;
+  condition(type: unknown): boolean;
 }
 
 interface Condition {
@@ -26,37 +26,32 @@ interface Condition {
 }
 
 /** The decision for the deadline of a correction; undefined for any other message. */
-export function decideCorrection(
-  { origin }: ActorMessage,
-  before: ActorRecord | undefined,
-): Decision | undefined {
+export function decideCorrection({ message: { origin }, before }: Turn): Decision | undefined {
   if (origin.type !== 'timer' || origin.deadline !== CORRECTION || !before?.actor.correctedStatus)
     return undefined;
-  const { correctedStatus: status, ...actor } = before.actor;
-  const record = {
-    object: { ...before.object, status },
-    actor: { ...actor, deadlines: withoutCorrection(actor.deadlines) },
-  };
-  return { record, remove: false, effects: [], object: undefined, value: { accepted: true } };
+  const { correctedStatus: status, ...actor } = withoutDeadline(before, CORRECTION).actor;
+  return accepted(storing({ object: { ...before.object, status }, actor }));
 }
 
-/** Adds the clients' part to the status that a decision has computed. `outcome` is that of a write verb. */
-export function withClientStatus(
-  decision: Decision,
-  before: ActorRecord | undefined,
-  outcome: VerbOutcome | undefined,
-  context: StatusContext,
-): Decision {
-  const { record: computed } = decision;
-  if (!computed || !before || !context.definition.status) return decision;
-  const isWrite = outcome?.event === 'object.statusChanged';
-  if (!isWrite && !before.actor.clientStatus && !before.actor.correctedStatus) return decision;
-  const record = isWrite
-    ? afterWrite(before, statusOf(outcome.object), computed, context)
-    : afterStep(before, computed);
-  const result = isWrite && (sameJson(before.object, record.object) ? 'unchanged' : 'configured');
-  const headers = result ? { ...decision.headers, [HEADER.result]: result } : decision.headers;
-  return { ...decision, record, object: decision.object && record.object, headers };
+/** Returns the stage that adds the clients' part to the status that a step has computed. */
+export function clientStatusStage({ status, statusOwnership, isHosted }: ActorDefinition): Stage<Turn> {
+  const { clientFields = [], ownConditions = [] } = statusOwnership ?? {};
+  const allowed: Selection = {
+    field: isHosted ? () => true : (name) => clientFields.includes(name),
+    condition: (type) => type !== 'Quarantined' && !ownConditions.includes(type as string),
+  };
+  return (decision, { before, write, nowMs }) => {
+    const { record: computed } = decision;
+    if (!computed || !before || !status) return decision;
+    const isWrite = write?.event === 'object.statusChanged';
+    if (!isWrite && !before.actor.clientStatus && !before.actor.correctedStatus) return decision;
+    const record = isWrite
+      ? afterWrite(before, statusOf(write.object), computed, allowed, nowMs)
+      : afterStep(before, computed);
+    const result = isWrite && (sameJson(before.object, record.object) ? 'unchanged' : 'configured');
+    const headers = result ? { ...decision.headers, [HEADER.result]: result } : decision.headers;
+    return { ...decision, record, object: decision.object && record.object, headers };
+  };
 }
 
 function afterStep(before: ActorRecord, { object, actor }: ActorRecord): ActorRecord {
@@ -84,9 +79,10 @@ function afterWrite(
   before: ActorRecord,
   written: Status,
   { object, actor }: ActorRecord,
-  { definition, nowMs }: StatusContext,
+  allowed: Selection,
+  nowMs: number,
 ): ActorRecord {
-  const clientStatus = clientPartOf(written, statusOf(object), before, definition);
+  const clientStatus = clientPartOf(written, statusOf(object), before, allowed);
   const corrected = merge(statusOf(object), clientStatus);
   const status = withChanges(corrected, statusOf(before.object), written);
   const deadlines = withoutCorrection(actor.deadlines);
@@ -101,17 +97,16 @@ function clientPartOf(
   written: Status,
   own: Status,
   before: ActorRecord,
-  { statusOwnership: { clientFields = [], ownConditions = [] } = {}, isHosted }: ActorDefinition,
+  allowed: Selection,
 ): Status | undefined {
   const { clientStatus: previous = {}, correctedStatus: stored = statusOf(before.object) } = before.actor;
-  const declared: readonly unknown[] = ['Quarantined', ...ownConditions];
   return select(written, {
     field: (name) =>
-      (isHosted || clientFields.includes(name)) &&
+      allowed.field(name) &&
       own[name] === undefined &&
       (stored[name] === undefined || previous[name] !== undefined),
     condition: (type) =>
-      !declared.includes(type) &&
+      allowed.condition(type) &&
       !conditionOf(own, type) &&
       (!conditionOf(stored, type) || conditionOf(previous, type) !== undefined),
   });
@@ -142,10 +137,7 @@ function includes(actual: unknown, wanted: unknown): boolean {
 }
 
 /** Undefined if nothing is selected. */
-function select(
-  status: Status,
-  test: { field(name: string): boolean; condition(type: unknown): boolean },
-): Status | undefined {
+function select(status: Status, test: Selection): Status | undefined {
   const fields = Object.entries(status).filter(([name]) => name !== 'conditions' && test.field(name));
   const conditions = conditionsOf(status).filter(({ type }) => test.condition(type));
   if (conditions.length > 0) fields.push(['conditions', conditions]);

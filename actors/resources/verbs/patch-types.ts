@@ -13,7 +13,7 @@ import type { VerbRequest } from './verb-request.ts';
 /** The object must exist. Errors: `BAD_REQUEST`, `INVALID`, `UNSUPPORTED_MEDIA`. */
 export function asMergePatch(
   { body, options }: VerbRequest,
-  { current, definition }: VerbContext,
+  { current, definition, rules }: VerbContext,
 ): Partial<KubeObject> {
   const type = options.patchType || 'merge';
   if (type === 'merge') {
@@ -25,7 +25,7 @@ export function asMergePatch(
   const { object, revision, actor } = current!;
   const before = withResourceVersion(object, actor?.objectRevision ?? revision);
   // In a custom resource, null can be a value.
-  const keepsNull = definition.kind.jsonSchema !== undefined && !definition.isHosted;
+  const keepsNull = definition.kind.jsonSchema !== undefined && rules.keepsNull;
   const fieldsOf = (one: KubeObject) =>
     keepsNull ? { ...(markNulls(one) as object), metadata: one.metadata } : { ...one };
   return difference(fieldsOf(before), fieldsOf(applyPatch(before, body, PATCH_MEDIA_TYPES[type])));

@@ -222,14 +222,14 @@ function* updateStatus(
 function remove(options: DeleteOptions, context: VerbContext): VerbOutcome {
   const { object } = existing(context);
   checkDeletePreconditions(options.preconditions ?? {}, object, context);
-  const { kind, isHosted } = context.definition;
-  const hasGracePeriod = kind.hasGracePeriod || isHosted;
+  const { definition, rules } = context;
+  const hasGracePeriod = definition.kind.hasGracePeriod || rules.hasGracePeriod;
   let terminating = withDeletionTimestamp(
     withPropagation(object, options.propagationPolicy),
     hasGracePeriod ? (options.gracePeriodSeconds ?? undefined) : 0,
     context.nowMs,
   );
-  if (!isHosted) terminating = withDeletionCounted(object, terminating);
+  if (rules.countsDeletion) terminating = withDeletionCounted(object, terminating);
   const event = terminating === object ? undefined : 'object.deleted';
   return { object: terminating, event, result: event ? 'configured' : 'unchanged', warnings: [] };
 }

@@ -1,7 +1,6 @@
 // Compares Troupe with xstate's `createActor` on generated statecharts and events, with crashes of the host between
 // events. `SEED=7` replays one seed, and `SEEDS=1000` runs more of them.
 import { createActor } from 'xstate';
-import { stateOf } from '../../../actors/machines/index.ts';
 import { defineKind } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { EVENTS, generateChart, Outside, TICK_MS } from '../../support/generated-charts.ts';
@@ -51,7 +50,7 @@ async function startBoth(seed: number) {
   oracle.on('*', (event: any) => expected.actions.push(`emitted ${JSON.stringify(event)}`));
   const stored = () => {
     const [entry] = host.service.hosts[0]!.view.all(Chart.kind.plural);
-    return Chart.stepper.read(stateOf(entry!.record, Chart)).snapshotOf(0);
+    return Chart.stepper.read(Chart.layout.stateOf(entry!.record)).snapshotOf(0);
   };
   return { host, oracle, expected, actual, stored, actor: api.actor(Chart, 'a') as any };
 }

@@ -3,60 +3,57 @@
 // The event is stored by the step that starts the invocation, and the reply is the event of a step in the commit that
 // records its delivery. The invocation still runs, and finds its call stored, as it does after a crash. So whatever is
 // left out here, such as a refusal, a timeout or a full outbox, takes that longer way.
-import type { ActorId } from '../../../messaging/identity.ts';
+
 import { withValues } from '../../../schemas/custom/tagged-values.ts';
-import type { ActorRecord, Decision, Ref } from '../../runtime/index.ts';
-import type { MachineDefinition } from '../definition/definition.ts';
+import { type ActorRecord, type Decision, type Ref, UPGRADE } from '../../runtime/index.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
 import { ASKING_LOGIC } from '../invocations/live-actor.ts';
+import { callName } from '../outbox/calls.ts';
+import { type Applied, applyProgress, maxRecordBytesOn } from '../outbox/progress.ts';
+import { invocationOfRun, runOfInvocation } from '../outbox/runs.ts';
+import { eventMessage } from '../outbox/targets.ts';
 import { invocationsOf, outboxOf, withOutbox } from '../record/stored-machine.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { fromJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
-import { callName } from './calls.ts';
-import { type Applied, applyProgress } from './progress.ts';
-import { invocationOfRun, runOfInvocation } from './runs.ts';
-import { eventMessage } from './targets.ts';
-
-export interface AskContext {
-  readonly id: ActorId;
-  readonly definition: MachineDefinition;
-  readonly maxRecordBytes: number;
-  readonly traceparent: string | undefined;
-}
+import type { DurableTurn } from './turn.ts';
 
 /** Adds the events of the `askActor` invocations that the decision starts to its outbox. */
-export function withAsks(decision: Decision, before: ActorRecord | undefined, context: AskContext): Decision {
+export function withAsks(decision: Decision, turn: DurableTurn): Decision {
   const { record, remove, effects } = decision;
-  const { definition, maxRecordBytes } = context;
+  const { message, before, definition, host } = turn;
   if (!record?.actor.machine?.actors || remove || outboxOf(record)?.isDeleted) return decision;
+  // An upgrade can give an invocation that has run before a new ref.
+  if (message.event.type === UPGRADE) return decision;
   // An invocation with a limit waits for its permit, and the calls of an entry effect come first.
-  const { total, actors } = definition.invocations!;
+  const { total, actors } = definition.invocations;
   if (total !== undefined || actors.size > 0) return decision;
-  if (effects.some(({ type }) => definition.stepper!.charts.effects.has(type))) return decision;
+  if (effects.some(({ type }) => definition.stepper.charts.effects.has(type))) return decision;
   const calls: NewCall[] = [];
   for (const ref of invocationsOf(record.actor.machine)) {
     if (before?.actor.machine?.actors?.[ref]) continue;
-    const call = callOfAsk(record, ref, context);
+    const call = callOfAsk(record, ref, turn);
     // Any other invocation may make calls too, which later ones must not overtake.
     if (!call) break;
     calls.push(call);
   }
   if (calls.length === 0) return decision;
+  const maxRecordBytes = maxRecordBytesOn(host.world.bus);
   const { outbox } = applyProgress(record, { updates: [], calls, maxRecordBytes });
   return outbox ? { ...decision, record: withOutbox(record, outbox) } : decision;
 }
 
 /** Undefined also if the input is invalid, which the invocation reports. */
-function callOfAsk(record: ActorRecord, ref: Ref, context: AskContext): NewCall | undefined {
-  const check = checkOf(record, ref, context.definition);
+function callOfAsk(record: ActorRecord, ref: Ref, { definition, actor }: DurableTurn): NewCall | undefined {
+  const check = checkOf(record, ref, definition);
   if (!check) return undefined;
   try {
     const { to, event } = check(fromJson(record.actor.machine!.actors![ref]!.input, refuseActor));
-    const given = eventMessage(to, event, context.id);
+    const given = eventMessage(to, event, actor.id);
     const call = { run: runOfInvocation(String(ref)), name: callName(given), index: 0 };
-    const message = { ...given, wants: 'reply', traceparent: context.traceparent, call } as const;
+    const message = { ...given, wants: 'reply', traceparent: actor.span?.traceparent, call } as const;
     checkMessagesFit([message]);
     return { message, isResumed: true };
   } catch {
@@ -72,7 +69,7 @@ function refuseActor(): never {
 export function resultOfAsk(
   record: ActorRecord,
   { call, value }: NonNullable<Applied['answered']>,
-  definition: MachineDefinition,
+  definition: DurableDefinition,
   id: string,
 ): ReportEvent | undefined {
   const from = invocationOfRun(call.run);
@@ -82,8 +79,8 @@ export function resultOfAsk(
 }
 
 /** Undefined unless the ref is a running `askActor` with a run of its own, which an attempt of `withRetry` lacks. */
-function checkOf({ actor: { machine } }: ActorRecord, ref: Ref, { stepper }: MachineDefinition) {
+function checkOf({ actor: { machine } }: ActorRecord, ref: Ref, { stepper }: DurableDefinition) {
   const child = machine?.actors?.[ref];
-  const logic = child?.isInvocation && child.id !== ATTEMPT && stepper!.charts.logicOf(machine, ref);
+  const logic = child?.isInvocation && child.id !== ATTEMPT && stepper.charts.logicOf(machine, ref);
   return logic ? ASKING_LOGIC.get(logic) : undefined;
 }

@@ -1,0 +1,206 @@
+// The decision on a message to a user's actor. It is synchronous, stores nothing and starts no effect.
+//
+//   decideByOrigin   one switch selects the machine's step
+//   STEP_STAGES      follow every step that changes the record, whatever caused it
+//   object stages    of resources/as-resource.ts: the status that clients write, and the object's size
+//   COMMIT_STAGES    follow the last step of a commit; a first message has two, the creation and its event
+//
+// The runtime then stamps the record and commits it. To check or to add something after every step, add a stage. One
+// that throws fails the message as the machine itself would, and nothing of the step is stored.
+
+import { sameJson } from '../../../schemas/json.ts';
+import { notFound } from '../../../schemas/qualified-resource.ts';
+import {
+  type ActorRecord,
+  ANNOUNCE,
+  DELETE,
+  type Decision,
+  FORGET,
+  OUTBOX_DUE,
+  PROGRESS,
+  REFUSED,
+  UPGRADE,
+} from '../../runtime/index.ts';
+import { asTimerStep } from '../effects/retried-effects.ts';
+import { waitsForResult } from '../failures/finished-attempts.ts';
+import { isMark } from '../failures/stuck.ts';
+import { withKernelTimers } from '../lifecycle/kernel-timers.ts';
+import { upgradeStep } from '../lifecycle/upgrade-record.ts';
+import { READ } from '../outbox/transport.ts';
+import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
+import { outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
+import { releasesIn } from '../releases/kind-releases.ts';
+import { checkTimer, checkUnhandled } from '../releases/mixed-steps.ts';
+import { withMoves } from '../releases/rollback.ts';
+import { checkUntil } from '../visits/visits.ts';
+import { isOutdated, releaseOf } from '../xstate/declarations.ts';
+import { DELETE_SELF } from '../xstate/declared-effects.ts';
+import {
+  decideSkipped,
+  decideWrite,
+  decisionFromStep,
+  decodedEvent,
+  noChange,
+  recommitted,
+} from './decide.ts';
+import { withAsks } from './decide-asks.ts';
+import { decideDeferral, withRecall } from './decide-deferred.ts';
+import {
+  decideEvent,
+  decideTimer,
+  decideWhileTerminating,
+  firstOfSameTime,
+  isUserEvent,
+} from './decide-durable.ts';
+import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
+import { isQuery, withReply } from './replies.ts';
+import { type Commit, type DurableTurn, runStages, type Stage } from './turn.ts';
+
+export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [withTimers, withRecall, withHistory];
+
+const COMMIT_STAGES: readonly Stage<DurableTurn>[] = [withSentMessages, withAsks, withStuckCauses, withReply];
+
+/** Errors: also `UNAVAILABLE`, if the message is left to another release. */
+export function decideStep(turn: DurableTurn): Decision {
+  const { message, before, memory } = turn;
+  memory.deferrals?.checkTurn(message);
+  try {
+    return (turn.write ? undefined : decideInKernel(turn)) ?? stepMachine(turn);
+  } catch (error) {
+    checkUnhandled(turn, message, before, error);
+    throw error;
+  }
+}
+
+export function completeDecision(decision: Decision, turn: DurableTurn): Decision {
+  return runStages(COMMIT_STAGES, decision, turn);
+}
+
+/** Decides on the kernel's own messages, and on those that must wait. Undefined if the message is for the machine. */
+function decideInKernel(turn: DurableTurn): Decision | undefined {
+  const { message, before, definition, memory } = turn;
+  const { origin, event, options } = message;
+  if (event.type === FORGET || isMark(message) || hasOption(message, CREATE_ONLY)) return noChange();
+  if (event.type === PROGRESS) return decideProgress(turn, stepMachine);
+  if (event.type === READ) {
+    if (!before) throw notFound(turn.actor.id);
+    return { ...noChange(), object: before.object };
+  }
+  if (before && origin.type === 'timer') {
+    if (origin.deadline === OUTBOX_DUE) return noChange({ accepted: true });
+    if (waitsForResult(origin.deadline, before, memory.invocations)) return noChange({ accepted: false });
+    checkTimer(turn, origin.deadline, before);
+  }
+  if (outboxOf(before)?.isDeleted && event.type !== REFUSED) {
+    if (isUserEvent(message)) throw deletedError(turn);
+    return noChange();
+  }
+  if (options?.until) checkUntil(definition, options, isQuery(definition, event));
+  return undefined;
+}
+
+function stepMachine(given: DurableTurn): Decision {
+  const turn = prepared(given);
+  const { before, definition, nowMs } = turn;
+  let decision = turn.write ? decideWrite(turn, turn.write) : decideByOrigin(turn);
+  // A message that changes nothing still restarts the idle timer.
+  if (!decision.record && before && definition.lifecycle?.expireAfter?.idle !== undefined && isActivity(turn))
+    decision = { ...decision, record: recommitted(before, nowMs) };
+  if (!decision.record || decision.record.actor.quarantine) return decision;
+  return runStages(STEP_STAGES, decision as Commit, turn);
+}
+
+/** Applies the moves of a rollback, and selects among timers with the same time. */
+function prepared(turn: DurableTurn): DurableTurn {
+  const { message, before, definition, host, nowMs } = turn;
+  if (!before) return turn;
+  if (message.event.type === UPGRADE)
+    return { ...turn, before: withMoves(before, releasesIn(host.view, definition), definition) };
+  // The upgrade that precedes a message has failed. This repeats its error for the sender.
+  if (message.event.type !== DELETE && isOutdated(before, definition)) upgradeStep(before, definition, nowMs);
+  return message.origin.type === 'timer' ? { ...turn, message: firstOfSameTime(message, before) } : turn;
+}
+
+function decideByOrigin(turn: DurableTurn): Decision {
+  const { message, definition, nowMs } = turn;
+  const { origin, event } = message;
+  // An upgrade also continues a quarantined actor.
+  const skipped = turn.before && event.type === UPGRADE ? undefined : decideSkipped(turn);
+  if (skipped) return skipped;
+  const before = turn.before!;
+  try {
+    switch (origin.type) {
+      case 'timer':
+        return asTimerStep(
+          decideTimer(turn, before, origin.deadline),
+          definition.stepper.charts.hasCodecSpec,
+        );
+      case 'observation':
+        if (event.digest && event.digest === before.actor.observed) return noChange();
+        return decideEvent(turn, before, event);
+      case 'result':
+      case 'report':
+        return decideEvent(turn, before, event);
+      case 'host':
+        if (event.type !== UPGRADE) return decideEvent(turn, before, decodedEvent(turn));
+        return decisionFromStep(turn, upgradeStep(before, definition, nowMs, event.past as ActorRecord[]));
+      case 'request':
+      case 'outbox':
+      case 'stream':
+      case 'actor':
+        if (before.object.metadata.deletionTimestamp && definition.initialSpec && isUserEvent(message))
+          return decideWhileTerminating(turn, before);
+        return decideEvent(turn, before, decodedEvent(turn));
+    }
+  } catch (error) {
+    if (!isDeferral(error)) throw error;
+    if (!isUserEvent(message))
+      throw new Error('only an event of a client, an actor or a stream can be deferred');
+    return decideDeferral(turn, before, error);
+  }
+}
+
+/** True if a client or another actor has caused the turn. */
+function isActivity({ message, write }: DurableTurn): boolean {
+  return write ? message.from === 'api' : isUserEvent(message);
+}
+
+/** Sets the timers of `deleteSelf`, expiry and schedules. */
+function withTimers(decision: Commit, turn: DurableTurn): Commit {
+  const { record, effects } = decision;
+  const { definition, nowMs } = turn;
+  const { expireAfter, schedules } = definition.lifecycle ?? {};
+  const deletesSelf = effects.some(({ type }) => type === DELETE_SELF);
+  if (!deletesSelf && !expireAfter && !schedules && Object.keys(record.actor.deadlines).length === 0)
+    return decision;
+  const deadlines = withKernelTimers(record, definition, {
+    nowMs,
+    deletesSelf,
+    isActivity: isActivity(turn),
+  });
+  return { ...decision, record: withFields(record, { deadlines }) };
+}
+
+/** Stores the time, the event and the release of the step, and announces a change of state. */
+function withHistory(decision: Commit, { message, before, write, definition, nowMs }: DurableTurn): Commit {
+  const { value, deadlines, deferred } = decision.record.actor;
+  const timer = message.origin.type === 'timer' ? message.origin.deadline : undefined;
+  const recalled =
+    timer === RECALL ? before?.actor.deferred?.find((one) => !deferred?.includes(one)) : undefined;
+  const type = timer === undefined ? message.event.type : recalled?.event.type;
+  const record = withFields(decision.record, {
+    storedAt: Object.keys(deadlines).length > 0 ? nowMs : undefined,
+    event: write || type === undefined ? undefined : { id: message.id, type },
+    release: releaseOf(decision.record, definition),
+  });
+  if (!before || sameJson(before.actor.value, value)) return { ...decision, record };
+  const event = type ?? timerEventType(before.actor.machine, timer!);
+  const params = { fact: 'transitioned', from: before.actor.value, event };
+  return { ...decision, record, effects: [{ type: ANNOUNCE, params }, ...decision.effects] };
+}
+
+function withStuckCauses(decision: Decision, { message, before, memory }: DurableTurn): Decision {
+  return before && (before.actor.stuck || isMark(message))
+    ? memory.stuck.complete(decision, message, before)
+    : decision;
+}

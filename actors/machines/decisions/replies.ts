@@ -1,0 +1,65 @@
+// The reply to an event of a user's actor: its object, a declared reply, or the ticket of an `until`. Pure.
+
+import type { AnyEventObject } from 'xstate';
+import type { Reply } from '../../../messaging/envelope.ts';
+import { idOf } from '../../../schemas/custom/actor-name.ts';
+import { plainJson, taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { isOrdinary } from '../../../schemas/json.ts';
+import type { ActorMessage, ActorRecord, Decision } from '../../runtime/index.ts';
+import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
+import { bytesOf } from '../record/stored-outbox.ts';
+import { ticketOf } from '../visits/visits.ts';
+import type { DurableTurn } from './turn.ts';
+
+/** A reply to another actor is stored in the records of both. */
+const MAX_REPLY_BYTES = 16 * 1024;
+
+type Request = Pick<ActorMessage, 'event' | 'options'>;
+
+export function withReply(decision: Decision, { definition, message, before }: DurableTurn): Decision {
+  const after = decision.record ?? before;
+  const value = after && replyTo(definition, message, after);
+  return value ? { ...decision, object: undefined, value } : decision;
+}
+
+/** True for an event that has a reply and no transition in any state. */
+export function isQuery(definition: MachineDefinition, event: AnyEventObject): boolean {
+  const matches = (known: string) =>
+    known === event.type || (/(^|\.)\*$/.test(known) && event.type.startsWith(known.slice(0, -1)));
+  return declaresReply(definition, event) && !definition.machine.events.some(matches);
+}
+
+function declaresReply({ replies }: MachineDefinition, { type }: AnyEventObject): boolean {
+  return replies !== undefined && Object.hasOwn(replies, type);
+}
+
+/** True if the sender of an event is answered with the object. */
+export function wantsObject(definition: MachineDefinition, { event, options }: Request): boolean {
+  if (options?.until) return false;
+  if (options?.wants) return options.wants === 'object';
+  return !options?.mustHandle || !declaresReply(definition, event);
+}
+
+/** The reply to an event that led to `record`; undefined if the sender gets the object. Errors: `TOO_LARGE`. */
+export function replyTo(
+  definition: DurableDefinition,
+  { event, options }: Request,
+  record: ActorRecord,
+): Reply | undefined {
+  if (wantsObject(definition, { event, options })) return undefined;
+  if (options?.until) return { kind: 'Reply', value: ticketOf(record, options), isTicket: true };
+  if (options?.wants === 'nothing' || !declaresReply(definition, event)) return { kind: 'Reply' };
+  const state = {
+    ...definition.layout.stateOf(record),
+    id: idOf(record.object),
+    object: record.object,
+    event: definition.decodeEvent(event),
+  };
+  // Only another actor gets the types of values back.
+  const toJson = options?.wants ? taggedJson : plainJson;
+  const given = { kind: 'Reply', value: definition.replies![event.type]!(state) } as const;
+  const reply: Reply = isOrdinary(given) ? JSON.parse(JSON.stringify(given)) : toJson(given);
+  if (!options?.wants || bytesOf(reply.value) <= MAX_REPLY_BYTES) return reply;
+  throw new TroupeError('TOO_LARGE', `the reply to "${event.type}" exceeds ${MAX_REPLY_BYTES} bytes`);
+}
