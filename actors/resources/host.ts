@@ -79,7 +79,12 @@ export class Host extends Runtime implements MachineHost {
     return this.hosts.servingPeers().length > 0;
   }
 
+  protected override hasShardGroup(plural: string): boolean {
+    return this.registry.get(plural)?.isHosted === true;
+  }
+
   private registerKind(plural: string): void {
+    if (this.shardGroup && plural !== this.shardGroup) return;
     const definition = this.registry.get(plural);
     this.register(plural, definition && asResource(definition, this));
   }
