@@ -177,6 +177,12 @@ export const text: Rule = must('a non-empty string', (value) => typeof value ===
 
 export const anyObject: Rule = must('an object', isPlainObject);
 
+/** A count, or `Infinity` for no limit. */
+export const limit: Rule = must(
+  'a whole number from 1',
+  (value) => value === Infinity || (Number.isInteger(value) && Number(value) >= 1),
+);
+
 export const percent: Rule = must(
   'a number greater than 0 and at most 100',
   (value) => typeof value === 'number' && value > 0 && value <= 100,

@@ -72,6 +72,7 @@ export {
   type Unstamped,
   type WithContext,
 } from './kinds/machine-types.ts';
+export { KIND_OPTIONS } from './kinds/option-table.ts';
 export { passiveActor, passiveMachine } from './kinds/passive.ts';
 export type { UserAdmission, UserAdmissionRequest } from './kinds/user-admission.ts';
 export type { ObjectOf, UserKindOptions, UserWatch } from './kinds/user-options.ts';

@@ -2,6 +2,11 @@
 // of the interfaces that the table is typed with.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { RETRY_OPTIONS } from '../../actors/machines/invocations/retry.ts';
+import { PUBLISH_OPTIONS } from '../../actors/machines/outbox/targets.ts';
+import { RENAME_INVOKES_OPTIONS } from '../../actors/machines/upgrades/rename-invokes.ts';
+import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-states.ts';
+import { KIND_OPTIONS } from '../../actors/resources/index.ts';
 import { REMOTE_ACTOR_OPTIONS } from '../../browser/options.ts';
 import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
@@ -10,6 +15,7 @@ import { SCENARIO_OPTIONS } from '../../lab/scenarios/parse.ts';
 import { REPLAY_OPTIONS } from '../../lab/sim/replay.ts';
 import { SEED_OPTIONS } from '../../lab/sim/run.ts';
 import { SIMULATE_OPTIONS } from '../../lab/sim/simulate.ts';
+import { HANDLERS_OPTIONS } from '../../library/actors/handlers/define-handlers.ts';
 import { SERVE_OPTIONS } from '../../library/actors/options.ts';
 import * as blocks from '../../library/building-blocks.ts';
 import { CLUSTER_OPTIONS } from '../../library/cluster-options.ts';
@@ -35,6 +41,15 @@ interface Section {
   readonly base?: string;
 }
 
+const KIND = [
+  'actors/resources/kinds/user-options.ts UserKindOptions',
+  'actors/machines/definition/invocation-limits.ts InvocationOptions',
+  'actors/machines/definition/lifecycle-options.ts LifecycleOptions',
+  'actors/resources/kinds/request-ids.ts RequestIdOptions requestIds',
+  'actors/machines/definition/subscription.ts StreamSubscription subscribes[]',
+  'actors/resources/kinds/user-admission.ts UserAdmission admission',
+  'actors/runtime/limits.ts ActorLimits limits',
+];
 const TARGET = ['library/nats-target.ts NatsTarget', 'messaging/nats/settings.ts NatsSettings'];
 const CODE = ['lab/sim/user-code.ts RunCode', 'lab/sim/user-code.ts UserCode'];
 const SEED = ['lab/sim/run.ts SeedOptions', ...CODE];
@@ -46,6 +61,24 @@ const REMOTE = fields(
 );
 
 const SECTIONS: readonly Section[] = [
+  { title: 'defineKind', table: KIND_OPTIONS, types: KIND },
+  {
+    title: 'defineHandlers',
+    table: HANDLERS_OPTIONS,
+    types: ['library/actors/handlers/define-handlers.ts HandlersOptions', ...KIND],
+  },
+  { title: 'withRetry', table: RETRY_OPTIONS, types: ['actors/machines/invocations/retry.ts RetryPolicy'] },
+  { title: 'publish', table: PUBLISH_OPTIONS, types: ['actors/runtime/store/record.ts Publication'] },
+  {
+    title: 'renameStates',
+    table: RENAME_STATES_OPTIONS,
+    types: ['actors/machines/upgrades/rename-states.ts Renaming'],
+  },
+  {
+    title: 'renameInvokes',
+    table: RENAME_INVOKES_OPTIONS,
+    types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
+  },
   { title: 'serve', table: SERVE_OPTIONS, types: ['library/actors/options.ts ServeOptions'] },
   {
     title: 'app.handler',

@@ -32,25 +32,16 @@ export function invocationLimitsOf(
   charts: Charts,
   refuse: (text: string) => Error,
 ): InvocationLimits {
-  const check = (name: string, value: unknown) => {
-    if (value !== Infinity && !(Number.isInteger(value) && (value as number) >= 1))
-      throw refuse(`${name} must be a whole number from 1`);
-  };
-  const isObject = typeof concurrency === 'object' && concurrency !== null;
-  const { total, actors = {}, ...others } = isObject ? concurrency : { total: concurrency };
-  const [unknown] = Object.keys(others);
-  if (unknown) throw refuse(`unknown option "concurrency.${unknown}"; the options are total, actors`);
-  if (total !== undefined) check(isObject ? 'concurrency.total' : 'concurrency', total);
-  check('crashLimit', crashLimit);
+  const { total, actors: given } = typeof concurrency === 'object' ? concurrency : { total: concurrency };
+  const actors = new Map(Object.entries(given ?? {}));
   const names = charts.all
     .flatMap(({ machine, sources }) => (isRetryMachine(machine) ? [] : [...sources]))
     .flatMap(([name, logic]) =>
       !isInline(name) && (isInvocation(logic) || isRetryMachine(logic)) ? name : [],
     );
-  for (const [name, limit] of Object.entries(actors)) {
-    check(`concurrency.actors.${name}`, limit);
+  for (const name of actors.keys()) {
     if (!names.includes(name))
       throw refuse(`concurrency.actors.${name} is no promise, callback or observable in setup({ actors })`);
   }
-  return { total, actors: new Map(Object.entries(actors)), crashLimit };
+  return { total, actors, crashLimit };
 }

@@ -59,12 +59,10 @@ export function lifecycleOf(
   refuse: (text: string) => Error,
 ): LifecycleOptions {
   try {
-    checkFields(expireAfter ?? {}, ['idle', 'final'], 'expireAfter');
     for (const [name, value] of Object.entries(expireAfter ?? {}))
       if (value !== undefined && typeof value !== 'function') durationMs(value, `expireAfter.${name}`);
     for (const [name, schedule] of Object.entries(schedules ?? {})) {
       const path = `schedules.${name}`;
-      checkFields(schedule, ['cron', 'timeZone', 'event'], path);
       const { cron, timeZone = 'UTC', event } = schedule;
       if (typeof event?.type !== 'string') throw new Error(`${path}.event needs a type`);
       checkCron(
@@ -77,10 +75,4 @@ export function lifecycleOf(
     throw refuse((error as Error).message);
   }
   return { expireAfter, schedules };
-}
-
-function checkFields(value: unknown, fields: readonly string[], path: string): void {
-  const isValid =
-    typeof value === 'object' && value && Object.keys(value).every((key) => fields.includes(key));
-  if (!isValid) throw new Error(`${path} must be an object with the fields ${fields.join(', ')}`);
 }

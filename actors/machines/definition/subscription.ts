@@ -37,35 +37,26 @@ export interface StreamSubscription<Event = AnyEventObject> {
   readonly event?: (message: StreamMessage) => Event | null;
 }
 
-const OPTIONS = ['stream', 'subject', 'actor', 'event'];
 const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 export function checkedSubscriptions(
-  given: unknown,
+  given: readonly StreamSubscription<unknown>[] | undefined,
   refuse: (text: string) => Error,
 ): readonly StreamSubscription[] | undefined {
   if (given === undefined) return undefined;
-  if (!Array.isArray(given)) throw refuse(`subscribes must be an array of { ${OPTIONS.join(', ')} }`);
   const seen = new Set<string>();
-  for (const [index, one] of given.entries()) {
+  for (const [index, { stream, subject = '>' }] of given.entries()) {
     const invalid = (text: string) => refuse(`subscribes[${index}]: ${text}`);
-    const { stream, subject = '>', actor, event, ...others } = one ?? {};
-    const [unknown] = Object.keys(others);
-    if (unknown) throw invalid(`unknown option "${unknown}"; the options are ${OPTIONS.join(', ')}`);
-    if (typeof stream !== 'string') throw invalid('stream is required');
-    if (typeof subject !== 'string') throw invalid('subject must be a string');
     try {
       checkStreamName(stream);
       checkPattern(subject);
     } catch (error) {
       throw invalid((error as Error).message);
     }
-    if (typeof actor !== 'function') throw invalid('actor must be a function');
-    if (event !== undefined && typeof event !== 'function') throw invalid('event must be a function');
     if (seen.has(`${stream} ${subject}`)) throw invalid(`${subject} of stream "${stream}" is listed twice`);
     seen.add(`${stream} ${subject}`);
   }
-  return given;
+  return given as readonly StreamSubscription[];
 }
 
 /** `key` identifies the subscription in the name of its consumer and in the records of its actors. */

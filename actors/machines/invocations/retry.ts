@@ -15,6 +15,8 @@ import {
 } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
+import { checkDefinition, fields, limit, must, ofType, tolerated } from '../../../schemas/options.ts';
 import type { Implementations } from '../xstate/internals.ts';
 import { ATTEMPT, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 
@@ -36,6 +38,16 @@ export interface RetryPolicy {
   /** Return false for an error that another attempt cannot fix. Default: every error is retried. */
   readonly retryIf?: (error: unknown) => boolean;
 }
+
+const delay = must('a number from 0', (ms) => Number.isFinite(ms) && Number(ms) >= 0);
+
+export const RETRY_OPTIONS = fields<RetryPolicy>({
+  attempts: limit,
+  backOffMs: delay,
+  maxBackOffMs: delay,
+  timeoutMs: must('a number above 0', (ms) => Number.isFinite(ms) && Number(ms) > 0),
+  retryIf: ofType('function'),
+});
 
 /** The argument of the retry machine's guards and mappers. */
 interface RetryArgs {
@@ -78,7 +90,7 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   logic: Logic,
   policy: RetryPolicy = {},
 ): Logic {
-  checkPolicy(policy);
+  checkDefinition(isPlainObject(policy) ? RETRY_OPTIONS : tolerated(RETRY_OPTIONS), policy, 'withRetry');
   const { attempts = 3, backOffMs = 1_000, maxBackOffMs = 60_000, timeoutMs, retryIf = () => true } = policy;
   const timeout = () => new TroupeError('TIMEOUT', `the attempt did not finish within ${timeoutMs} ms`);
   // The error is thrown on an event of its own, because xstate does not stop the children of a machine that throws.
@@ -148,27 +160,4 @@ const WHILE_QUEUED = {
 
 function hasKilledProcess(error: unknown): boolean {
   return hasCode(error, 'QUARANTINED') && error.details.crashes !== undefined;
-}
-
-function checkPolicy(policy: RetryPolicy): void {
-  const isDelay = (value: unknown) => Number.isFinite(value) && (value as number) >= 0;
-  const rules: Record<string, readonly [(value: unknown) => boolean, string]> = {
-    attempts: [
-      (value) => value === Infinity || (Number.isInteger(value) && (value as number) >= 1),
-      'a whole number from 1',
-    ],
-    backOffMs: [isDelay, 'a number from 0'],
-    maxBackOffMs: [isDelay, 'a number from 0'],
-    timeoutMs: [(value) => isDelay(value) && (value as number) > 0, 'a number above 0'],
-    retryIf: [(value) => typeof value === 'function', 'a function'],
-  };
-  for (const [name, value] of Object.entries(policy)) {
-    if (!Object.hasOwn(rules, name)) {
-      const known = Object.keys(rules).join(', ');
-      throw new TroupeError('INVALID', `withRetry: unknown option "${name}"; the options are ${known}`);
-    }
-    const [isValid, expected] = rules[name]!;
-    if (value !== undefined && !isValid(value))
-      throw new TroupeError('INVALID', `withRetry: ${name} must be ${expected}`);
-  }
 }

@@ -18,6 +18,7 @@ import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { plainJson, taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
+import { checkDefinition, checkedLater, fields, mandatory, ofType } from '../../../schemas/options.ts';
 import type { EventMessage, NewMessage, Publication } from '../../runtime/index.ts';
 import type { Target } from '../definition/outbox-protocol.ts';
 
@@ -61,12 +62,18 @@ export function outboxMessageOf(params: unknown, sender: ActorId): NewMessage {
   return event?.type === PUBLISH ? publication(event.publication) : eventMessage(to, event, sender);
 }
 
+export const PUBLISH_OPTIONS = fields<Publication>({
+  subject: mandatory(ofType('string')),
+  data: checkedLater('any value'),
+  headers: checkedLater('an object of strings'),
+  stream: checkedLater('a stream name'),
+});
+
 /** Throws if the options of `publish` are invalid. */
-export function publication({ subject, data, headers, stream, ...unknown }: Publication): Publication {
+export function publication(options: Publication): Publication {
   const refuse = (text: string) => new TypeError(`publish: ${text}`);
-  const [option] = Object.keys(unknown);
-  if (option) throw refuse(`unknown option "${option}"; the options are subject, data, headers, stream`);
-  if (typeof subject !== 'string') throw refuse('subject is required');
+  checkDefinition(PUBLISH_OPTIONS, options, 'publish', (message) => new TypeError(message));
+  const { subject, data, headers, stream } = options;
   checkSubject(subject);
   if (RESERVED_SUBJECTS.test(subject)) throw refuse(`the subject "${subject}" is reserved`);
   if (stream !== undefined && !/^[^\s.*>/\\]+$/.test(stream)) throw refuse(`"${stream}" is no stream name`);

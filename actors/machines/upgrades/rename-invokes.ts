@@ -1,10 +1,18 @@
 // The record upgrade that says which `invoke` continues a former one.
 
 import { TroupeError } from '../../../schemas/errors.ts';
+import { checkDefinition, fields, text, tolerated } from '../../../schemas/options.ts';
 import type { ActorRecord, RecordUpgrade, StoredChild, StoredSnapshot } from '../../runtime/index.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { invokeKey } from '../xstate/declarations.ts';
 import { RENAMED } from './match-invokes.ts';
+
+interface RenameInvokesOptions {
+  /** Renames the invokes of the child machine with this name in `setup({ actors })`. */
+  readonly actor?: string;
+}
+
+export const RENAME_INVOKES_OPTIONS = tolerated(fields<RenameInvokesOptions>({ actor: text }));
 
 /**
  * `ids` has the new ID of an invoke by its former ID. It keeps its idempotency key, or is stopped if no invoke has the
@@ -15,8 +23,10 @@ import { RENAMED } from './match-invokes.ts';
  */
 export function renameInvokes(
   ids: Readonly<Record<string, string>>,
-  { actor }: { readonly actor?: string } = {},
+  options: RenameInvokesOptions = {},
 ): RecordUpgrade {
+  checkDefinition(RENAME_INVOKES_OPTIONS, options, 'renameInvokes');
+  const { actor } = options;
   const up = new Map(Object.entries(ids));
   const down = new Map([...up].map(([from, to]) => [to, from]));
   if (down.size < up.size || ![...down.keys()].every((id) => typeof id === 'string' && id !== ''))

@@ -1,5 +1,14 @@
 // The record upgrade for a machine whose states were renamed, moved, merged or split.
 
+import {
+  anyObject,
+  arrayOf,
+  checkDefinition,
+  fields,
+  mandatory,
+  text,
+  tolerated,
+} from '../../../schemas/options.ts';
 import type {
   ActorRecord,
   RecordUpgrade,
@@ -16,6 +25,7 @@ import { stateOf } from '../record/stored-machine.ts';
 type StateMap<Context> = Readonly<Record<string, string | ((context: Context) => string)>>;
 
 interface Renaming<Context> {
+  /** New state by former state, as a path or as a function of the context. */
   readonly up: StateMap<Context>;
   /** Applied while hosts of the previous version are running. */
   readonly down: StateMap<Context>;
@@ -25,15 +35,21 @@ interface Renaming<Context> {
   readonly actor?: string;
 }
 
+export const RENAME_STATES_OPTIONS = tolerated(
+  fields<Renaming<unknown>>({
+    up: mandatory(anyObject),
+    down: mandatory(anyObject),
+    added: arrayOf(text),
+    actor: text,
+  }),
+);
+
 type Path = readonly string[];
 
 /** Pending `after` timers, running invocations and remembered history move with their state. */
-export function renameStates<Context>({
-  up,
-  down,
-  added = [],
-  actor: src,
-}: Renaming<Context>): RecordUpgrade {
+export function renameStates<Context>(options: Renaming<Context>): RecordUpgrade {
+  checkDefinition(RENAME_STATES_OPTIONS, options, 'renameStates');
+  const { up, down, added = [], actor: src } = options;
   return {
     up: (record) => renamed(record, up, src),
     down(record) {

@@ -68,6 +68,9 @@ export interface KindOptions<M extends AnyStateMachine, Plural extends string = 
   >;
 }
 
+const isBuiltIn = (options: object): options is KindOptions<AnyStateMachine> =>
+  (options as Partial<KindOptions<AnyStateMachine>> | undefined)?.schema?.plural !== undefined;
+
 /** Defines a built-in kind, whose schema has Kubernetes' defaults and validation. */
 export function defineKind<M extends AnyStateMachine, Plural extends string = string>(
   options: KindOptions<M, Plural>,
@@ -105,8 +108,9 @@ export function defineKind<
     readonly '~public'?: PublicTypes<StateValueFrom<M>, Plain<Public>, TagsFrom<M>>;
   };
 export function defineKind(options: KindOptions<AnyStateMachine> | Options): ActorDefinition {
-  const { schema, events, effects, ...rest } =
-    'schema' in options ? options : { ...fromUserOptions(options), events: undefined };
+  const { schema, events, effects, ...rest } = isBuiltIn(options)
+    ? options
+    : { ...fromUserOptions(options), events: undefined };
   const article = /^[AEIOU]/.test(schema.kind) ? 'an' : 'a';
   return {
     kind: schema,

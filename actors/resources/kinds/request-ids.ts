@@ -1,6 +1,5 @@
 // The `requestIds` option of a user's kind.
 
-import { isPlainObject } from '../../../schemas/json.ts';
 import { parseDuration } from '../../../schemas/time.ts';
 import { type KeyRetention, OUTCOME_WINDOW_MS } from '../../runtime/index.ts';
 
@@ -20,8 +19,6 @@ export function keyRetentionOf(
   refuse: (text: string) => Error,
 ): KeyRetention | undefined {
   if (given === undefined) return undefined;
-  if (!isPlainObject(given) || Object.keys(given).some((key) => key !== 'retention' && key !== 'maxBytes'))
-    throw refuse('requestIds must be an object with the fields retention, maxBytes');
   const { retention, maxBytes = DEFAULT_BYTES } = given;
   const retentionMs = typeof retention === 'string' ? parseDuration(retention) : retention;
   if (retentionMs === undefined || !Number.isFinite(retentionMs) || retentionMs < OUTCOME_WINDOW_MS)

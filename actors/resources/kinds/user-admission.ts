@@ -12,7 +12,7 @@ import type { WriteSubresource } from '../definition/definition.ts';
 
 /** A hook blocks its actor's mailbox, and must finish before the client's request times out. */
 const HOOK_TIMEOUT_MS = 5_000;
-const OPERATIONS = ['CREATE', 'UPDATE', 'DELETE'] as const;
+export const OPERATIONS = ['CREATE', 'UPDATE', 'DELETE'] as const;
 
 type Operation = (typeof OPERATIONS)[number];
 type Refuse = (text: string) => Error;
@@ -48,17 +48,9 @@ export interface UserScale {
   readonly selectorPath?: string;
 }
 
-export function userAdmission(
-  given: UserAdmission<KubeObject> | undefined,
-  refuse: Refuse,
-): Admission | undefined {
+export function userAdmission(given: UserAdmission<KubeObject> | undefined): Admission | undefined {
   if (given === undefined) return undefined;
-  checkKeys('admission', given, ['mutate', 'validate', 'operations'], refuse);
   const { mutate, validate, operations } = given;
-  if (![mutate, validate].every((hook) => hook === undefined || typeof hook === 'function'))
-    throw refuse('admission.mutate and admission.validate must be functions');
-  if (operations && !(Array.isArray(operations) && operations.every((one) => OPERATIONS.includes(one))))
-    throw refuse(`admission.operations must be an array of ${OPERATIONS.join(', ')}`);
   return {
     operations,
     mutate(request, { world }) {
@@ -108,13 +100,9 @@ export function userSubresources(
   refuse: Refuse,
 ): Record<string, WriteSubresource> | undefined {
   if (given === undefined) return undefined;
-  if (!isPlainObject(given)) throw refuse('subresources must be an object');
   const entries = Object.entries<WriteSubresource>(given).map(([name, subresource]) => {
     if (!/^[a-z][a-z0-9]*$/.test(name) || ['status', 'scale'].includes(name))
       throw refuse(`subresources.${name}: the name must be lower case, and neither status nor scale`);
-    checkKeys(`subresources.${name}`, subresource, ['update'], refuse);
-    if (typeof subresource.update !== 'function')
-      throw refuse(`subresources.${name}.update must be a function`);
     const update: WriteSubresource['update'] = (before, body) => {
       try {
         return subresource.update(before, body) ?? before;
@@ -130,14 +118,7 @@ export function userSubresources(
 /** The paths are validated with the kind's CustomResourceDefinition. */
 export function scalePathsOf(scale: UserScale | undefined, refuse: Refuse): ScalePaths | undefined {
   if (scale === undefined) return undefined;
-  checkKeys('scale', scale, ['specPath', 'statusPath', 'selectorPath'], refuse);
   const { specPath, statusPath, selectorPath } = scale;
   if (!specPath || !statusPath) throw refuse('scale needs specPath and statusPath');
   return { specReplicasPath: specPath, statusReplicasPath: statusPath, labelSelectorPath: selectorPath };
-}
-
-function checkKeys(option: string, value: unknown, keys: readonly string[], refuse: Refuse): void {
-  if (!isPlainObject(value)) throw refuse(`${option} must be an object with ${keys.join(', ')}`);
-  const unknown = Object.keys(value).find((key) => !keys.includes(key));
-  if (unknown) throw refuse(`unknown option "${option}.${unknown}"; the options are ${keys.join(', ')}`);
 }

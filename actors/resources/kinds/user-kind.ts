@@ -8,6 +8,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { findKind, type Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { checkDefinition } from '../../../schemas/options.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { selectorOf } from '../../../schemas/selector.ts';
 import {
@@ -27,12 +28,13 @@ import {
 } from '../../machines/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
+import { KIND_OPTIONS } from './option-table.ts';
 import { announcedRelease } from './published-release.ts';
 import { keyRetentionOf } from './request-ids.ts';
 import { scalePathsOf, userAdmission, userSubresources } from './user-admission.ts';
 import { eventDecoderFor, resultDecoderFor } from './user-events.ts';
-import { OPTIONS, type Options, type RelatedKind, type UserObject } from './user-options.ts';
-import { crdFor, isCodec, schemaFor } from './user-schema.ts';
+import type { Options, RelatedKind, UserObject } from './user-options.ts';
+import { crdFor, schemaFor } from './user-schema.ts';
 import { observeRelated, type UserScope, userScope } from './user-scope.ts';
 
 type Own = UserObject<Options['spec'], Options['machine']>;
@@ -40,13 +42,9 @@ type UserEffect = (params: unknown, scope: UserScope<KubeObject>) => Promise<Any
 
 /** Errors: `INVALID`. */
 export function fromUserOptions(options: Options) {
+  checkDefinition(KIND_OPTIONS, options, options?.kind ?? 'defineKind');
   const { kind, spec, events, status, upgrades, limits } = options;
-  const refuse = (text: string) => new TroupeError('INVALID', `${kind ?? 'defineKind'}: ${text}`);
-  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name as keyof Options));
-  if (unknown) throw refuse(`unknown option "${unknown}"; the options are ${OPTIONS.join(', ')}`);
-  if (typeof kind !== 'string') throw refuse('kind is required');
-  if (![spec, events].every((codec) => codec === undefined || isCodec(codec)))
-    throw refuse('spec and events must be io-ts codecs or Standard Schemas');
+  const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
   const resolve = (related: RelatedKind): Kind => {
     const found = typeof related === 'string' ? findKind(related) : schemaOf(related);
     if (!found) throw refuse(`"${related}" is no built-in kind; for a kind of your own, pass its definition`);
@@ -92,18 +90,18 @@ export function fromUserOptions(options: Options) {
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout),
-    publicContext: checkedPublicContext(options, refuse),
+    publicContext: options.publicContext as ActorDefinition['publicContext'],
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
-    replies: checkedReplies(options.replies, layout, refuse),
+    replies: repliesFor(options, layout),
     keyRetention: keyRetentionOf(options.requestIds, refuse),
     observe: owns.length + watches.length > 0 ? observeRelated(owns, watches) : undefined,
     owns,
     watches,
-    admission: userAdmission(options.admission, refuse),
+    admission: userAdmission(options.admission),
     subresources: userSubresources(options.subresources, refuse),
     upgrades,
-    limits,
+    limits: limits && Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined)),
     crd,
     isHosted: true,
   };
@@ -123,15 +121,6 @@ function statusFor({ spec, status }: Options, layout: Layout): ActorDefinition['
   };
 }
 
-function checkedPublicContext(
-  { publicContext }: Options,
-  refuse: (text: string) => Error,
-): ActorDefinition['publicContext'] {
-  if (publicContext !== undefined && typeof publicContext !== 'function')
-    throw refuse('publicContext must be a function');
-  return publicContext as ActorDefinition['publicContext'];
-}
-
 function initialSpecFor(
   { spec, events, createOnMessage = !spec }: Options,
   refuse: (text: string) => Error,
@@ -139,7 +128,6 @@ function initialSpecFor(
   if (createOnMessage === false) return undefined;
   if (spec && !events && !isStandardSchema(spec)) throw refuse('createOnMessage needs `events`');
   if (createOnMessage === true) return () => ({});
-  if (typeof createOnMessage !== 'function') throw refuse('createOnMessage must be a boolean or a function');
   return ({ name }) => createOnMessage({ id: idOf({ metadata: { name } }) });
 }
 
@@ -167,16 +155,8 @@ function wrapUserEffect(
   };
 }
 
-/** Checks the `replies` option of a kind. */
-function checkedReplies(
-  replies: unknown,
-  layout: Layout,
-  refuse: (text: string) => Error,
-): ActorDefinition['replies'] {
+function repliesFor({ replies }: Options, layout: Layout): ActorDefinition['replies'] {
   if (replies === undefined) return undefined;
-  const isValid =
-    typeof replies === 'object' && Object.values(replies ?? [0]).every((one) => typeof one === 'function');
-  if (!isValid) throw refuse('replies must have a function for each event type');
   const wrapped = Object.entries(replies as NonNullable<ActorDefinition['replies']>).map(([type, reply]) => [
     type,
     (state: { readonly context: object }) => reply({ ...state, context: layout.readContext(state.context) }),

@@ -1,5 +1,4 @@
-// The options of `defineKind` for a user's kind. To add one, declare it in `UserKindOptions`, list it in `OPTIONS`,
-// and translate it in user-kind.ts.
+// The types of the options of a user's kind. Their comments are the reference. CONTRIBUTING.md says how to add one.
 
 import type * as t from 'io-ts';
 import type {
@@ -15,7 +14,8 @@ import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import type { InvocationOptions, LifecycleOptions, StreamSubscription } from '../../machines/index.ts';
-import type { ActorDefinition, WriteSubresource } from '../definition/definition.ts';
+import type { ActorLimits, RecordUpgrade } from '../../runtime/index.ts';
+import type { WriteSubresource } from '../definition/definition.ts';
 import type { KindRef, ObjectName } from '../definition/watch.ts';
 import type { ActionOf, KernelEvent } from './machine-types.ts';
 import type { RequestIdOptions } from './request-ids.ts';
@@ -123,9 +123,10 @@ export interface UserKindOptions<
   Status,
   Replies = unknown,
   Public extends object = object,
-> extends Pick<ActorDefinition, 'upgrades' | 'limits'>,
-    InvocationOptions {
+> extends InvocationOptions {
+  /** The name of the kind, such as `Booking`. */
   readonly kind: string;
+  /** The machine that each actor runs. */
   readonly machine: M;
   /** A domain with at least one dot. Default: `actors.troupe.dev`. */
   readonly group?: string;
@@ -133,9 +134,11 @@ export interface UserKindOptions<
   readonly version?: string;
   /** Default: the English plural of the kind, in lower case. */
   readonly plural?: string;
+  /** Further names of the kind in commands. */
   readonly shortNames?: readonly string[];
+  /** Groups of kinds that `get` lists together. */
   readonly categories?: readonly string[];
-  /** Default: true. */
+  /** Whether its actors are in namespaces. Default: true. */
   readonly namespaced?: boolean;
   /**
    * Validates the spec, and gives its OpenAPI schema and its type. The machine then has the object in
@@ -153,9 +156,16 @@ export interface UserKindOptions<
    * returns. Default: true without `spec`, false with it.
    */
   readonly createOnMessage?: boolean | NoInfer<(actor: { readonly id: string }) => SpecInput<Spec, M>>;
-  /** Run after the commit. A returned event is sent to the machine, and an exception arrives as `effect.failed`. */
+  /**
+   * `(params, scope)` functions that run after the commit. A returned event is sent to the machine, and an exception
+   * arrives as `effect.failed`. The scope has `id`, `object`, `uid`, `fence`, `signal`, `apply`, `delete`, `send`,
+   * `ask` and `recordEvent`.
+   */
   readonly effects?: NoInfer<UserEffects<M, UserObject<Spec, M>>>;
-  /** Computed at every commit. Default: `{ phase: value, output, error }`, and without `spec` also `context`. */
+  /**
+   * Computes the status from `{ id, value, context, object }` at every commit. Default:
+   * `{ phase: value, output, error }`, and without `spec` also `context`.
+   */
   readonly status?: (state: NoInfer<UserState<Spec, M>>) => Status;
   /** The context that callers of `app.handler()` see. It must be a pure function. Default: `{}`. */
   readonly publicContext?: (state: NoInfer<UserState<Spec, M>>) => Public;
@@ -171,6 +181,7 @@ export interface UserKindOptions<
   readonly subscribes?: readonly NoInfer<StreamSubscription<Event>>[];
   /** Kinds of its children. They are deleted with it, and their changes arrive as `related.changed`. */
   readonly owns?: readonly RelatedKind[];
+  /** Objects whose changes arrive as `related.changed`: those that it names, or that its label selector matches. */
   readonly watches?: readonly NoInfer<UserWatch<UserObject<Spec, M>>>[];
   /** Changes or denies writes of its objects. */
   readonly admission?: NoInfer<UserAdmission<UserObject<Spec, M>>>;
@@ -182,40 +193,11 @@ export interface UserKindOptions<
   readonly scale?: UserScale;
   /** Columns of `get`, each with a JSONPath. Default: the phase. */
   readonly columns?: readonly { readonly name: string; readonly path: string; readonly wide?: boolean }[];
+  /** Migrations of stored actors, oldest first. A rolling update and a rollback need `down`. */
+  readonly upgrades?: readonly RecordUpgrade[];
+  /** Limits of each actor. */
+  readonly limits?: Partial<ActorLimits>;
 }
 
 /** The options of any kind. */
 export type Options = UserKindOptions<Codec | undefined, AnyStateMachine, unknown, Record<string, unknown>>;
-
-export const OPTIONS: readonly (keyof Options)[] = [
-  'kind',
-  'machine',
-  'group',
-  'version',
-  'plural',
-  'shortNames',
-  'categories',
-  'namespaced',
-  'spec',
-  'events',
-  'createOnMessage',
-  'effects',
-  'status',
-  'publicContext',
-  'selectableFields',
-  'expireAfter',
-  'schedules',
-  'replies',
-  'requestIds',
-  'subscribes',
-  'owns',
-  'watches',
-  'admission',
-  'subresources',
-  'scale',
-  'columns',
-  'upgrades',
-  'limits',
-  'concurrency',
-  'crashLimit',
-];

@@ -232,9 +232,11 @@ export interface EventMessage {
 }
 
 export interface Publication {
+  /** Any subject that the credential permits, except those that start with `$`, `_INBOX` or `troupe.`. */
   readonly subject: string;
   /** A string is published as it is, and any other value as JSON. */
   readonly data?: unknown;
+  /** Added to `Nats-Msg-Id`, which is `<uid>-<number>` unless you set it. */
   readonly headers?: Headers;
   /** The JetStream stream that must acknowledge the message. Without it, reaching the NATS server is enough. */
   readonly stream?: string;

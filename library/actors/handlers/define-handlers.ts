@@ -1,7 +1,12 @@
 // `defineHandlers`: a kind that is written as state and async functions, and a typed client for it.
 import type { AnyStateMachine } from 'xstate';
 import { type RetryPolicy, toJson } from '../../../actors/machines/index.ts';
-import { type ActorDefinition, defineKind, type UserKindOptions } from '../../../actors/resources/index.ts';
+import {
+  type ActorDefinition,
+  defineKind,
+  KIND_OPTIONS,
+  type UserKindOptions,
+} from '../../../actors/resources/index.ts';
 import type { TypedKind } from '../../../client/handle.ts';
 import type { Client } from '../../../client/index.ts';
 import type { AskOptions } from '../../../client/types.ts';
@@ -13,6 +18,7 @@ import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { checkDefinition, checkedLater, fields, mandatory, must, ofType } from '../../../schemas/options.ts';
 import {
   type CallEvent,
   type CallResult,
@@ -22,29 +28,30 @@ import {
   RETURNED,
 } from './machine.ts';
 
-const KIND_OPTIONS = [
-  'kind',
-  'group',
-  'plural',
-  'requestIds',
-  'concurrency',
-  'crashLimit',
-  'expireAfter',
-] as const;
-const OWN_OPTIONS = ['state', 'handlers', 'retry', 'publicState'] as const;
+const { kind, group, plural, requestIds, concurrency, crashLimit, expireAfter } = KIND_OPTIONS.fields;
+const SHARED = { kind, group, plural, requestIds, concurrency, crashLimit, expireAfter };
 
-type KindOptions = Pick<
-  UserKindOptions<undefined, AnyStateMachine, unknown, unknown>,
-  (typeof KIND_OPTIONS)[number]
->;
+export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
+  state: mandatory(must('a plain object', isPlainObject)),
+  handlers: mandatory(
+    must('an object with at least one function', (all) => Object.keys(all ?? {}).length > 0),
+  ),
+  retry: checkedLater('the options of withRetry'),
+  publicState: ofType('function'),
+  ...SHARED,
+});
+
+type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, unknown, unknown>, keyof typeof SHARED>;
 
 export interface HandlersOptions<State, Handlers, Public = object> extends KindOptions {
-  /** The state of a new actor. A field that a later release adds is also given to the actors that exist. */
+  /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
   readonly state: State;
   /** Each takes at most one input. An actor runs one at a time. */
   readonly handlers: Handlers & Readonly<Record<string, HandlerFunction<NoInfer<State>>>>;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
+  /** How long a call's `requestId` prevents a second run. It does not keep results longer. Default: two minutes. */
+  readonly requestIds?: NonNullable<KindOptions['requestIds']>;
   /** What callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
   readonly publicState?: (state: NoInfer<State>) => Public;
 }
@@ -134,32 +141,19 @@ function outputOf({ call, output, error }: Partial<CallResult>): unknown {
   return output;
 }
 
-function checkOptions(options: {
-  kind: string;
-  state: unknown;
-  handlers: object;
-  publicState?: unknown;
-}): void {
-  const refuse = (text: string) =>
-    new TroupeError('INVALID', `${options?.kind ?? 'defineHandlers'}: ${text}`);
-  const known: readonly string[] = [...OWN_OPTIONS, ...KIND_OPTIONS];
-  const unknown = Object.keys(options ?? {}).find((name) => !known.includes(name));
-  if (unknown) throw refuse(`unknown option "${unknown}"; the options are ${known.join(', ')}`);
-  if (!isPlainObject(options?.state)) throw refuse('state must be a plain object');
+function checkOptions(options: { kind: string; state: unknown; handlers: object }): void {
+  checkDefinition(HANDLERS_OPTIONS, options, options?.kind ?? 'defineHandlers');
+  const refuse = (text: string) => new TroupeError('INVALID', `${options.kind}: ${text}`);
   try {
     toJson(options.state, 'state', () => {});
   } catch (error) {
     throw refuse((error as Error).message);
   }
-  const handlers = Object.entries(options.handlers ?? {});
-  if (handlers.length === 0) throw refuse('handlers must be an object with at least one function');
-  for (const [name, handler] of handlers) {
+  for (const [name, handler] of Object.entries(options.handlers)) {
     if (typeof handler !== 'function') throw refuse(`the handler "${name}" must be a function`);
     // With a method `then`, awaiting the result of `of` would call it.
     if (!/^[A-Za-z_]\w*$/.test(name) || name === 'then') throw refuse(`"${name}" cannot name a handler`);
     if (handler.length > 2)
       throw refuse(`the handler "${name}" takes several inputs; pass them as one object`);
   }
-  if (options.publicState !== undefined && typeof options.publicState !== 'function')
-    throw refuse('publicState must be a function');
 }

@@ -1,5 +1,6 @@
-// Options that an earlier release accepted in silence cause a warning, and the call continues.
+// A bad option is an error. If an earlier release ran with it, it is a warning, and the call continues.
 import { createMachine } from 'xstate';
+import { KIND_OPTIONS } from '../../../actors/resources/index.ts';
 import { remoteActor } from '../../../browser/index.ts';
 import * as troupe from '../../../index.ts';
 import { defaultScenario } from '../../../lab/index.ts';
@@ -71,4 +72,49 @@ test('remoteActor warns on the console', () => {
   const warn = jest.spyOn(console, 'warn').mockImplementation(() => {});
   remoteActor('/actors/lamps/a', { headers: {} } as object);
   expect(warn.mock.calls).toEqual([['remoteActor: unknown option headers; supported options: fetch']]);
+});
+
+const same = (record: unknown) => record;
+const lampWith = (options: object) => troupe.defineKind({ kind: 'Lamp', machine, ...options });
+
+test.each<[object, string]>([
+  [{ owns: 'DeadLetter' }, 'owns must be an array'],
+  [{ schema: {} }, 'unknown option "schema"'],
+  [{ status: 'phase' }, 'status must be a function'],
+  [{ upgrades: { up: same, down: same } }, 'upgrades must be an array'],
+  [{ upgrades: [same] }, 'upgrades[0].up must be a function'],
+  [{ limits: { mailbox: 0 } }, 'limits.mailbox must be a number of at least 1'],
+  [{ watches: [{ selector: same }] }, 'watches[0].kind must be'],
+])('defineKind refuses %j', (options, text) => {
+  const message = expect.stringContaining(`Lamp: ${text}`);
+  expect(() => lampWith(options)).toThrow(expect.objectContaining({ code: 'INVALID', message }));
+});
+
+test.each<[object, string[]]>([
+  [{ limits: { mailbox: undefined }, owns: null, status: false }, []],
+  [{ limits: { mailbox: '9', idle: 1 } }, ['unknown option "limits.idle"', 'limits.mailbox must be']],
+  [{ upgrades: [{ up: same }] }, ['upgrades[0].down must be a function']],
+  [{ columns: [{ name: 'A', path: '.spec.a', type: 'date' }] }, ['columns[0]: unknown option "type"']],
+])('a kind with %j runs, and warns of %j', async (options, texts) => {
+  const kind = lampWith(options);
+  expect(warnings).toEqual(texts.map((text) => expect.stringContaining(`Lamp: ${text}`)));
+  await using app = await serve({ kinds: [kind], time: 'virtual' });
+  expect((await app.actor(kind, 'a').ask({ type: 'toggle' })).status.phase).toBe('on');
+});
+
+test('[long] any value of any option is refused as INVALID, or the kind handles an event', async () => {
+  const faults: string[] = [];
+  for (const name of Object.keys(KIND_OPTIONS.fields)) {
+    for (const value of [null, true, -1, 'x', [null], ['x'], [{}], { x: null }]) {
+      let kind: typeof Lamp | undefined;
+      try {
+        kind = lampWith({ [name]: value });
+        await using app = await serve({ kinds: [kind], time: 'virtual' });
+        await app.actor(kind, 'a').ask({ type: 'toggle' });
+      } catch (error: any) {
+        if (kind || error.code !== 'INVALID') faults.push(`${name} ${JSON.stringify(value)}: ${error}`);
+      }
+    }
+  }
+  expect(faults).toEqual([]);
 });
