@@ -8,6 +8,9 @@ export const MAX_HISTORY = 64;
 /** The expected revision for a key that has no entry at all, not even a delete marker. */
 export const NO_ENTRY = -1;
 
+/** The keys in which a bucket lists its removed revisions. */
+export const REMOVALS_PREFIX = 'removals._.';
+
 export interface BucketSettings {
   readonly history: number;
   readonly storage: 'file' | 'memory';

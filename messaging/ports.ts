@@ -175,7 +175,8 @@ export interface WatchOptions {
   readonly filter?: string;
   /**
    * The first revision to yield, when resuming. Without it, the watch yields the newest entry of each key (except
-   * deletions), then `current`, then every change.
+   * deletions), then `current`, then every change. A key whose entry is replaced and removed before the watch has
+   * reached it comes after `current`.
    */
   readonly fromRevision?: number;
   readonly signal?: AbortSignal;
@@ -199,6 +200,14 @@ export interface BucketOptions {
   readonly replicas?: number;
   /** False: a missing bucket is an error `NOT_FOUND` and is not created. */
   readonly create?: boolean;
+}
+
+export interface ObsoleteRevision {
+  readonly key: string;
+  /** The entry's revision. If that is unknown, the revision just before `obsoletedBy`. */
+  readonly revision: number;
+  /** The next revision of the key. For a tombstone that is removed as such, its own revision. */
+  readonly obsoletedBy: number;
 }
 
 export interface BucketUsage {
@@ -245,6 +254,17 @@ export interface Bucket {
    * value. `erase` also overwrites them on disk. Watches skip removed entries without notice.
    */
   trim(key: string, revision: number, options?: { readonly erase?: boolean }): Promise<void>;
+  /**
+   * @internal A cheaper {@link trim} for many entries, in the order of `obsoletedBy`. The older entries of their keys
+   * must be among them, or be removed already.
+   */
+  trimAll?(entries: readonly ObsoleteRevision[]): Promise<void>;
+  /**
+   * @internal Only in a store that can undo removals in a crash. Makes those up to `revision` permanent, and removes
+   * any value that remains before a tombstone of `deletedKeys`. A later revision must exist. Resolves to the number of
+   * entries that it had to read.
+   */
+  recordRemovals?(revision: number, deletedKeys: ReadonlySet<string>): Promise<number>;
   usage(): Promise<BucketUsage>;
   /** The newest revision of the bucket, from a leader that a quorum has confirmed. */
   lastRevision(): Promise<number>;

@@ -2,7 +2,7 @@
 // recreated if the servers lose them.
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
-import { type ClusterSettings, ensureCluster } from '../runtime/index.ts';
+import { type ClusterSettings, ensureCluster, readMark } from '../runtime/index.ts';
 import { type LimitOverrides, resolveLimits } from './limits.ts';
 
 export interface HostBuckets {
@@ -41,5 +41,15 @@ export async function openBuckets(
   // After a failure the caller closes the connection, on which the others would keep retrying.
   await Promise.allSettled(opening);
   const [leases, events, settings] = await Promise.all(opening);
+  if (objects.recordRemovals) await recordEarlierRemovals(objects, world);
   return { buckets: { objects, leases, events }, settings };
+}
+
+/** COMPAT(0.4.0): it removed tombstones without recording their values as removed. The compactor tries again. */
+async function recordEarlierRemovals(objects: Bucket, { trace }: World): Promise<void> {
+  try {
+    await objects.recordRemovals?.((await readMark(objects)).tombstoneRevision, new Set());
+  } catch (error) {
+    trace.log('warn', 'earlier removals are not recorded yet', { message: String(error) });
+  }
 }

@@ -30,6 +30,7 @@ import { StoreAccounts } from './inventory.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
 import { replaceStreams, verifyStreams } from './restore-streams.ts';
+import { snapshotWithoutRevived } from './revived.ts';
 import type { Transfer } from './saved-stream.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from './snapshot.ts';
 
@@ -140,9 +141,11 @@ async function verify(store: PrivateStore, acceptDataLoss: boolean): Promise<str
   if (!expected) return [];
   if (expected === 'unreadable')
     return [`${checkpointPath(directory)} is unreadable, so the store was not checked for lost records`];
-  const found = await withMaintenanceServer(store, takeSnapshot);
+  const { found, warnings } = await withMaintenanceServer(store, (access) =>
+    snapshotWithoutRevived(access, expected),
+  );
   const loss = findLoss(expected, found);
-  if (!loss) return [];
+  if (!loss) return warnings;
   if (!loss.isUnsyncedTail && !acceptDataLoss) {
     throw new TroupeError(
       'SETUP',

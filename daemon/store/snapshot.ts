@@ -67,7 +67,7 @@ export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | unde
   throw new TroupeError('TIMEOUT', 'the store changes too fast for a consistent snapshot; try again');
 }
 
-async function readUntilCurrent(
+export async function readUntilCurrent(
   { clock }: StoreAccess,
   bucket: Bucket,
   fromRevision: number | undefined,

@@ -5,7 +5,16 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { canTrim, checkMarker, isStoreFull, NO_ENTRY, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
-import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
+import type {
+  Bucket,
+  BucketUsage,
+  Entry,
+  Headers,
+  ObsoleteRevision,
+  ReadOptions,
+  WatchEvent,
+  WatchOptions,
+} from '../ports.ts';
 import { retry } from '../retry.ts';
 import { AtomicBatches, type BucketWrite } from './atomic-batches.ts';
 import { duringFailover, isFailoverError, READ_MS } from './failover.ts';
@@ -13,12 +22,20 @@ import { fromJetStreamError, isJetStreamError, type JetStreamError, JS_ERROR } f
 import type { Link } from './link.ts';
 import { Quorum } from './quorum.ts';
 import type { QuotaGuard } from './quota-guard.ts';
-import { entryOf, MARKER_HEADER, type StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
+import { REVIVED, type RemovalInput, recordRemovals, trimAll } from './removal.ts';
+import { RemovalList, type RemovalRecords } from './removal-list.ts';
+import {
+  EXPECTED_HEADER,
+  entryOf,
+  MARKER_HEADER,
+  type StreamApi,
+  type StreamConfig,
+  type StreamInfo,
+} from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
 import { revisionIn, unacknowledged } from './write-outcome.ts';
 
-const EXPECTED = 'Nats-Expected-Last-Subject-Sequence';
 const DELETION: Headers = { 'KV-Operation': 'DEL' };
 /** The most that JetStream stores with an entry besides its subject, headers and value. */
 const FRAMING_BYTES = 64;
@@ -28,6 +45,8 @@ export interface BucketInput {
   readonly link: Link;
   readonly api: StreamApi;
   readonly quota: QuotaGuard;
+  /** Undefined for a memory bucket. */
+  readonly removals: RemovalRecords | undefined;
   readonly config: StreamConfig;
   readonly name: string;
   readonly stream: string;
@@ -71,16 +90,17 @@ export class NatsBucket implements Bucket {
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
     if (options?.confirmed && (this.#quorum.isReplicated || this.#hasGrown)) await this.lastRevision();
-    const entry = await this.#getEntry({ last_by_subj: this.#prefix + key });
-    // An old server can report no value after it has rejected a write for the quota.
-    return entry ?? (this.#input.quota.hasSeenQuota ? (await this.history(key)).at(-1) : undefined);
+    const entry = await this.#newest(key);
+    if (!entry || !(await this.#removalList()).has(entry)) return entry;
+    await this.#removeRevived(key);
+    return undefined;
   }
 
   async getRevision(key: string, revision: number): Promise<Entry | undefined> {
     checkKey(key);
     if (revision < 1) return undefined;
     const entry = await this.#getEntry({ seq: revision });
-    return entry?.key === key ? entry : undefined;
+    return entry?.key === key && !(await this.#removalList()).has(entry) ? entry : undefined;
   }
 
   async history(key: string): Promise<Entry[]> {
@@ -89,23 +109,25 @@ export class NatsBucket implements Bucket {
     for (let seq = 1; ; ) {
       const entry = await this.#getEntry({ seq, next_by_subj: this.#prefix + key });
       if (!entry) return entries;
-      entries.push(entry);
+      if (!(await this.#removalList()).has(entry)) entries.push(entry);
       seq = entry.revision + 1;
     }
   }
 
   async trim(key: string, revision: number, { erase = false } = {}): Promise<void> {
-    const { api, stream, canDelete } = this.#input;
-    const subject = this.#prefix + key;
-    if (revision < 1 || !canTrim(await this.get(key), revision)) return;
-    // A purge leaves the bytes in the block file, and nats-server 2.9 does not credit it to the account's quota.
-    if (!canDelete) return this.#read(() => api.purge(stream, subject, revision));
-    for (let seq = 1; seq <= revision; ) {
-      const oldest = await this.#read(() => api.message(stream, { seq, next_by_subj: subject }));
-      if (!oldest || oldest.seq > revision) return;
-      await this.#read(() => api.deleteMessage(stream, oldest.seq, erase));
-      seq = oldest.seq + 1;
-    }
+    checkKey(key);
+    if (revision > 0) await this.#trim(key, (newest) => (canTrim(newest, revision) ? revision : 0), erase);
+  }
+
+  trimAll(entries: readonly ObsoleteRevision[]): Promise<void> {
+    return this.#read(() => trimAll(this.#removalInput, entries));
+  }
+
+  async recordRemovals(revision: number, deletedKeys: ReadonlySet<string>): Promise<number> {
+    const { removals } = this.#input;
+    return removals
+      ? this.#read(() => recordRemovals(this.#removalInput, removals, revision, deletedKeys))
+      : 0;
   }
 
   usage(): Promise<BucketUsage> {
@@ -165,8 +187,63 @@ export class NatsBucket implements Bucket {
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
     checkFilter(options.filter ?? '>');
-    const { link, api, name, stream, closing, ensureStream } = this.#input;
-    return watchStream({ link, api, name, stream, prefix: this.#prefix, options, closing, ensureStream });
+    const { link, api, name, stream, closing, ensureStream, removals } = this.#input;
+    return watchStream({
+      link,
+      api,
+      name,
+      stream,
+      prefix: this.#prefix,
+      options,
+      closing,
+      ensureStream,
+      removals,
+    });
+  }
+
+  get #removalInput(): RemovalInput {
+    return { ...this.#input, prefix: this.#prefix, bucket: this };
+  }
+
+  #removalList(): RemovalList | Promise<RemovalList> {
+    const { removals } = this.#input;
+    if (!removals) return RemovalList.EMPTY;
+    return removals.cached ?? this.#read(async () => (await removals.read()).list);
+  }
+
+  /** The server would refuse to create the key while it has these entries. */
+  async #removeRevived(key: string): Promise<void> {
+    const list = await this.#removalList();
+    try {
+      await this.#trim(key, (newest) => (list.has(newest) ? newest.revision : 0), false);
+      this.#input.link.trace.log('info', REVIVED, { bucket: this.name, keys: [key] });
+    } catch (error) {
+      if (!hasCode(error, 'FORBIDDEN')) throw error;
+    }
+  }
+
+  /** A retry starts again with the newest entry, because a server that has restarted can reuse sequences. */
+  #trim(key: string, upTo: (newest: Entry) => number, erase: boolean): Promise<void> {
+    const { api, stream, canDelete } = this.#input;
+    const subject = this.#prefix + key;
+    return this.#read(async () => {
+      const newest = await this.#newest(key);
+      const revision = newest ? upTo(newest) : 0;
+      // A purge leaves the bytes in the block file, and nats-server 2.9 does not credit it to the account's quota.
+      if (!canDelete && revision > 0) return api.purge(stream, subject, revision);
+      for (let seq = 1; seq <= revision; ) {
+        const oldest = await api.message(stream, { seq, next_by_subj: subject });
+        if (!oldest || oldest.seq > revision) return;
+        await api.deleteMessage(stream, oldest.seq, erase);
+        seq = oldest.seq + 1;
+      }
+    });
+  }
+
+  async #newest(key: string): Promise<Entry | undefined> {
+    const entry = await this.#getEntry({ last_by_subj: this.#prefix + key });
+    // An old server can report no value after it has rejected a write for the quota.
+    return entry ?? (this.#input.quota.hasSeenQuota ? (await this.history(key)).at(-1) : undefined);
   }
 
   /** Handles a key that exists although none was expected. The write proceeds if the newest entry is a deletion. */
@@ -250,7 +327,7 @@ export class NatsBucket implements Bucket {
 
 /** JetStream uses an expected sequence of 0 for {@link NO_ENTRY}. */
 function expectedRevisionHeader(revision: number): Headers {
-  return { [EXPECTED]: String(revision === NO_ENTRY ? 0 : revision) };
+  return { [EXPECTED_HEADER]: String(revision === NO_ENTRY ? 0 : revision) };
 }
 
 /** If a read times out before the write is sent, the write is certainly not stored. */

@@ -8,6 +8,7 @@ import { encode } from '../envelope.ts';
 import { hashOf } from '../identity.ts';
 import { isNoLeaderError } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
+import { RemovalList, RemovalRecords } from './removal-list.ts';
 import { StreamApi } from './stream-api.ts';
 import { positionOf } from './watch-cursor.ts';
 import { controlStatusOf } from './wire.ts';
@@ -29,7 +30,7 @@ export interface Replica {
   readonly last: number;
   /** A hash of the key, size and time of each readable revision. */
   readonly revisions: ReadonlyMap<number, number>;
-  /** The newest readable entry of each key. */
+  /** The newest readable entry of each key, unless that was removed and a crash has brought it back. */
   readonly newest: ReadonlyMap<string, { readonly revision: number; readonly isDeletion: boolean }>;
   /** The time of the newest readable entry, in epoch milliseconds. */
   readonly writtenAt: number | undefined;
@@ -118,6 +119,14 @@ async function readConsumer(link: Link, stream: string, name: string): Promise<O
   const revisions = new Map<number, number>();
   const newest = new Map<string, { revision: number; isDeletion: boolean }>();
   const prefixLength = prefixOf(stream).length;
+  // A damaged or leaderless stream must still be read.
+  const { list: removed } = await new RemovalRecords(
+    link,
+    new StreamApi(link, CREATE_MS),
+    stream.slice('KV_'.length),
+  )
+    .read()
+    .catch(() => ({ list: RemovalList.EMPTY }));
   let last = 0;
   let writtenAt: number | undefined;
   const add = ({ subject, reply, headers }: Msg): boolean => {
@@ -126,7 +135,11 @@ async function readConsumer(link: Link, stream: string, name: string): Promise<O
     last = revision;
     writtenAt = createdAt;
     revisions.set(last, hashOf(`${key} ${headers?.get('Nats-Msg-Size')} ${createdAt}`));
-    newest.set(key, { revision: last, isDeletion: /^(DEL|PURGE)$/.test(headers?.get('KV-Operation') ?? '') });
+    if (!removed.has({ revision, createdAt }))
+      newest.set(key, {
+        revision: last,
+        isDeletion: /^(DEL|PURGE)$/.test(headers?.get('KV-Operation') ?? ''),
+      });
     return delivered === revisions.size;
   };
   const inbox = link.newInbox();

@@ -24,6 +24,7 @@ import {
 import type { Link } from './link.ts';
 import type { NatsOptions } from './options.ts';
 import { QuotaGuard } from './quota-guard.ts';
+import { RemovalRecords } from './removal-list.ts';
 import { queryServers } from './servers.ts';
 import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 
@@ -48,6 +49,7 @@ export class NatsStore implements Store {
   readonly #closing = sharedAbortController();
   /** The stream configurations of the buckets that this store has opened. */
   readonly #opened = new Map<string, StreamConfig>();
+  readonly #removals = new Map<string, RemovalRecords>();
 
   constructor(link: Link, options: NatsStoreOptions) {
     this.jetStream = new NatsJetStream(link);
@@ -57,6 +59,9 @@ export class NatsStore implements Store {
     const { clock, trace } = link;
     this.#recovery = new LeaderlessRecovery({ api: this.#api, clock, trace, closing: this.#closing.signal });
     this.#quota = new QuotaGuard(link, this.#api);
+    link.onStatus(() => {
+      for (const records of this.#removals.values()) records.expire();
+    });
   }
 
   async bucket(name: string, options: BucketOptions = {}): Promise<Bucket> {
@@ -69,10 +74,13 @@ export class NatsStore implements Store {
     checkSettings(name, settingsOfStream(info.config), options);
     this.#opened.set(name, info.config);
     if (needsRecovery(info)) this.#recoverIfInMemory(name);
+    if (settingsOfStream(info.config).storage === 'file' && !this.#removals.has(name))
+      this.#removals.set(name, new RemovalRecords(this.#link, this.#api, name));
     return new NatsBucket({
       link: this.#link,
       api: this.#api,
       quota: this.#quota,
+      removals: this.#removals.get(name),
       config: info.config,
       name,
       stream: streamOf(name),
@@ -95,6 +103,7 @@ export class NatsStore implements Store {
         throw fromJetStreamError(error, `bucket "${name}"`);
     }
     this.#opened.delete(name);
+    this.#removals.delete(name);
   }
 
   async durability(buckets: readonly string[] = [...this.#opened.keys()]): Promise<Durability> {

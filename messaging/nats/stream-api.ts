@@ -206,6 +206,7 @@ export class StreamApi {
   }
 }
 
+export const EXPECTED_HEADER = 'Nats-Expected-Last-Subject-Sequence';
 /** Carries the value of a delete marker. */
 export const MARKER_HEADER = 'Troupe-Marker';
 const MARKER = new RegExp(`^${MARKER_HEADER}: *(.*)`, 'm');

@@ -4,11 +4,15 @@
 // The consumer's server can lag behind the stream leader, and nats-server 2.9 can stay behind forever. So an idle
 // consumer does not prove that the watch is current. The leader is queried for the newest entry before the watch
 // reports `current`, and periodically afterwards. A consumer whose server does not catch up is replaced.
+//
+// A `last_per_subject` consumer drops the entry that it has selected if the pull has ended by then, with no gap in
+// its sequences. So during a snapshot, a pull follows only a pull that was filled. Otherwise the consumer is replaced.
 
 import type { Msg, Subscription } from '@nats-io/transport-node';
 import { encode } from '../envelope.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
 import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
+import { RemovalList } from './removal-list.ts';
 import { MARKER_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
@@ -21,11 +25,11 @@ const MAX_BATCH = 512;
 const BATCH_BYTES = 8 * 1_048_576;
 /** The factor by which the largest recent entry size decays with each new entry. */
 const SIZE_DECAY = 0.98;
-const PULL_MS = 30_000;
-/** The interval of the server's idle heartbeats. */
-const HEARTBEAT_MS = 500;
+/** How long a pull waits, and the interval of the server's idle heartbeats. */
+export const WATCH_LIMITS = { pullMs: 30_000, heartbeatMs: 500 };
 /** The consumer is considered lost after this long without a message or heartbeat. */
 const SILENCE_MS = 1_500;
+const SILENCE_CHECK_MS = 500;
 /** The server deletes a consumer that receives no pull for this long. */
 const INACTIVE_MS = 15_000;
 /** In a cluster, how often an idle watch checks with the stream leader that it has missed nothing. */
@@ -59,6 +63,8 @@ export class WatchConsumer {
   #largestBytes = BATCH_BYTES / FIRST_BATCH;
   #isEnded = false;
   #isCurrent = true;
+  #isSnapshot = false;
+  #removed = RemovalList.EMPTY;
   #lastRevision = 0;
   /** The newest revision received by this or an earlier consumer. */
   #receivedRevision = 0;
@@ -91,7 +97,8 @@ export class WatchConsumer {
     fromRevision: number | undefined,
     initial: { lastRevision: number; isCurrent: boolean; withinMs: number; maxInactiveNanos?: number },
   ): Promise<void> {
-    const { link, api, stream } = this.#input;
+    const { link, api, stream, removals } = this.#input;
+    this.#isSnapshot = fromRevision === undefined;
     this.#lastRevision = initial.lastRevision;
     this.#isCurrent = initial.isCurrent;
     this.#receivedRevision = (fromRevision ?? 1) - 1;
@@ -114,10 +121,14 @@ export class WatchConsumer {
     this.#stopSignal.addEventListener('abort', this.#onEnd);
     let pending: number;
     try {
+      if (removals) this.#removed = (await removals.read()).list;
       const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}.${filter}`;
       const created: CreatedConsumer = await api.call(verb, request, initial.withinMs);
       pending = created.num_pending ?? 0;
       this.#maxBatch = Math.min(MAX_BATCH, created.config?.max_batch || MAX_BATCH);
+      // The snapshot has only the new entry of a key that was written just before the consumer was created.
+      if (this.#isSnapshot)
+        this.#lastRevision = Math.max(this.#lastRevision, (await api.info(stream)).state.last_seq);
     } catch (error) {
       this.close();
       throw error instanceof JetStreamError
@@ -190,8 +201,8 @@ export class WatchConsumer {
     this.#batch = this.#outstanding;
     const pull = {
       batch: this.#outstanding,
-      expires: PULL_MS * NANOS_PER_MS,
-      idle_heartbeat: HEARTBEAT_MS * NANOS_PER_MS,
+      expires: WATCH_LIMITS.pullMs * NANOS_PER_MS,
+      idle_heartbeat: WATCH_LIMITS.heartbeatMs * NANOS_PER_MS,
     };
     this.#lastMessageAt = link.clock.monotonic();
     link.connection.publish(this.#pullSubject, encode(pull), { reply: this.#inbox });
@@ -211,7 +222,8 @@ export class WatchConsumer {
       return;
     }
     const text = message.headers?.description ?? '';
-    if (status === 408 || status === 404 || (status === 409 && /batch completed/i.test(text))) {
+    const isPullOver = status === 408 || status === 404 || (status === 409 && /batch completed/i.test(text));
+    if (isPullOver && (this.#isCurrent || !this.#isSnapshot)) {
       this.#outstanding = 0;
       if (this.#buffered.length < this.#batch / 2) this.#pull();
       return;
@@ -230,7 +242,8 @@ export class WatchConsumer {
     this.#largestBytes = Math.max(this.#largestBytes * SIZE_DECAY, data.length, 1);
     const { revision } = position;
     if (revision > this.#lastRevision) this.#reachCurrent();
-    this.#push(this.#entry(message, data, revision, position.createdAt));
+    if (this.#removed.has(position)) this.#input.removals!.hasRevived = true;
+    else this.#push(this.#entry(message, data, revision, position.createdAt));
     this.#receivedRevision = Math.max(this.#receivedRevision, revision);
     this.#behindSince = undefined;
     if (revision >= this.#lastRevision) this.#reachCurrent();
@@ -308,10 +321,10 @@ export class WatchConsumer {
     const { clock } = this.#input.link;
     if (this.#isEnded) return;
     const startedAt = clock.monotonic();
-    this.#heartbeatTimer = clock.after(HEARTBEAT_MS, () => {
+    this.#heartbeatTimer = clock.after(SILENCE_CHECK_MS, () => {
       const now = clock.monotonic();
       // After a stall of this process, messages may be waiting unread.
-      if (now - startedAt > 2 * HEARTBEAT_MS) this.#lastMessageAt = now;
+      if (now - startedAt > 2 * SILENCE_CHECK_MS) this.#lastMessageAt = now;
       const silentMs = now - this.#lastMessageAt - this.#input.link.storeAllowanceMs;
       if (this.#outstanding > 0 && silentMs > SILENCE_MS) this.#finish();
       else this.#monitorHeartbeats();

@@ -19,8 +19,15 @@ export class WatchCursor {
   #startRevision = 0;
   #cursor = 0;
   #isCurrent = false;
+  /** The keys that the snapshot has yielded, if it can contain old values. */
+  readonly #yielded: Set<string> | undefined;
 
-  constructor(input: WatchCursorInput) {
+  /**
+   * `hasOldValues`: if an entry of the snapshot is removed before its delivery, nats-server 2.9 sends the next message
+   * instead. That can be an old value of a deleted key, whose deletion must then be yielded too.
+   */
+  constructor(input: WatchCursorInput, hasOldValues = false) {
+    if (hasOldValues) this.#yielded = new Set();
     this.#input = input;
     if (input.options.fromRevision !== undefined) this.#cursor = input.options.fromRevision - 1;
   }
@@ -56,15 +63,18 @@ export class WatchCursor {
     if (event.type === 'current') {
       if (this.#isCurrent) return undefined;
       this.#isCurrent = true;
+      this.#yielded?.clear();
       // The cursor does not advance: the consumer's server may lag behind the one that reported the last revision, and
       // the entries that it catches up on must still be yielded.
       return event;
     }
-    const { revision, operation } = event.entry;
+    const { key, revision, operation } = event.entry;
     if (revision <= this.#cursor) return undefined;
     this.#cursor = revision;
     const fresh = this.#input.options.fromRevision === undefined && !this.#isCurrent;
-    if (fresh && operation === 'delete' && revision <= this.#startRevision) return undefined;
+    if (!fresh) return event;
+    if (operation === 'put') this.#yielded?.add(key);
+    else if (revision <= this.#startRevision && !this.#yielded?.has(key)) return undefined;
     return event;
   }
 

@@ -8,14 +8,16 @@
 // a cluster takes minutes to remove inactive consumers by itself.
 //
 // Without `fromRevision`, the newest entry of each key comes first. That snapshot is complete when the server has
-// nothing pending, or when a revision arrives that is newer than the bucket was at the start of the watch.
+// nothing pending, or when a revision arrives that is newer than the bucket was once the consumer existed.
 
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import { onCodes, retry } from '../retry.ts';
+import { compareVersions } from './features.ts';
 import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
+import type { RemovalRecords } from './removal-list.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
 import { WatchConsumer } from './watch-consumer.ts';
 import { WatchCursor } from './watch-cursor.ts';
@@ -44,6 +46,7 @@ export interface StreamWatchInput {
   readonly stream: string;
   /** `$KV.<bucket>.` */
   readonly prefix: string;
+  readonly removals: RemovalRecords | undefined;
   readonly options: WatchOptions;
   readonly closing: AbortSignal;
   readonly ensureStream: () => Promise<StreamInfo>;
@@ -60,7 +63,7 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
     if (signal?.aborted) return;
     signal?.addEventListener('abort', stop);
   }
-  const cursor = new WatchCursor(input);
+  const cursor = new WatchCursor(input, compareVersions(input.link.serverVersion, '2.10.0') < 0);
   const stale = new Set<string>();
   let active: WatchConsumer | undefined;
   let drops = 0;

@@ -1,19 +1,20 @@
 // Compacts the store while this host is the compactor: indexes the log and removes obsolete entries in bounded batches.
 //
-// A deleted object is removed in two steps: first its values, then, after a grace period, its tombstone. nats-server
-// makes removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every
-// step is idempotent and `Bucket.trim` never removes a current value, so two concurrent compactors are safe.
+// A deleted object is removed in three steps. Its values go first. The store then records that they are gone, because
+// nats-server can bring them back in a crash. The tombstone hides them until that record is synced and every reader has
+// it, and goes last. Every step is idempotent and none removes a current value, so two concurrent compactors are safe.
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, isCustomPlural, keyOf } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Clock, Store, World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { type Outcomes, outcomesAtRevision } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import { advanceMark } from './compaction-mark.ts';
+import { advanceMark, readMark } from './compaction-mark.ts';
 import { expireMarks } from './expired-marks.ts';
 import { HistoryIndex, type LogWrite, type ObsoleteEntry } from './history-index.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
@@ -24,6 +25,7 @@ import type { View } from './view.ts';
 
 const BATCH_ENTRIES = 1_000;
 const PARALLEL_KEYS = 16;
+const PARALLEL_READS = 64;
 /** Writes buffered between passes. Any more are read from the store. */
 const MAX_RECENT = 100_000;
 /** The fraction of the quota that history may use, after subtracting current objects and other streams. */
@@ -33,6 +35,8 @@ const QUOTA_CHECK_MS = 10_000;
  * Expiry is delayed by a tenth of the maximum age, up to this limit, so that one compaction mark covers many entries.
  */
 const MAX_SLACK_MS = 60_000;
+/** Recording removals reads every older entry. So it waits for as many tombstones, or for this long per entry. */
+const RECORD_MS_PER_ENTRY = 10;
 
 export interface CompactionOptions {
   readonly world: Pick<World, 'clock' | 'store'>;
@@ -51,6 +55,7 @@ export class Compaction {
   private readonly recent: LogWrite[] = [];
   private recentBytes = 0;
   private quota = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
+  private readonly recording = { isRunning: false, entries: 0, atMs: Number.NEGATIVE_INFINITY };
 
   constructor(
     bucket: Bucket,
@@ -89,10 +94,30 @@ export class Compaction {
     for (const write of this.recent.splice(0)) if (write.revision === index.revision + 1) index.add(write);
     if (index.revision < revision) await this.scan();
     const urgent = this.olderThan(index.urgent, limits.secretHistoryMs);
-    if (urgent.length > 0) await this.remove(urgent);
+    if (urgent.length > 0) await this.trimEach(urgent);
     index.urgent.splice(0, urgent.length);
     const removed = retention ? (await this.removeValues(retention)) + (await this.removeTombstones()) : 0;
     return urgent.length + removed > 0;
+  }
+
+  /** Runs beside the passes, since it takes long in a large store. The first run also removes revived entries. */
+  async recordRemovals(): Promise<void> {
+    const { bucket, clock, index, recording } = this;
+    const { length: count } = index.unrecorded;
+    const waitedMs = clock.monotonic() - recording.atMs;
+    const isWorthwhile = count >= recording.entries || waitedMs >= recording.entries * RECORD_MS_PER_ENTRY;
+    const isDue = count > 0 && isWorthwhile && waitedMs >= this.limits.tombstoneGraceMs / 10;
+    if (!bucket.recordRemovals || recording.isRunning || (!isDue && Number.isFinite(waitedMs))) return;
+    recording.isRunning = true;
+    try {
+      const revision = index.unrecorded.at(-1)?.revision ?? (await readMark(bucket)).tombstoneRevision;
+      const keys = new Set(index.unrecorded.slice(0, count).map(({ key }) => key));
+      recording.entries = (await bucket.recordRemovals(revision, keys)) - count;
+      index.recorded(count, clock.monotonic());
+    } finally {
+      recording.isRunning = false;
+      recording.atMs = clock.monotonic();
+    }
   }
 
   private async scan(): Promise<void> {
@@ -131,7 +156,8 @@ export class Compaction {
       await advanceMark(bucket, mark);
     }
     await this.remove(values);
-    index.compacted(batch.length, clock.monotonic());
+    index.compacted(batch.length);
+    if (!bucket.recordRemovals) index.recorded(index.unrecorded.length, clock.monotonic());
     return batch.length;
   }
 
@@ -140,7 +166,13 @@ export class Compaction {
     if (!this.isOverdue(tombstones, this.limits.tombstoneGraceMs)) return 0;
     const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs);
     await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
-    await this.remove(batch, (key, revision) => this.isTombstoneNeeded(key, revision));
+    const unneeded = new Set(batch);
+    await inParallel(batch, PARALLEL_READS, async (entry) => {
+      this.stopping.signal.throwIfAborted();
+      if (await this.isTombstoneNeeded(entry.key, entry.revision)) unneeded.delete(entry);
+    });
+    await this.remove([...unneeded]);
+    for (const entry of unneeded) this.index.tombstoneRemoved(entry);
     return tombstones.splice(0, batch.length).length;
   }
 
@@ -184,20 +216,17 @@ export class Compaction {
     return queue.slice(0, end < 0 ? undefined : end);
   }
 
-  private async remove(
-    batch: readonly ObsoleteEntry[],
-    isKept?: (key: string, revision: number) => Promise<boolean>,
-  ): Promise<void> {
-    const pending = new Map(batch.map(({ key, revision }) => [key, revision])).entries();
-    const work = async () => {
-      for (const [key, revision] of pending) {
-        this.stopping.signal.throwIfAborted();
-        if (isKept && (await isKept(key, revision))) continue;
-        await this.bucket.trim(key, revision, { erase: this.index.isSecret(key) });
-      }
-    };
-    const results = await Promise.allSettled(Array.from({ length: PARALLEL_KEYS }, work));
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  private remove(batch: readonly ObsoleteEntry[]): Promise<void> {
+    this.stopping.signal.throwIfAborted();
+    return this.bucket.trimAll?.(batch) ?? this.trimEach(batch);
+  }
+
+  private trimEach(batch: readonly ObsoleteEntry[]): Promise<void> {
+    const newest = new Map(batch.map(({ key, revision }) => [key, revision]));
+    return inParallel([...newest], PARALLEL_KEYS, ([key, revision]) => {
+      this.stopping.signal.throwIfAborted();
+      return this.bucket.trim(key, revision, { erase: this.index.isSecret(key) });
+    });
   }
 }
 
@@ -295,8 +324,14 @@ export class Compactor {
     this.compaction ??= new Compaction(bucket, this.host, secretsOnly);
     const { compaction } = this;
     const hasMore = await compaction.pass(view.revision, retention);
+    const { clock, trace } = this.host.world;
+    compaction.recordRemovals().catch((error: unknown) => {
+      if (compaction === this.compaction)
+        trace.log('warn', 'tombstones are kept until their removals are recorded', {
+          message: String(error),
+        });
+    });
     if (retention && !hasMore) await bucket.keepReserve(compaction.hasQuota);
-    const { clock } = this.host.world;
     const isDue = clock.monotonic() - this.pagesCheckedAt >= PAGE_CHECK_MS && view.count(PAGES) > 0;
     if (isDue && !(await removeExpiredPages(bucket, view, clock.now())))
       this.pagesCheckedAt = clock.monotonic();

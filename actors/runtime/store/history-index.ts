@@ -1,4 +1,6 @@
 // The compactor's index of removable entries, in the order in which they became obsolete. It holds no values.
+import { REMOVALS_PREFIX } from '../../../messaging/buckets.ts';
+import type { ObsoleteRevision } from '../../../messaging/ports.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import { CurrentValues } from './current-values.ts';
 import { RESERVE_KEY } from './reserve.ts';
@@ -12,12 +14,8 @@ export interface LogWrite {
   readonly atMs: number;
 }
 
-export interface ObsoleteEntry {
-  readonly key: string;
-  readonly revision: number;
+export interface ObsoleteEntry extends ObsoleteRevision {
   readonly sizeBytes: number;
-  /** The revision that made this entry obsolete. For a tombstone, its own revision. */
-  readonly obsoletedBy: number;
   readonly sinceMs: number;
 }
 
@@ -30,13 +28,17 @@ export class HistoryIndex {
   /** Entries that wait for the retention policy. */
   readonly history: ObsoleteEntry[] = [];
   historyBytes = 0;
-  /** Old secret values and old compaction marks, which are removed regardless of the retention policy. */
+  /** Old secret values, compaction marks and removal lists, which are removed regardless of the retention policy. */
   readonly urgent: ObsoleteEntry[] = [];
-  /** Tombstones whose values are removed, with the time of that removal. */
+  /** Tombstones whose values are removed, but could come back in a crash. */
+  readonly unrecorded: ObsoleteEntry[] = [];
+  /** Tombstones in their grace period, with its start. */
   readonly tombstones: ObsoleteEntry[] = [];
   readonly secretPrefix: string;
   readonly secretsOnly: boolean;
   private readonly current = new CurrentValues();
+  /** The revision of each stored tombstone that is the newest entry of its key. */
+  private readonly deleted = new Map<string, number>();
 
   /** The keys of secret values start with `secretPrefix`. */
   constructor(secretPrefix: string, secretsOnly: boolean) {
@@ -55,7 +57,10 @@ export class HistoryIndex {
     if (key === RESERVE_KEY || (this.secretsOnly && !this.isSecret(key))) return;
     const sizeBytes = (write.sizeBytes ?? 0) + key.length + OVERHEAD_BYTES;
     const isDeletion = write.sizeBytes === undefined;
-    const before = this.current.replace(key, { revision, sizeBytes }, isDeletion);
+    const value = this.current.replace(key, { revision, sizeBytes }, isDeletion);
+    const deletedAt = this.deleted.get(key);
+    const before = deletedAt === undefined ? value : { revision: deletedAt, sizeBytes: 0 };
+    this.deleted.delete(key);
     if (before) {
       // Objects built by spreading take three times the memory.
       const obsolete = {
@@ -65,11 +70,13 @@ export class HistoryIndex {
         obsoletedBy: revision,
         sinceMs: atMs,
       };
-      if (this.isSecret(key) || key === MARK_KEY) this.urgent.push(obsolete);
+      if (this.isSecret(key) || key === MARK_KEY || key.startsWith(REMOVALS_PREFIX))
+        this.urgent.push(obsolete);
       else this.retain(obsolete);
     }
-    if (isDeletion && !this.secretsOnly)
-      this.retain({ key, revision, sizeBytes, obsoletedBy: revision, sinceMs: atMs });
+    if (!isDeletion || this.secretsOnly) return;
+    if (!this.isSecret(key)) this.deleted.set(key, revision);
+    this.retain({ key, revision, sizeBytes, obsoletedBy: revision, sinceMs: atMs });
   }
 
   /** The oldest history: every entry that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */
@@ -84,12 +91,22 @@ export class HistoryIndex {
     return batch;
   }
 
-  /** Drops the oldest `count` entries of the history and starts the grace period of the tombstones among them. */
-  compacted(count: number, nowMs: number): void {
+  /** Drops the oldest `count` entries of the history. */
+  compacted(count: number): void {
     for (const entry of this.history.splice(0, count)) {
       this.historyBytes -= entry.sizeBytes;
-      if (entry.obsoletedBy === entry.revision) this.tombstones.push({ ...entry, sinceMs: nowMs });
+      if (entry.obsoletedBy === entry.revision) this.unrecorded.push(entry);
     }
+  }
+
+  /** Starts the grace period of the oldest `count` unrecorded tombstones. */
+  recorded(count: number, sinceMs: number): void {
+    for (const { key, revision, sizeBytes, obsoletedBy } of this.unrecorded.splice(0, count))
+      this.tombstones.push({ key, revision, sizeBytes, obsoletedBy, sinceMs });
+  }
+
+  tombstoneRemoved({ key, revision }: ObsoleteEntry): void {
+    if (this.deleted.get(key) === revision) this.deleted.delete(key);
   }
 
   private retain(entry: ObsoleteEntry): void {

@@ -59,6 +59,13 @@ class StoreSpace {
       getRevision: (...args) => raw.getRevision(...args),
       history: (...args) => raw.history(...args),
       trim: (...args) => raw.trim(...args),
+      trimAll: raw.trimAll?.bind(raw),
+      recordRemovals:
+        raw.recordRemovals &&
+        (async (...args) => {
+          this.checkDisk(MIN_DISK_BYTES);
+          return raw.recordRemovals!(...args);
+        }),
       usage: () => raw.usage(),
       lastRevision: () => raw.lastRevision(),
       createdAt: raw.createdAt?.bind(raw),

@@ -1,0 +1,196 @@
+// Removes many entries of a bucket without reading their values, and records the removals in the removal list.
+//
+// A request to delete a message names only its sequence, and a server that has lost writes issues their sequences
+// again. So a sequence is deleted only if the server has just shown it to be obsolete, and a deletion is never retried.
+import { TroupeError } from '../../schemas/errors.ts';
+import { groupBy } from '../../schemas/group-by.ts';
+import { inParallel } from '../parallel.ts';
+import type { Bucket, Entry, ObsoleteRevision } from '../ports.ts';
+import { type EntryHeader, type HeaderSource, readHeaders } from './header-reader.ts';
+import { RemovalList, type RemovalRecords } from './removal-list.ts';
+
+const PARALLEL_KEYS = 64;
+/** Fewer entries do not pay for a consumer. */
+const MIN_BULK = 16;
+/** Reading this many headers costs about as much as trimming one key. */
+const MAX_HEADERS_PER_ENTRY = 32;
+/** After this long without a response, as in a paused process, the server may have restarted unnoticed. */
+const MAX_SILENCE_MS = 5_000;
+/** With one of three servers down, a second server is missed with a probability of 3e-4. */
+const MAX_READS = 20;
+const KEYS_SHOWN = 20;
+
+type Revision = Pick<Entry, 'key' | 'revision'>;
+
+export interface RemovalInput extends HeaderSource {
+  readonly bucket: Bucket;
+  readonly canDelete: boolean;
+}
+
+/** See {@link Bucket.trimAll}. */
+export async function trimAll(input: RemovalInput, entries: readonly ObsoleteRevision[]): Promise<void> {
+  const [from, to] = [entries[0]?.obsoletedBy ?? 0, entries.at(-1)?.obsoletedBy ?? 0];
+  const unproven = new Set<ObsoleteRevision>();
+  let readTo = 0;
+  if (entries.length >= MIN_BULK && to - from < entries.length * MAX_HEADERS_PER_ENTRY) {
+    using deletions = new Deletions(input);
+    const wanted = new Map(entries.map((entry) => [entry.obsoletedBy, entry]));
+    // A successor that is gone needs no request, because the entries of a key are removed oldest first.
+    const onEntry = (header: EntryHeader) => {
+      readTo = header.revision;
+      const entry = wanted.get(readTo);
+      if (!entry) return;
+      const revision = provenRevision(entry, header);
+      if (revision > 0) deletions.add({ key: entry.key, revision });
+      else unproven.add(entry);
+    };
+    // The account may allow no further consumer. Any lasting error also fails the trims below.
+    await readHeaders(input, { from, to }, onEntry).then(
+      () => deletions.send(),
+      () => {
+        readTo = 0;
+      },
+    );
+  }
+  const rest = entries.filter((entry) => entry.obsoletedBy > readTo || unproven.has(entry));
+  const newest = new Map(rest.map(({ key, revision }) => [key, revision]));
+  await inParallel([...newest], MIN_BULK, ([key, revision]) => input.bucket.trim(key, revision));
+}
+
+/** The revision to delete, given what the server stores at `obsoletedBy`. 0 if that proves nothing. */
+function provenRevision({ key, revision, obsoletedBy }: ObsoleteRevision, header: EntryHeader): number {
+  if (header.key !== key) return 0;
+  if (revision === obsoletedBy) return header.isDeletion ? revision : 0;
+  const { replaced } = header;
+  return replaced <= revision ? replaced : 0;
+}
+
+/**
+ * See {@link Bucket.recordRemovals}. A damaged replica lacks entries too. So a revision is listed only if a tombstone
+ * follows it, or if two reads lack it, which in a replicated bucket are from a majority of the servers.
+ */
+export async function recordRemovals(
+  input: RemovalInput,
+  records: RemovalRecords,
+  revision: number,
+  deletedKeys: ReadonlySet<string>,
+): Promise<number> {
+  const { api, bucket, link, stream } = input;
+  const before = await records.read();
+  if (revision <= before.list.upTo && deletedKeys.size === 0 && !records.hasRevived) return 0;
+  const upTo = Math.max(revision, before.list.upTo);
+  const { num_replicas: replicas } = (await api.info(stream)).config;
+  if (before.revision === 0 && deletedKeys.size === 0) await warnOfUnlisted(input, upTo);
+  const kept: number[] = [];
+  const revivedKeys = new Set<string>();
+  const servers: string[] = [];
+  let writtenUntil = 0;
+  using deletions = new Deletions(input);
+  for (let reads = 0; servers.length < Math.max(2, Math.floor(replicas / 2) + 1); reads += 1) {
+    if (reads === MAX_READS) throw new TroupeError('UNAVAILABLE', `too few replicas of ${stream} respond`);
+    /** The values of each deleted key since its last tombstone. */
+    const values = new Map<string, number[]>();
+    const notFrom = replicas > 1 ? servers : [];
+    const server = await readHeaders(input, { from: 1, to: upTo + 1, notFrom }, (entry) => {
+      const { key, revision } = entry;
+      writtenUntil = Math.max(writtenUntil, entry.createdAt);
+      deletions.heard();
+      if (before.list.has(entry)) {
+        deletions.add({ key, revision });
+        if (revivedKeys.size < KEYS_SHOWN) revivedKeys.add(key);
+      } else if (!deletedKeys.has(key) || revision > upTo) kept.push(revision);
+      else if (!entry.isDeletion) values.set(key, [...(values.get(key) ?? []), revision]);
+      else {
+        for (const value of values.get(key) ?? []) deletions.add({ key, revision: value });
+        values.delete(key);
+        kept.push(revision);
+      }
+    });
+    for (const current of values.values()) kept.push(...current);
+    await deletions.send();
+    if (!notFrom.includes(server)) servers.push(server);
+  }
+  records.hasRevived = false;
+  if (revivedKeys.size > 0) link.trace.log('info', REVIVED, { bucket: bucket.name, keys: [...revivedKeys] });
+  // Another process may have written a list meanwhile. Its pages must not be overwritten.
+  if ((await records.read()).revision !== before.revision || deletions.hasReconnected)
+    throw new TroupeError('CONFLICT', `bucket "${bucket.name}" changed while its removals were read`);
+  await records.write(bucket, RemovalList.without(kept, upTo, writtenUntil), before);
+  return Math.round(kept.length / servers.length);
+}
+
+/**
+ * COMPAT(0.4.0): it kept no list, so a crash may have revived objects. Compaction has removed the predecessor of
+ * each entry up to `upTo`, so a current value that has one is suspect. That is no proof, because nats-server 2.10 can
+ * also revive the predecessor of a live value.
+ */
+async function warnOfUnlisted(input: RemovalInput, upTo: number): Promise<void> {
+  const { bucket, link } = input;
+  const stored = new Set<number>();
+  const suspects = new Map<string, number>();
+  await readHeaders(input, { from: 1, to: upTo + 1 }, (entry) => {
+    const { key, revision } = entry;
+    stored.add(revision);
+    // The reserve keeps its old values on purpose.
+    if (revision <= upTo && stored.has(entry.replaced) && !entry.isDeletion && !key.startsWith('reserves.'))
+      suspects.set(key, revision);
+  });
+  for (const [key, revision] of suspects)
+    if ((await bucket.history(key)).at(-1)?.revision === revision) link.trace.log('warn', SUSPECT, { key });
+}
+
+const SUSPECT = 'this object may have been deleted before nats-server crashed: if so, delete it again';
+export const REVIVED = 'removed old values again that nats-server had brought back after a crash';
+
+/** Deletes the revisions that a read has shown to be obsolete. Create it before that read. */
+class Deletions implements Disposable {
+  hasReconnected = false;
+  readonly #input: RemovalInput;
+  readonly #revisions: Revision[] = [];
+  readonly #stopListening: () => void;
+  #heardAt = 0;
+  #hasFailed = false;
+
+  constructor(input: RemovalInput) {
+    this.#input = input;
+    this.#stopListening = input.link.onStatus(() => {
+      this.hasReconnected = true;
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#stopListening();
+  }
+
+  /** Notes that the server has just responded. */
+  heard(): void {
+    this.#heardAt = this.#input.link.clock.monotonic();
+  }
+
+  add(revision: Revision): void {
+    this.#revisions.push(revision);
+    this.heard();
+  }
+
+  /** Deletes each key's revisions in order, and sends no request after the first failure. */
+  async send(): Promise<void> {
+    const { api, link, stream, prefix, canDelete } = this.#input;
+    const byKey = [...groupBy(this.#revisions.splice(0), ({ key }) => key).values()];
+    await inParallel(byKey, PARALLEL_KEYS, async (revisions) => {
+      try {
+        for (const { key, revision } of canDelete ? revisions : revisions.slice(-1)) {
+          const isSilent = link.clock.monotonic() - this.#heardAt > MAX_SILENCE_MS;
+          if (this.#hasFailed || this.hasReconnected || isSilent)
+            throw new TroupeError('UNAVAILABLE', `the removal of entries from ${stream} was interrupted`);
+          await (canDelete
+            ? api.deleteMessage(stream, revision, false)
+            : api.purge(stream, prefix + key, revision));
+          this.heard();
+        }
+      } catch (error) {
+        this.#hasFailed = true;
+        throw error;
+      }
+    });
+  }
+}

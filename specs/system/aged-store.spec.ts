@@ -1,0 +1,245 @@
+// Stores that are old enough to be compacted, on real servers: crashes, the cost of compaction, and snapshots.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { openBuckets } from '../../actors/resources/host-buckets.ts';
+import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
+import { Compaction } from '../../actors/runtime/store/compaction.ts';
+import { advanceMark } from '../../actors/runtime/store/compaction-mark.ts';
+import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
+import { checkpointOf, writeCheckpoint } from '../../daemon/store/checkpoint.ts';
+import type { PrivateStore } from '../../daemon/store/maintenance.ts';
+import { prepareStore } from '../../daemon/store/private-store.ts';
+import { takeSnapshot } from '../../daemon/store/snapshot.ts';
+import { encode } from '../../messaging/envelope.ts';
+import { connectNats } from '../../messaging/nats/index.ts';
+import { Link } from '../../messaging/nats/link.ts';
+import { StreamApi } from '../../messaging/nats/stream-api.ts';
+import { WATCH_LIMITS } from '../../messaging/nats/watch-consumer.ts';
+import { inParallel } from '../../messaging/parallel.ts';
+import type { Bucket, Trace, World } from '../../messaging/ports.ts';
+import { systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { untilStatus } from '../conformance/worlds.ts';
+import { injectLimits } from '../support/limits.ts';
+import { newerServer } from '../support/newer-server.ts';
+
+jest.setTimeout(120_000);
+const clock = systemClock();
+const cluster = 'spec';
+const PLURAL = 'plans_spec';
+const keyOf = (name: string | number) => `${PLURAL}.default.${name}`;
+const keysOf = (count: number) => Array.from({ length: count }, (_, index) => keyOf(index));
+const [GONE, LIVE] = [keyOf('gone'), keyOf('live')];
+
+let store: PrivateStore;
+let server: NatsServer;
+let world: World & { close(): Promise<void> };
+let bucket: Bucket;
+let warnings: string[];
+
+async function start(): Promise<void> {
+  server = await startNatsServer({ ...store, cluster: undefined, trust: { cluster, members: [] } });
+  const trace: Trace = {
+    log: (level, message, fields) =>
+      level === 'warn' && warnings.push(`${message} ${JSON.stringify(fields)}`),
+    with: () => trace,
+  };
+  const ports = { clock, random: systemRandom(), trace };
+  world = {
+    ...ports,
+    ...(await connectNats({ ...ports, ...server.credentials, servers: server.url, name: 'spec' })),
+  };
+  await open();
+}
+
+async function open(): Promise<void> {
+  bucket = (await openBuckets({ world, cluster })).buckets.objects;
+}
+
+async function crash(): Promise<void> {
+  await server.kill();
+  await untilStatus(world.bus, 'disconnected');
+  await server.restart();
+  await untilStatus(world.bus, 'connected');
+}
+
+async function write(key: string, times: number, bytes = 10): Promise<number> {
+  let revision = 0;
+  for (let count = 0; count < times; count += 1)
+    revision = await bucket.update(key, encode('x'.repeat(bytes)), revision);
+  return revision;
+}
+
+async function indexed(): Promise<Compaction> {
+  const limits = { ...RUNTIME_LIMITS, tombstoneGraceMs: 0 };
+  const compaction = new Compaction(bucket, { world, limits, secretPlural: 'secrets' }, false);
+  await compaction.pass(await bucket.lastRevision(), undefined);
+  return compaction;
+}
+
+async function compact(compaction: Compaction): Promise<void> {
+  while (await compaction.pass(0, { maxBytes: 0 }));
+  await compaction.recordRemovals();
+  await clock.sleep(2);
+  while (await compaction.pass(0, { maxBytes: 0 }));
+}
+
+/** Leaves what 0.4.0 left: neither tombstone nor removal list. */
+async function ageWithoutList(): Promise<void> {
+  const current = await write(LIVE, 70);
+  const tombstoneRevision = await bucket.delete(GONE, await write(GONE, 70));
+  await advanceMark(bucket, { tombstoneRevision });
+  await bucket.trim(LIVE, current - 1);
+  await bucket.trim(GONE, tombstoneRevision);
+}
+
+async function listed(afterFirst?: () => Promise<unknown>): Promise<string[]> {
+  const keys = new Set<string>();
+  for await (const event of bucket.watch({ filter: `${PLURAL}.>` })) {
+    if (event.type === 'current') break;
+    if (keys.size === 0) await afterFirst?.();
+    keys[event.entry.operation === 'put' ? 'add' : 'delete'](event.entry.key);
+  }
+  return [...keys].sort();
+}
+
+describe.each([
+  ['installed', process.env],
+  ['newer', newerServer],
+])('the %s nats-server', (_name, environment) => {
+  beforeEach(async () => {
+    store = { directory: mkdtempSync(join(tmpdir(), 'troupe-aged-')), cluster, clock, environment };
+    warnings = [];
+    await start();
+  });
+  afterEach(async () => {
+    jest.restoreAllMocks();
+    await world.close();
+    await server.stop();
+    rmSync(store.directory, { recursive: true });
+  });
+
+  test('a compacted key stays deleted after a crash, and can be created again', async () => {
+    const revision = await write(LIVE, 70);
+    for (const key of keysOf(3)) await bucket.delete(key, await write(key, 70));
+    await compact(await indexed());
+    const { keys } = await bucket.usage();
+    await crash();
+    expect((await bucket.usage()).keys).toBeGreaterThan(keys);
+    expect(await listed()).toEqual([LIVE]);
+    expect(await bucket.history(LIVE)).toMatchObject([{ revision }]);
+    expect(await bucket.getRevision(keyOf(0), revision + 1)).toBeUndefined();
+    expect((await bucket.get(keyOf(0)))?.operation).not.toBe('put');
+    await bucket.delete(keyOf(1), await write(keyOf(1), 1));
+    await compact(await indexed());
+    expect((await bucket.usage()).keys).toBe(keys);
+    await crash();
+    expect(await listed()).toEqual([LIVE]);
+  });
+
+  test('keys stay deleted when the block file that recorded their removal is itself removed', async () => {
+    await write(LIVE, 1);
+    await bucket.delete(GONE, await write(GONE, 2));
+    const large = keysOf(20);
+    for (const key of large) await write(key, 1, 500_000);
+    for (const round of ['a', 'b', 'c']) {
+      await bucket.delete(keyOf(round), await write(keyOf(round), 20, 500_000));
+      const compaction = await indexed();
+      await compact(compaction);
+      for (const { key, revision } of compaction.index.urgent) await bucket.trim(key, revision);
+    }
+    await crash();
+    expect(await listed()).toEqual([...large, LIVE].sort());
+  });
+
+  test('a store that 0.4.0 compacted is protected once it has been opened', async () => {
+    await ageWithoutList();
+    await open();
+    expect(warnings).toEqual([]);
+    await crash();
+    expect(await listed()).toEqual([LIVE]);
+    expect(await bucket.get(GONE)).toBeUndefined();
+  });
+
+  if (environment === newerServer) {
+    test('an object that came back before the first start is named in a warning', async () => {
+      await ageWithoutList();
+      await crash();
+      await open();
+      expect(warnings.filter((line) => line.includes('may have been deleted'))).toEqual([
+        expect.stringContaining(GONE),
+      ]);
+    });
+
+    test.each([
+      ['with', []],
+      ['without', [expect.stringMatching(/1 record is deleted again \(.*default\.gone\)/)]],
+    ])('a private store %s a removal list starts after a crash', async (list, expected) => {
+      await ageWithoutList();
+      if (list === 'with') await open();
+      await writeCheckpoint(store.directory, checkpointOf((await takeSnapshot({ ...world, cluster }))!));
+      await world.close();
+      await server.kill();
+      expect(await prepareStore(store)).toEqual(expected);
+      expect(await prepareStore(store)).toEqual([]);
+      await start();
+      expect(await listed()).toEqual([LIVE]);
+    });
+  }
+
+  test('compaction costs about one request and half a kilobyte for each entry, and leaves nothing', async () => {
+    const before = await bucket.usage();
+    await inParallel(keysOf(200), 32, async (key) => bucket.delete(key, await write(key, 9, 4_000)));
+    const compaction = await indexed();
+    const requests = jest.spyOn(Link.prototype, 'rawRequest');
+    await bucket.usage();
+    const { connection } = requests.mock.contexts[0] as Link;
+    const bytes = () => connection.stats().inBytes + connection.stats().outBytes;
+    const bytesBefore = bytes();
+    await compact(compaction);
+    expect(requests.mock.calls.length / 2_000).toBeLessThan(1.15);
+    expect((bytes() - bytesBefore) / 2_000).toBeLessThan(500);
+    // The compaction mark and the removal list.
+    expect((await bucket.usage()).keys).toBe(before.keys + 2);
+  });
+
+  test('an index from before the store went back removes no current value', async () => {
+    const keys = keysOf(100);
+    for (const key of keys) await write(key, 2);
+    const { history } = (await indexed()).index;
+    await world.store.destroy(bucket.name);
+    await open();
+    const others = keysOf(300).reverse();
+    for (const key of others) await write(key, 1);
+    await bucket.trimAll!(history);
+    expect(await listed()).toEqual(others.sort());
+  });
+
+  test('a snapshot has every key although its pulls expire', async () => {
+    const keys = keysOf(3_000);
+    await inParallel(keys, 64, (key) => write(key, 1));
+    const usual = { ...WATCH_LIMITS };
+    injectLimits(WATCH_LIMITS, { pullMs: 0.25, heartbeatMs: 0 });
+    const timer = clock.after(1_000, () => Object.assign(WATCH_LIMITS, usual));
+    expect(await listed().finally(() => timer.cancel())).toEqual(keys.sort());
+  });
+
+  test('a snapshot has a key that is written just before its consumer is created', async () => {
+    const revision = await write(LIVE, 1);
+    const { call } = StreamApi.prototype;
+    jest.spyOn(StreamApi.prototype, 'call').mockImplementationOnce(async function (this: StreamApi, ...args) {
+      await bucket.update(LIVE, encode('new'), revision);
+      return call.apply(this, args);
+    });
+    expect(await listed()).toEqual([LIVE]);
+  });
+
+  test('a snapshot lacks a deleted key although a tombstone before it is compacted meanwhile', async () => {
+    const keys = keysOf(1_000);
+    await inParallel(keys, 64, (key) => write(key, 1));
+    const tombstone = await bucket.delete(keyOf('old'), await write(keyOf('old'), 1));
+    await bucket.delete(GONE, await write(GONE, 1));
+    await write(LIVE, 1);
+    expect(await listed(() => bucket.trim(keyOf('old'), tombstone))).toEqual([...keys, LIVE].sort());
+  });
+});
