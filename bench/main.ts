@@ -1,4 +1,5 @@
 // `npm run bench [-- NAME…]`: runs the named benchmarks, or all, and prints one tab-separated line per figure.
+import { actorSoak } from './actor-soak.ts';
 import { claimsBound, claimsBoundToExisting } from './claims.ts';
 import { coldStart } from './cold-start.ts';
 import { configChange } from './config-change.ts';
@@ -72,6 +73,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   serve: serveCost,
   'many-kinds': manyKinds,
   soak,
+  'actor-soak': actorSoak,
   // It needs playwright-core, which the installed package lacks.
   dashboard: async () => (await import('./dashboard.ts')).dashboard(),
   telemetry: telemetryCost,

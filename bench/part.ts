@@ -1,10 +1,12 @@
 // One process of a benchmark cluster: `host NAME`, `soak-host NAME`, `retaining-host NAME`, `api-host NAME`,
-// `service NAME`, `counter-service NAME`, `noise OPTIONS`, `nodes COUNT` or `real-node OPTIONS`. SIGTERM terminates it.
+// `soak-replica NAME`, `service NAME`, `counter-service NAME`, `noise OPTIONS`, `nodes COUNT` or `real-node OPTIONS`.
+// SIGTERM terminates it.
 import { readFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { parse } from 'yaml';
 import { startKindHosts } from '../actors/cluster/definitions/kind-hosts.ts';
+import { startStandalone } from '../actors/cluster/standalone.ts';
 import { startHost } from '../actors/host.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { KERNEL_LIMITS } from '../actors/resources/index.ts';
@@ -16,12 +18,22 @@ import { withLocalCalls } from '../messaging/local-bus.ts';
 import { Cart } from './cart-machine.ts';
 import { Counter } from './restate/counter-machine.ts';
 import { CLUSTER, connectTo, type Target } from './testbed.ts';
+import { Visit } from './visit-machine.ts';
 
 const [part = '', argument = ''] = process.argv.slice(2);
 const target = JSON.parse(process.env.BENCH_TARGET ?? '{}') as Target;
 process.once('SIGTERM', () => process.exit(0));
 // The parent process has exited.
 process.once('disconnect', () => process.exit(1));
+
+function reportLiveBytes(): void {
+  setFlagsFromString('--expose-gc');
+  process.on('message', () => {
+    runInNewContext('gc')();
+    const { heapUsed, arrayBuffers } = process.memoryUsage();
+    process.send?.(heapUsed + arrayBuffers);
+  });
+}
 
 if (part === 'host') {
   limitHeapGrowth();
@@ -47,12 +59,13 @@ if (part === 'host') {
   limitHeapGrowth();
   const world = await connectTo(target, argument);
   await startHost({ world, cluster: CLUSTER, name: argument, historyRetention: DEFAULT_RETENTION });
-  setFlagsFromString('--expose-gc');
-  process.on('message', () => {
-    runInNewContext('gc')();
-    const { heapUsed, arrayBuffers } = process.memoryUsage();
-    process.send?.(heapUsed + arrayBuffers);
-  });
+  reportLiveBytes();
+} else if (part === 'soak-replica') {
+  const world = await connectTo(target, argument);
+  // `serve` has no option for these limits.
+  const options = { world, cluster: CLUSTER, name: argument, limits: { tombstoneGraceMs: 2_000 } };
+  await startStandalone({ ...options, definitions: [Visit] });
+  reportLiveBytes();
 } else if (part === 'service' || part === 'counter-service') {
   const world = await connectTo(target, argument);
   await startKindHosts({

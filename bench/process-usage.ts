@@ -1,5 +1,6 @@
-// Reads the CPU time and memory use of a process from /proc.
-import { readFileSync } from 'node:fs';
+// Reads the CPU time and memory use of a process from /proc, and the size of its files.
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 
 /** Clock ticks in /proc are hundredths of a second on every architecture. */
 const TICKS_PER_SECOND = 100;
@@ -17,4 +18,10 @@ export function cpuSeconds(pid: number, withChildren = false): number {
 export function residentMebibytes(pid: number, field: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1_024;
+}
+
+export function diskBytes(directory: string): number {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
+    .reduce((sum, size) => sum + size, 0);
 }

@@ -1,13 +1,11 @@
 // Pod churn at the normal size and at ten times that size. Measures the size of the store, nats-server and the host
 // after the history has expired, and the restart time. Each baseline is the same figure before the churn.
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { clientOf } from '../client/index.ts';
 import type { World } from '../messaging/ports.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import type { Figure } from './figures.ts';
 import { createPods } from './load.ts';
-import { residentMebibytes } from './process-usage.ts';
+import { diskBytes, residentMebibytes } from './process-usage.ts';
 import { CLUSTER, nextChildMessage, openTestbed, terminateChild } from './testbed.ts';
 
 const DEFAULT_PODS = 2_000;
@@ -54,8 +52,8 @@ async function runSoak(pods: number): Promise<Figure[]> {
     peakBytes = Math.max(peakBytes, diskBytes(testbed.directory));
   }
   const churnedAt = performance.now();
-  // One more key than at the start: the compaction mark.
-  while ((await bucket.usage()).keys > startKeys + 1) {
+  // Two more keys than at the start: the compaction mark and the removal list.
+  while ((await bucket.usage()).keys > startKeys + 2) {
     if (performance.now() - churnedAt > COMPACTED_WITHIN_MS) throw new Error('the history was not compacted');
     await world.clock.sleep(1_000);
   }
@@ -73,10 +71,4 @@ async function churn(world: World, prefix: string): Promise<void> {
   const client = clientOf({ ...world, cluster: CLUSTER });
   await Promise.all(Array.from({ length: WAVE_PODS }, (_, index) => client.delete('pods', prefix + index)));
   await client.close();
-}
-
-function diskBytes(directory: string): number {
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
-    .reduce((sum, size) => sum + size, 0);
 }
