@@ -1,5 +1,6 @@
 // Runs callers and watchers against a cluster during fault injection, and returns their history.
 
+import { MAX_HISTORY } from '../../messaging/buckets.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -16,6 +17,9 @@ const RETRY_MS = 500;
 const WATCH_MS = 30_000;
 /** The names of the objects that are deleted and recreated. Two callers share a name, and the third has its own. */
 const RECREATED = ['shared', 'shared', 'private'];
+/** The objects that are deleted before the faults, and must stay deleted. */
+const RETIRED: readonly Target[] = HOT_KEYS.map(({ plural }) => ({ plural, name: 'retired' }));
+const AGEING_WRITES = MAX_HISTORY + 6;
 
 export interface WorkloadOptions {
   /** At least one must send events. */
@@ -39,6 +43,7 @@ export class Workload {
   /** The operation in flight for each busy caller. A busy caller skips rounds. */
   readonly #busy = new Map<string, Promise<void>>();
   readonly #errors: unknown[] = [];
+  #isAged = false;
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
@@ -51,15 +56,14 @@ export class Workload {
     return this.#recorder;
   }
 
-  /** Creates the objects, and starts the watchers and callers. Errors: `UNAVAILABLE`. */
-  async start(): Promise<void> {
+  /**
+   * Creates the objects, and starts the watchers and callers. With `compact`, which must remove the history and the
+   * tombstones of the whole store, it ages the store first. Errors: `UNAVAILABLE`.
+   */
+  async start(compact?: () => Promise<void>): Promise<void> {
     const { clients } = this.#options;
-    for (const target of [...HOT_KEYS, CONTESTED, GATE]) {
-      const create = () => this.#recorder.request(clients[0]!, 'create', target);
-      const last = await this.#retry(create, (one) => hasSucceeded(one) || one.status === 409);
-      if (!hasSucceeded(last) && last.status !== 409)
-        throw new TroupeError('UNAVAILABLE', `cannot create ${keyOf(target)}: ${last.message}`);
-    }
+    for (const target of [...HOT_KEYS, CONTESTED, GATE]) await this.#prepare('create', target, 409);
+    if (compact) await this.#age(compact);
     for (const client of clients) {
       for (const { plural } of HOT_KEYS) void this.#collectError(this.#watch(client, plural));
     }
@@ -74,6 +78,8 @@ export class Workload {
     // Wait for late duplicates of the last requests.
     await clock.sleep(intervalMs, this.#stopWatchers.signal);
     await Promise.all(HOT_KEYS.map((target) => this.#verify(target, clients)));
+    for (const target of this.#isAged ? RETIRED : [])
+      await this.#recorder.request(clients[0]!, 'get', target);
     this.stop();
     if (this.#errors.length > 0) throw this.#errors[0];
     return this.#recorder;
@@ -82,6 +88,29 @@ export class Workload {
   stop(): void {
     this.#stopCallers.abort();
     this.#stopWatchers.abort();
+  }
+
+  /** Writes objects more often than the store keeps values, and deletes half of them. */
+  async #age(compact: () => Promise<void>): Promise<void> {
+    for (const target of RETIRED) await this.#prepare('create', target, 409);
+    const wear = async (target: Target) => {
+      for (let count = 0; count < AGEING_WRITES; count += 1) await this.#callers.write(target);
+    };
+    await Promise.all([...HOT_KEYS, ...RETIRED].map(wear));
+    for (const target of RETIRED) await this.#prepare('delete', target, 404);
+    await compact();
+    this.#isAged = true;
+  }
+
+  /** `doneStatus` shows that an earlier attempt was applied. */
+  async #prepare(verb: 'create' | 'delete', target: Target, doneStatus: number): Promise<void> {
+    const isDone = (one: Operation) => hasSucceeded(one) || one.status === doneStatus;
+    const last = await this.#retry(
+      () => this.#recorder.request(this.#options.clients[0]!, verb, target),
+      isDone,
+    );
+    if (!isDone(last))
+      throw new TroupeError('UNAVAILABLE', `cannot ${verb} ${keyOf(target)}: ${last.message}`);
   }
 
   async #runRounds(): Promise<void> {

@@ -7,6 +7,7 @@ import { checkHistory, summarize } from '../../lab/history/check.ts';
 import { hasSucceeded } from '../../lab/history/history.ts';
 import { Workload } from '../../lab/history/workload.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { compactStore } from '../support/ageing.ts';
 import { gatewayOf } from '../support/gateway.ts';
 import { type ControlPlane, startControlPlane } from '../support/host-processes.ts';
 import { CounterService } from '../support/outcomes/counter-service.ts';
@@ -60,7 +61,7 @@ test('each request has one outcome while hosts and services are stalled and kill
   using _workload = { [Symbol.dispose]: () => workload.stop() };
   const [h1, h2] = plane.hosts;
 
-  await workload.start();
+  await workload.start(() => compactStore({ ...plane.nats, clock }, plane.cluster));
   for (const [host, service, stallMs] of [
     [h1!, first, SHORT_STALL_MS],
     [h2!, second, LONG_STALL_MS],

@@ -1,5 +1,9 @@
 // The `request-outcomes` invariant holds with 200 callers and stalled hosts, and detects each planted bug.
+import { Workload } from '../../lab/history/workload.ts';
+import { CLUSTER } from '../../lab/sim/trace.ts';
 import { MemoryNetwork } from '../../messaging/memory/network.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
+import { compactStore } from '../support/ageing.ts';
 import { app } from './support/apps.ts';
 import { PLANTED_OUTCOMES } from './support/planted-outcomes.ts';
 import { replaceMethod } from './support/planting.ts';
@@ -67,6 +71,32 @@ test('200 callers get one outcome each while commits form atomic batches that ar
   }).finally(remove);
   expect(explanation).toEqual([]);
   expect(steps.filter(({ hits }) => hits === 0)).toEqual([]);
+});
+
+test('callers get one outcome each on an aged store while hosts stall and crash', async () => {
+  const stores = jest.spyOn(MemoryNetwork.prototype, 'store');
+  let retired: unknown;
+  const compact = async () => {
+    const network = stores.mock.contexts[0] as MemoryNetwork;
+    await compactStore({ clock: network.clock, store: network.store('(lab)') }, CLUSTER);
+    retired = network.buckets.get(bucketsOf(CLUSTER).objects)!.since(1, 'configmaps.*.retired', 0);
+  };
+  const { remove } = replaceMethod(
+    Workload,
+    'start',
+    (start) =>
+      function aged(this: Workload) {
+        return start.call(this, compact);
+      },
+  );
+  const faults = [
+    { type: 'host-pause', target: 'h2', at: '1s', duration: '8s' },
+    { type: 'host-crash', target: 'h1', at: '11s', duration: '3s' },
+  ];
+  const { explanation } = await run([], { ...SMALL, duration: '16s', faults }).finally(remove);
+  stores.mockRestore();
+  expect(explanation).toEqual([]);
+  expect(retired).toEqual([]);
 });
 
 test('a rollout and the callers complete on throttled hosts while each message takes a second', async () => {

@@ -6,22 +6,25 @@ import { openBuckets } from '../../actors/resources/host-buckets.ts';
 import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
 import { Compaction } from '../../actors/runtime/store/compaction.ts';
 import { advanceMark } from '../../actors/runtime/store/compaction-mark.ts';
-import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
+import { type NatsServer, startNatsCluster, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { checkpointOf, writeCheckpoint } from '../../daemon/store/checkpoint.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
 import { prepareStore } from '../../daemon/store/private-store.ts';
 import { takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { encode } from '../../messaging/envelope.ts';
+import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { Link } from '../../messaging/nats/link.ts';
 import { StreamApi } from '../../messaging/nats/stream-api.ts';
 import { WATCH_LIMITS } from '../../messaging/nats/watch-consumer.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import type { Bucket, Trace, World } from '../../messaging/ports.ts';
-import { systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { untilStatus } from '../conformance/worlds.ts';
+import { compactStore } from '../support/ageing.ts';
 import { injectLimits } from '../support/limits.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { until } from '../support/real-cluster.ts';
 
 jest.setTimeout(120_000);
 const clock = systemClock();
@@ -122,7 +125,7 @@ describe.each([
   test('a compacted key stays deleted after a crash, and can be created again', async () => {
     const revision = await write(LIVE, 70);
     for (const key of keysOf(3)) await bucket.delete(key, await write(key, 70));
-    await compact(await indexed());
+    await compactStore(world, cluster);
     const { keys } = await bucket.usage();
     await crash();
     expect((await bucket.usage()).keys).toBeGreaterThan(keys);
@@ -131,7 +134,7 @@ describe.each([
     expect(await bucket.getRevision(keyOf(0), revision + 1)).toBeUndefined();
     expect((await bucket.get(keyOf(0)))?.operation).not.toBe('put');
     await bucket.delete(keyOf(1), await write(keyOf(1), 1));
-    await compact(await indexed());
+    await compactStore(world, cluster);
     expect((await bucket.usage()).keys).toBe(keys);
     await crash();
     expect(await listed()).toEqual([LIVE]);
@@ -144,9 +147,7 @@ describe.each([
     for (const key of large) await write(key, 1, 500_000);
     for (const round of ['a', 'b', 'c']) {
       await bucket.delete(keyOf(round), await write(keyOf(round), 20, 500_000));
-      const compaction = await indexed();
-      await compact(compaction);
-      for (const { key, revision } of compaction.index.urgent) await bucket.trim(key, revision);
+      await compactStore(world, cluster);
     }
     await crash();
     expect(await listed()).toEqual([...large, LIVE].sort());
@@ -242,4 +243,41 @@ describe.each([
     await write(LIVE, 1);
     expect(await listed(() => bucket.trim(keyOf('old'), tombstone))).toEqual([...keys, LIVE].sort());
   });
+});
+
+test('a key that is compacted while a replica is down stays deleted on every replica', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-aged-'));
+  using _directory = { [Symbol.dispose]: () => rmSync(directory, { recursive: true }) };
+  const nats = await startNatsCluster({ directory, environment: newerServer });
+  await using _nats = { [Symbol.asyncDispose]: () => nats.stop() };
+  const ports = { clock, random: systemRandom(), trace: silentTrace };
+  const options = { ...ports, ...nats.credentials, servers: nats.urls, name: 'spec' };
+  world = { ...ports, ...(await connectNats(options)) };
+  await using _world = { [Symbol.asyncDispose]: () => world.close() };
+  const eventually = (what: string, work: () => Promise<unknown>) =>
+    until(
+      what,
+      () =>
+        work().then(
+          () => true,
+          () => undefined,
+        ),
+      60_000,
+    );
+  await open();
+  await write(LIVE, 70);
+  await bucket.delete(GONE, await write(GONE, 70));
+  await nats.servers[2]!.kill();
+  await eventually('the store is compacted', () => compactStore(world, cluster));
+  expect(await bucket.history(GONE)).toEqual([]);
+  for (const one of nats.servers.slice(0, 2)) await one.kill();
+  await Promise.all(nats.servers.map((one) => one.restart()));
+  await using admin = await NatsAdmin.connect(options);
+  await eventually('no replica has the key', async () => {
+    const { leader, replicas = [] } = (await admin.info('KV_troupe_spec')).cluster!;
+    const read = await admin.replicas('KV_troupe_spec', [leader!, ...replicas.map(({ name }) => name)]);
+    expect(read.map(({ newest }) => newest.get(GONE)?.isDeletion === false)).toEqual([false, false, false]);
+  });
+  expect(await listed()).toEqual([LIVE]);
+  expect((await bucket.get(GONE))?.operation).not.toBe('put');
 });

@@ -15,6 +15,7 @@ import { decode, encode } from '../../messaging/envelope.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { compactStore } from '../support/ageing.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { until } from '../support/real-cluster.ts';
 import { SkewedClock } from '../support/skewed-clock.ts';
@@ -184,7 +185,7 @@ test('200 callers get one outcome each while the server stalls and is killed dur
     trigger.unsubscribe();
     await faulting;
   };
-  await workload.start();
+  await workload.start(() => compactStore({ ...world, ...ports }, 'spec'));
   await duringBatch(async () => {
     process.kill(server.pid, 'SIGSTOP');
     await ports.clock.sleep(2_500);
@@ -226,7 +227,7 @@ test('200 callers get one outcome each while hosts with and without batches repl
   };
   const succeeded = () => workload.history.operations.filter(hasSucceeded).length;
 
-  await workload.start();
+  await workload.start(() => compactStore({ ...world, ...ports }, 'spec'));
   const second = await startOne('new', true);
   await untilBatch();
   await Promise.all([burst(), first.stop()]);

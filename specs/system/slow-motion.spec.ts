@@ -11,6 +11,7 @@ import { subjectsOf } from '../../messaging/subjects.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { findCondition } from '../../schemas/conditions.ts';
 import type { Node } from '../../schemas/node.ts';
+import { compactStore } from '../support/ageing.ts';
 import { type ControlPlane, startControlPlane } from '../support/host-processes.ts';
 import { CounterService } from '../support/outcomes/counter-service.ts';
 import { SlowRelay } from '../support/slow-relay.ts';
@@ -101,7 +102,7 @@ test.each(CASES)(
       intervalMs: 5_000,
     });
     using _workload = { [Symbol.dispose]: () => workload.stop() };
-    await workload.start();
+    await workload.start(() => compactStore({ ...nats, clock }, cluster));
     const readiness = async () =>
       ((await client.list('nodes')).items as Node[]).map(({ status }) => {
         const ready = findCondition(status?.conditions, 'Ready');

@@ -12,6 +12,7 @@ import { hasSucceeded, isRefused } from '../../../lab/history/history.ts';
 import { Workload } from '../../../lab/history/workload.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { compactStore } from '../ageing.ts';
 import { CounterService } from '../outcomes/counter-service.ts';
 import { until } from '../real-cluster.ts';
 import type { Machine } from './machine.ts';
@@ -84,7 +85,7 @@ export class Observer implements AsyncDisposable {
       callers: CALLERS,
       intervalMs: ROUND_MS,
     });
-    await workload.start();
+    await workload.start(() => compactStore(this.#connected.world, this.#connected.context.cluster));
     const stop = new AbortController();
     const steady = Array.from({ length: STEADY_WRITERS }, (_, n) => this.#write(namespace, n, stop.signal));
     try {

@@ -12,6 +12,7 @@ import { labPaths } from '../../../lab/machines/plan.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { systemClock, systemRandom } from '../../../messaging/system/index.ts';
+import { compactStore } from '../ageing.ts';
 import { type SpecLab, startLab } from '../lab.ts';
 import { troupe, until } from '../real-cluster.ts';
 import { CounterService } from './counter-service.ts';
@@ -74,7 +75,7 @@ async function runFault(
     lab: lab.lab,
     hold: (factor) => clock.sleep(factor * HOLD_MS),
   };
-  await workload.start();
+  await workload.start(() => compactStore({ ...lab.nats, clock }, lab.plan.cluster));
   await stage.hold(0.3);
   await FAULTS[fault]!(stage);
   await stage.hold(1);
