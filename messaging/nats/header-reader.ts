@@ -52,6 +52,8 @@ export interface HeaderRange {
   readonly to: number;
   /** If the consumer is placed on one of these servers, nothing is read. */
   readonly notFrom?: readonly string[];
+  /** Bypasses the server's index of subjects. On nats-server 2.9, a purge then makes the read skip entries. */
+  readonly isUnfiltered?: boolean;
 }
 
 /** Resolves to the name of the server. Errors: those of {@link StreamApi.call}; `TIMEOUT` if the read is incomplete. */
@@ -63,9 +65,10 @@ export async function readHeaders(
   const { link, api, stream, prefix } = source;
   const name = `troupe_${link.random.token(16)}`;
   const maxInactiveNanos = source.config.consumer_limits?.inactive_threshold || Infinity;
+  const filter = range.isUnfiltered ? undefined : `${prefix}>`;
   const config = {
     name,
-    filter_subject: `${prefix}>`,
+    filter_subject: filter,
     deliver_policy: 'by_start_sequence',
     opt_start_seq: range.from,
     ack_policy: 'none',
@@ -75,7 +78,7 @@ export async function readHeaders(
     num_replicas: 1,
   };
   try {
-    const verb = `CONSUMER.CREATE.${stream}.${name}.${prefix}>`;
+    const verb = `CONSUMER.CREATE.${stream}.${name}${filter ? `.${filter}` : ''}`;
     const consumer = (await api.call(verb, { stream_name: stream, config }, CREATE_MS)) as ConsumerInfo;
     const server = consumer.cluster?.leader ?? '';
     if (!range.notFrom?.includes(server)) await pullRange(source, consumer, range, onEntry);

@@ -91,7 +91,9 @@ export async function recordRemovals(
     /** The values of each deleted key since its last tombstone. */
     const values = new Map<string, number[]>();
     const notFrom = replicas > 1 ? servers : [];
-    const server = await readHeaders(input, { from: 1, to: upTo + 1, notFrom }, (entry) => {
+    // The reads differ, so that one fault of the server cannot make both skip an entry.
+    const range = { from: 1, to: upTo + 1, notFrom, isUnfiltered: servers.length === 1 };
+    const server = await readHeaders(input, range, (entry) => {
       const { key, revision } = entry;
       writtenUntil = Math.max(writtenUntil, entry.createdAt);
       deletions.heard();
