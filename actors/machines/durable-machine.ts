@@ -186,13 +186,22 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   started(effect: Effect, signal: AbortSignal): () => AbortSignal {
-    this.retried ??= new RetriedEffects(this.definition.stepper.charts.hasCodecSpec);
+    this.retried ??= new RetriedEffects(this.definition.stepper.charts.rules.retriedEffect === 'continued');
     return this.retried.started(effect, signal);
   }
 
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor {
     const newId = () => this.host.world.random.uuid();
-    return callsOf(this.actor.id, this.outbox ?? this.openOutbox(), record, effect, newId, traceparent);
+    const { rules } = this.definition.stepper.charts;
+    return callsOf(
+      this.actor.id,
+      rules,
+      this.outbox ?? this.openOutbox(),
+      record,
+      effect,
+      newId,
+      traceparent,
+    );
   }
 
   failureOf({ params }: Effect): object {

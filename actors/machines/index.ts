@@ -73,6 +73,7 @@ export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';
 export { invokesOf } from './xstate/invoke-identity.ts';
 export { readStored, showStored, toJson } from './xstate/json.ts';
+export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

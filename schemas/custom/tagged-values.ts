@@ -10,8 +10,8 @@ type Fields = Readonly<Record<string, unknown>>;
 type Convert = (value: unknown, index: number, part?: 0 | 1) => unknown;
 
 /**
- * The type of a value in its plain form. While `T` is a type parameter, the compiler takes `Known` as unknown, so generic
- * code can use the result as a `T`.
+ * The type of a value in its plain form. While `T` is a type parameter, the compiler takes `Known` as unknown, so
+ * generic code can use the result as a `T`.
  */
 export type Plain<T, Depth extends 0[] = []> = T extends infer Known
   ? unknown extends Known

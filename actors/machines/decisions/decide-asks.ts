@@ -4,7 +4,6 @@
 // records its delivery. The invocation still runs, and finds its call stored, as it does after a crash. So whatever is
 // left out here, such as a refusal, a timeout or a full outbox, takes that longer way.
 
-import { withValues } from '../../../schemas/custom/tagged-values.ts';
 import { type ActorRecord, type Decision, type Ref, UPGRADE } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
@@ -75,7 +74,10 @@ export function resultOfAsk(
   const from = invocationOfRun(call.run);
   if (from === undefined || !checkOf(record, from, definition)) return undefined;
   const type = `xstate.done.actor.${record.actor.machine!.actors![from]!.id}`;
-  return { type, [REPORT]: { type: 'done', from, value: withValues(value), id } };
+  return {
+    type,
+    [REPORT]: { type: 'done', from, value: definition.stepper.charts.rules.received(value), id },
+  };
 }
 
 /** Undefined unless the ref is a running `askActor` with a run of its own, which an attempt of `withRetry` lacks. */

@@ -3,7 +3,6 @@
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, fromToken, idOfKey } from '../../../messaging/identity.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { withValues } from '../../../schemas/custom/tagged-values.ts';
 import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -155,7 +154,7 @@ export function decideProgress(turn: DurableTurn, step: (outcome: DurableTurn) =
   }
   if (failed && !callOf(failed.message) && mayStep) {
     try {
-      const decision = stepWith(failureEvent(failed.message, failed.refusal), { type: 'result', uid });
+      const decision = stepWith(failureEvent(turn, failed.message, failed.refusal), { type: 'result', uid });
       if (decision.record) return withProgress(decision);
     } catch (error) {
       // The machine cannot take an event now, and the progress is repeated.
@@ -173,11 +172,11 @@ function receiverOf(key: string): OutboxFailed['to'] {
   return { kind: fromToken(plural), namespace, id: idOf({ metadata: { name } }) };
 }
 
-function failureEvent(failed: OutboxMessage, refusal: Status): AnyEventObject {
+function failureEvent({ definition }: DurableTurn, failed: OutboxMessage, refusal: Status): AnyEventObject {
   const { code, message } = fromStatus(refusal);
   const what =
     'to' in failed
-      ? { to: receiverOf(failed.to), event: withValues(failed.event) }
+      ? { to: receiverOf(failed.to), event: definition.stepper.charts.rules.received(failed.event) }
       : { subject: failed.subject, data: failed.data };
   return { type: OUTBOX_FAILED, ...what, code, message };
 }

@@ -25,13 +25,12 @@ export interface InvocationLimits {
   readonly crashLimit: number;
 }
 
-const CRASH_LIMIT = 2;
-
 export function invocationLimitsOf(
-  { concurrency = {}, crashLimit = CRASH_LIMIT }: InvocationOptions,
+  options: InvocationOptions,
   charts: Charts,
   refuse: (text: string) => Error,
 ): InvocationLimits {
+  const { concurrency = {}, crashLimit = charts.rules.crashLimit } = options;
   const { total, actors: given } = typeof concurrency === 'object' ? concurrency : { total: concurrency };
   const actors = new Map(Object.entries(given ?? {}));
   const names = charts.all

@@ -6,6 +6,7 @@
 
 import { taggedText } from '../../../schemas/custom/tagged-values.ts';
 import type { Decision } from '../../runtime/index.ts';
+import type { KindRules } from '../xstate/kind-rules.ts';
 import { localEffect } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 
@@ -21,8 +22,10 @@ interface Attempts {
   signal: AbortSignal;
 }
 
-/** Marks the entry effects and exits of a step that a timer caused. With `keepsRunning`, a re-entry aborts nothing. */
-export function asTimerStep(decision: Decision, keepsRunning: boolean): Decision {
+/** Marks the entry effects and exits of a step that a timer caused. */
+export function asTimerStep(decision: Decision, { retriedEffect }: KindRules): Decision {
+  if (retriedEffect === 'dropped') return decision;
+  const keepsRunning = retriedEffect === 'continued';
   const effects = decision.effects.map((effect: Effect, index, all: readonly Effect[]): TimedEffect => {
     const { state, exits } = effect;
     if (state === undefined && exits === undefined) return effect;

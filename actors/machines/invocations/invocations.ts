@@ -10,7 +10,7 @@ import type { ActorHandle, LoadedRecord, Ref } from '../../runtime/index.ts';
 import type { DurableDefinition, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
-import type { ActorReader, Report, StepRuntime } from '../xstate/protocol.ts';
+import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
 import { ASKING_LOGIC, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
 import { Starts } from './starts.ts';
@@ -65,6 +65,8 @@ export class Invocations implements StepRuntime {
       definition: owner.definition,
       stored: () => this.current.record.actor.machine,
       report: (report) => this.report(report),
+      stopsMachine: (report) => this.stopsMachine(report),
+      warn: (reason, message) => this.warn(reason, message),
     });
     this.reports = new Reports({
       clock: host.world.clock,
@@ -158,6 +160,18 @@ export class Invocations implements StepRuntime {
   private isAsk(ref: Ref): boolean {
     try {
       return ASKING_LOGIC.has(this.read().logicOf(ref));
+    } catch {
+      return false;
+    }
+  }
+
+  /** Tries the step without committing it. If it throws, so does the real step, which reports that. */
+  private stopsMachine(report: Report): boolean {
+    const { definition } = this.owner;
+    const event = { type: eventTypeOf(report, ''), [REPORT]: { ...report, id: 'trial' } };
+    try {
+      const state = definition.layout.stateOf(this.current.record);
+      return definition.stepper.step(state, event, this.host.world.clock.now()).machine?.status === 'error';
     } catch {
       return false;
     }

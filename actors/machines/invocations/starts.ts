@@ -3,6 +3,7 @@
 // A first start follows the commit that created the invocation, and only needs a permit. A start after a crash is
 // committed before it runs, since the invocation may kill this process too. From the second on, the invocation is a
 // suspect (suspects.ts), until it has survived a probation. One that has been the only suspect too often fails.
+// The crashes may have had another cause, so if that would stop its machine, it starts again after a back-off instead.
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
@@ -16,6 +17,8 @@ import { Suspects } from './suspects.ts';
 /** The probation grows with the restarts, to catch an invocation that takes longer to kill its process. */
 const PROBATION_MS = 15_000;
 const MAX_PROBATION_MS = 120_000;
+const BACK_OFF_MS = 30_000;
+const MAX_BACK_OFF_MS = 86_400_000;
 const HANDOVER_CHECK_MS = 250;
 
 const permitsByHost = new WeakMap<MachineHost, Permits>();
@@ -28,6 +31,8 @@ export interface StartsOptions {
   readonly definition: DurableDefinition;
   stored(): StoredMachine | undefined;
   report(report: Report): void;
+  stopsMachine(report: Report): boolean;
+  warn(reason: string, message: string): void;
 }
 
 export interface Start {
@@ -107,18 +112,33 @@ export class Starts {
 
   /** Returns true if it waits for more than its commit. */
   private restart(work: Work): boolean {
-    const { host, definition, report } = this.options;
-    const { ref: from, key, name, ended } = work;
-    const { count, suspicion = 0, strikes = 0 } = this.restartsOf(work);
-    if (strikes >= definition.invocations.crashLimit) {
-      const text = `"${name}" is not started again: its process died ${count + 1} times while it was running`;
-      report({
-        type: 'error',
-        from,
-        value: new TroupeError('QUARANTINED', text, { details: { crashes: count + 1 } }),
-      });
+    const { host, definition, report, stopsMachine, warn } = this.options;
+    const { count, strikes = 0 } = this.restartsOf(work);
+    const excess = strikes - definition.invocations.crashLimit;
+    if (excess < 0) return this.restartInTurn(work);
+    const [details, cause] = [
+      { crashes: count + 1 },
+      `its process died ${count + 1} times while it was running`,
+    ];
+    const value = new TroupeError('QUARANTINED', `"${work.name}" is not started again: ${cause}`, {
+      details,
+    });
+    const failure = { type: 'error', from: work.ref, value } as const;
+    if (!stopsMachine(failure)) {
+      report(failure);
       return false;
     }
+    const delayMs = Math.min(BACK_OFF_MS * 4 ** excess, MAX_BACK_OFF_MS);
+    warn('InvocationBackOff', `"${work.name}" starts again in ${delayMs / 1_000} s: ${cause}`);
+    const timer = host.world.clock.after(delayMs, () => this.restartInTurn(work));
+    work.ended.addEventListener('abort', () => timer.cancel());
+    return true;
+  }
+
+  private restartInTurn(work: Work): boolean {
+    const { host, report } = this.options;
+    const { ref: from, key, ended } = work;
+    const { count, suspicion = 0, strikes = 0 } = this.restartsOf(work);
     const turn = new AbortController();
     ended.addEventListener('abort', () => {
       turn.abort();

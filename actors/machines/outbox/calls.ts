@@ -2,10 +2,10 @@
 
 import { isReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
-import { withValues } from '../../../schemas/custom/tagged-values.ts';
 import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
 import type { ActorOutbox, CallActor } from '../definition/outbox-protocol.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';
+import type { KindRules } from '../xstate/kind-rules.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 import { runOfEffect } from './runs.ts';
@@ -19,6 +19,7 @@ export function callName({ to, event }: EventMessage): string {
 /** `newId` names a run that is never repeated. */
 export function callsOf(
   id: ActorId,
+  rules: KindRules,
   outbox: ActorOutbox,
   record: ActorRecord,
   effect: Effect | undefined,
@@ -40,6 +41,6 @@ export function callsOf(
       message,
       isResumed: run.isResumed,
     });
-    return isReply(response) ? withValues(response.value) : response;
+    return isReply(response) ? rules.received(response.value) : response;
   };
 }

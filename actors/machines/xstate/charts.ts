@@ -12,6 +12,7 @@ import {
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { type ActionInternals, type Implementations, isMachine } from './internals.ts';
+import type { KindRules } from './kind-rules.ts';
 
 /** The maximum number of transitions for one event. A machine that exceeds it is assumed to loop. */
 const MAX_MICROSTEPS = 10_000;
@@ -36,18 +37,11 @@ export class Charts {
   readonly effects: ReadonlySet<string>;
   /** True if an action without an implementation is a missing effect. Otherwise it is skipped, as in xstate. */
   readonly isStrict: boolean;
-  // COMPAT(0.2.0): such a kind keeps the rules of that release for stored values and for effects that a timer retries.
-  /** True if the kind's `spec` is an io-ts codec. */
-  readonly hasCodecSpec: boolean;
+  readonly rules: KindRules;
   private readonly byGiven = new Map<AnyStateMachine, Chart>();
 
-  constructor(
-    machine: AnyStateMachine,
-    effects: readonly string[],
-    hasObject: boolean,
-    hasCodecSpec = false,
-  ) {
-    this.hasCodecSpec = hasCodecSpec;
+  constructor(machine: AnyStateMachine, effects: readonly string[], hasObject: boolean, rules: KindRules) {
+    this.rules = rules;
     this.isStrict = hasObject || effects.length > 0;
     this.effects = new Set(effects);
     this.root = this.of(machine);

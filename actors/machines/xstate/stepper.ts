@@ -7,7 +7,7 @@ import { compact, invocationsOf, messageOf, ROOT, type State } from '../record/s
 import { type Charts, nameOf } from './charts.ts';
 import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';
-import { asJsonWould, copyJson } from './json.ts';
+import { copyJson } from './json.ts';
 import { LiveSystems } from './live-systems.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
 import { withSlots } from './slots.ts';
@@ -180,7 +180,7 @@ export class MachineStepper implements MachineSteps {
   }
 
   private storeWithObject({ object, ...own }: MachineContext, writer: SnapshotWriter): object {
-    const encoded = writer.encode(this.charts.hasCodecSpec ? asJsonWould(own) : own, 'context') as object;
+    const encoded = writer.encode(this.charts.rules.storedContext(own), 'context') as object;
     return Object.assign(encoded, { object: copyJson(object, 'context.object') });
   }
 }

@@ -6,6 +6,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { actionsOf, type Chart, Charts, nameOf, nodesOf } from './charts.ts';
 import { effect, isEffect } from './declared-effects.ts';
 import type { ActionInternals, Implementations } from './internals.ts';
+import type { KindRules } from './kind-rules.ts';
 import type { MachineSteps } from './protocol.ts';
 import { MachineStepper } from './stepper.ts';
 
@@ -15,14 +16,10 @@ export function prepareMachine(
   given: AnyStateMachine,
   effects: readonly string[],
   spec: object | undefined,
+  rules: KindRules,
 ): { machine: AnyStateMachine; stepper: MachineSteps } {
   if (!given?.config) throw new TroupeError('INVALID', `${kind}: machine must be an xstate 5 machine`);
-  const charts = new Charts(
-    spec ? withObject(given, spec) : given,
-    effects,
-    spec !== undefined,
-    spec !== undefined && !isStandardSchema(spec),
-  );
+  const charts = new Charts(spec ? withObject(given, spec) : given, effects, spec !== undefined, rules);
   const problems = charts.all.flatMap((chart) =>
     nodesOf(chart.machine.root).flatMap((node) =>
       problemsIn(node, chart, charts).map((text) => `state ${node.id}: ${text}`),

@@ -29,7 +29,7 @@ export async function admitFirstMessage(
   await checkCreation(host, { kind: definition.kind, isTerminating }, id);
   const { apiVersion, kind } = definition.kind;
   const body = { apiVersion, kind, metadata: { name: id.name }, spec: definition.initialSpec!(id) };
-  const isRead = isQuery(definition, message.event) && !startsWork(definition, body as KubeObject);
+  const isRead = isQuery(definition, message.event) && !mustExist(definition, body as KubeObject);
   const creation: ActorMessage = {
     origin: message.origin,
     event: { type: CREATE, body },
@@ -42,9 +42,9 @@ export async function admitFirstMessage(
   return admitOnce(actor, creation, undefined, host, (write) => decide(creation, write));
 }
 
-/** True if a new actor follows other objects, or starts with an effect or an invocation. */
-function startsWork(definition: ActorDefinition, object: KubeObject): boolean {
-  if (definition.observe) return true;
+/** A query creates an actor that follows other objects, or starts with an effect or an invocation. */
+function mustExist(definition: ActorDefinition, object: KubeObject): boolean {
+  if (definition.observe || definition.stepper.charts.rules.queryCreatesActor) return true;
   try {
     const { stepper, layout } = asDurable(definition);
     return !stepper.start(layout.inputOf(object)).settled;

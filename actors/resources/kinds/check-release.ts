@@ -57,6 +57,14 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
         `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
       );
   }
+  // COMPAT(0.3.0): only that release lists no releases. This start lists its own, so the next one does not warn.
+  if (last && started.length === 0 && !definition.stepper.charts.rules.isChosen)
+    process.emitWarning(
+      `${definition.kind.kind} was registered by Troupe 0.3.0, which treated dates in events, ` +
+        'queries, `at`, NaN and retries differently. ' +
+        "Set compatibility: '0.3' in defineKind to keep that, or '0.4'. See docs/reference/kinds.md#compatibility.",
+      { code: 'TROUPE_COMPATIBILITY' },
+    );
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: JSON.stringify(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
 }

@@ -123,4 +123,5 @@ export const KIND_OPTIONS = fields<Options>({
     (isPlainObject(value) ? CONCURRENCY : limit)(value, ...at),
   ),
   crashLimit: limit,
+  compatibility: oneOf('0.3', '0.4'),
 });

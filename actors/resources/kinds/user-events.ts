@@ -3,34 +3,44 @@
 import type { Mixed } from 'io-ts';
 import type { AnyEventObject } from 'xstate';
 import { isStandardSchema, parseOrThrow } from '../../../schemas/custom/standard-schema.ts';
-import { plainJson, withValues } from '../../../schemas/custom/tagged-values.ts';
+import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { isOrdinary } from '../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
+import type { KindRules } from '../../machines/index.ts';
 import type { Options } from './user-options.ts';
 
 type Decode = (value: unknown) => AnyEventObject;
 
 /** Returns the function that validates an event from a client, an actor or a stream. It throws `BAD_REQUEST`. */
-export function eventDecoderFor(options: Options): Decode {
+export function eventDecoderFor(options: Options, rules: KindRules): Decode {
+  if (!options.spec && !options.events)
+    return (json) => (isOrdinary(json) ? json : rules.received(json)) as AnyEventObject;
   const decode = codecOf(options);
   return (json) => {
-    const [given, event] = decodeValues(json, decode);
-    return options.spec && event.at !== undefined && !declaresTime(given, decode)
+    const [given, event] = decodeValues(json, rules, decode);
+    return rules.stampsEvents && event.at !== undefined && !declaresTime(given, decode)
       ? withoutTime(event)
       : event;
   };
 }
 
-// COMPAT(0.2.0): the result of an effect gets the time of the step too, in the kinds that this release could define.
-export function resultDecoderFor(options: Options): (result: AnyEventObject) => AnyEventObject {
-  if (!options.spec || isStandardSchema(options.spec)) return (result) => result;
+export function resultDecoderFor(
+  options: Options,
+  rules: KindRules,
+): (result: AnyEventObject) => AnyEventObject {
+  if (!rules.stampsResults) return (result) => result;
   const decode = codecOf(options);
   return (result) => (result.at === undefined || declaresTime(result, decode) ? result : withoutTime(result));
 }
 
 /** Returns the value that the codec accepted, and its output. */
-function decodeValues(json: unknown, decode: Decode): [given: AnyEventObject, event: AnyEventObject] {
-  const given = withValues(json as AnyEventObject);
+function decodeValues(
+  json: unknown,
+  rules: KindRules,
+  decode: Decode,
+): [given: AnyEventObject, event: AnyEventObject] {
+  const given = rules.received(json as AnyEventObject);
   try {
     return [given, decode(given)];
   } catch (error) {

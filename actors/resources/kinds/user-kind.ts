@@ -3,9 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
-import { plainJson, withValues } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { isOrdinary } from '../../../schemas/json.ts';
 import { findKind, type Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { checkDefinition } from '../../../schemas/options.ts';
@@ -15,6 +13,7 @@ import {
   checkedSubscriptions,
   DELETE_SELF,
   invocationLimitsOf,
+  type KindRules,
   type Layout,
   lifecycleOf,
   type PerformEffect,
@@ -23,6 +22,7 @@ import {
   readStored,
   releaseDigest,
   resultOf,
+  rulesOf,
   SPEC_LAYOUT,
   showStored,
 } from '../../machines/index.ts';
@@ -50,6 +50,7 @@ export function fromUserOptions(options: Options) {
     if (!found) throw refuse(`"${related}" is no built-in kind; for a kind of your own, pass its definition`);
     return found;
   };
+  const rules = rulesOf(options.compatibility, spec);
   const owns = (options.owns ?? []).map(resolve);
   const watches = (options.watches ?? []).map((watch): SelectorWatch | ReferenceWatch => {
     if ('references' in watch) return { ...watch, kind: resolve(watch.kind) } as ReferenceWatch;
@@ -60,7 +61,7 @@ export function fromUserOptions(options: Options) {
     };
   });
   const effects = Object.entries((options.effects ?? {}) as Record<string, UserEffect>).map(
-    ([name, run]) => [name, wrapUserEffect(name, run, owns, resultDecoderFor(options))] as const,
+    ([name, run]) => [name, wrapUserEffect(name, run, owns, resultDecoderFor(options, rules))] as const,
   );
   const crd = crdFor(options, scalePathsOf(options.scale, refuse));
   const prepared = prepareMachine(
@@ -68,6 +69,7 @@ export function fromUserOptions(options: Options) {
     options.machine,
     effects.map(([name]) => name),
     spec,
+    rules,
   );
   const layout = spec ? SPEC_LAYOUT : PLAIN_LAYOUT;
   const lifecycle = lifecycleOf(options as Parameters<typeof lifecycleOf>[0], refuse);
@@ -83,13 +85,13 @@ export function fromUserOptions(options: Options) {
     announced: announcedRelease(options, crd, prepared.stepper.charts, release),
     layout,
     isPlain: !spec,
-    decodeEvent: spec || events ? eventDecoderFor(options) : uncheckedEvent,
+    decodeEvent: eventDecoderFor(options, rules),
     initialSpec: initialSpecFor(options, refuse),
     lifecycle,
     invocations: invocationLimitsOf(options, prepared.stepper.charts, refuse),
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
-    status: statusFor(options, layout),
+    status: statusFor(options, layout, rules),
     publicContext: options.publicContext as ActorDefinition['publicContext'],
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
@@ -107,17 +109,13 @@ export function fromUserOptions(options: Options) {
   };
 }
 
-function uncheckedEvent(json: unknown): AnyEventObject {
-  return (isOrdinary(json) ? json : withValues(json)) as AnyEventObject;
-}
-
-function statusFor({ spec, status }: Options, layout: Layout): ActorDefinition['status'] {
+function statusFor({ spec, status }: Options, layout: Layout, rules: KindRules): ActorDefinition['status'] {
   return ({ value, context, object, machine }) => {
     const result = resultOf(machine);
     if (!status)
       return showStored({ phase: value, ...(!spec && { context }), ...result }) as Record<string, unknown>;
     const state = { id: idOf(object), value, context: layout.readContext(context), object: object as Own };
-    return plainJson(status({ ...state, ...readStored(result) }));
+    return rules.storedStatus(status({ ...state, ...readStored(result) }));
   };
 }
 

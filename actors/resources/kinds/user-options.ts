@@ -177,6 +177,8 @@ export interface UserKindOptions<
   readonly replies?: Replies & NoInfer<UserReplies<Spec, M, Event>>;
   /** How long an actor remembers the `requestId` of a call, with its reply. Default: two minutes. */
   readonly requestIds?: RequestIdOptions;
+  /** The release whose behaviour the kind gets where 0.3.0 and 0.4.0 differ. Default: `'0.4'`. */
+  readonly compatibility?: '0.3' | '0.4';
   /** JetStream messages that become events. Each is applied once, and in order for its actor. */
   readonly subscribes?: readonly NoInfer<StreamSubscription<Event>>[];
   /** Kinds of its children. They are deleted with it, and their changes arrive as `related.changed`. */
