@@ -9,7 +9,9 @@ import type { Bucket, Entry, ObsoleteRevision } from '../ports.ts';
 import { type EntryHeader, type HeaderSource, readHeaders } from './header-reader.ts';
 import { RemovalList, type RemovalRecords } from './removal-list.ts';
 
-const PARALLEL_KEYS = 64;
+const PARALLEL_KEYS = 16;
+/** The deletions in flight. Reads wait behind them in the server's queue of API requests. */
+const WINDOW = 128;
 /** Fewer entries do not pay for a consumer. */
 const MIN_BULK = 16;
 /** Reading this many headers costs about as much as trimming one key. */
@@ -54,7 +56,7 @@ export async function trimAll(input: RemovalInput, entries: readonly ObsoleteRev
   }
   const rest = entries.filter((entry) => entry.obsoletedBy > readTo || unproven.has(entry));
   const newest = new Map(rest.map(({ key, revision }) => [key, revision]));
-  await inParallel([...newest], MIN_BULK, ([key, revision]) => input.bucket.trim(key, revision));
+  await inParallel([...newest], PARALLEL_KEYS, ([key, revision]) => input.bucket.trim(key, revision));
 }
 
 /** The revision to delete, given what the server stores at `obsoletedBy`. 0 if that proves nothing. */
@@ -151,7 +153,6 @@ class Deletions implements Disposable {
   readonly #revisions: Revision[] = [];
   readonly #stopListening: () => void;
   #heardAt = 0;
-  #hasFailed = false;
 
   constructor(input: RemovalInput) {
     this.#input = input;
@@ -174,25 +175,38 @@ class Deletions implements Disposable {
     this.heard();
   }
 
-  /** Deletes each key's revisions in order, and sends no request after the first failure. */
+  /**
+   * Deletes each key's revisions in order, and stops at the first failure. A reply would double the cost of a deletion,
+   * so only the last of each window gets one. An entry that is left behind is hidden by its successor, and is found
+   * again by the next index or before its key's tombstone is removed.
+   */
   async send(): Promise<void> {
     const { api, link, stream, prefix, canDelete } = this.#input;
-    const byKey = [...groupBy(this.#revisions.splice(0), ({ key }) => key).values()];
-    await inParallel(byKey, PARALLEL_KEYS, async (revisions) => {
-      try {
-        for (const { key, revision } of canDelete ? revisions : revisions.slice(-1)) {
-          const isSilent = link.clock.monotonic() - this.#heardAt > MAX_SILENCE_MS;
-          if (this.#hasFailed || this.hasReconnected || isSilent)
-            throw new TroupeError('UNAVAILABLE', `the removal of entries from ${stream} was interrupted`);
-          await (canDelete
-            ? api.deleteMessage(stream, revision, false)
-            : api.purge(stream, prefix + key, revision));
-          this.heard();
-        }
-      } catch (error) {
-        this.#hasFailed = true;
-        throw error;
-      }
-    });
+    for (const window of windowsOf(this.#revisions.splice(0), canDelete)) {
+      if (this.hasReconnected || link.clock.monotonic() - this.#heardAt > MAX_SILENCE_MS)
+        throw new TroupeError('UNAVAILABLE', `the removal of entries from ${stream} was interrupted`);
+      if (canDelete)
+        await api.deleteMessages(
+          stream,
+          window.map(({ revision }) => revision),
+        );
+      else await Promise.all(window.map(({ key, revision }) => api.purge(stream, prefix + key, revision)));
+      this.heard();
+    }
   }
+}
+
+/** No window has a key twice, because a server handles requests concurrently. A purge needs only a key's newest. */
+function* windowsOf(revisions: readonly Revision[], canDelete: boolean): Generator<Revision[]> {
+  const rounds: Revision[][] = [];
+  for (const ofKey of groupBy(revisions, ({ key }) => key).values()) {
+    for (const [round, revision] of (canDelete ? ofKey : ofKey.slice(-1)).entries()) {
+      rounds[round] ??= [];
+      rounds[round].push(revision);
+    }
+  }
+  // The first request goes alone, so that a missing permission costs one error.
+  if (rounds[0]) yield rounds[0].splice(0, 1);
+  for (const round of rounds)
+    while (round.length > 0) yield round.splice(0, canDelete ? WINDOW : PARALLEL_KEYS);
 }

@@ -148,6 +148,15 @@ export class StreamApi {
     }
   }
 
+  /** Only the last deletion is confirmed. */
+  deleteMessages(stream: string, sequences: readonly number[]): Promise<void> {
+    const link = this.#link;
+    const subject = link.route(`$JS.API.STREAM.MSG.DELETE.${stream}`);
+    for (const seq of link.status === 'connected' ? sequences.slice(0, -1) : [])
+      link.connection.publish(subject, encode({ seq, no_erase: true }));
+    return this.deleteMessage(stream, sequences.at(-1)!, false);
+  }
+
   /** Removes a subject's messages up to and including `seq`. */
   async purge(stream: string, subject: string, seq: number): Promise<void> {
     // nats-server 2.9.10 moves every consumer whose filter contains the purged one forward, past messages of other

@@ -188,7 +188,7 @@ describe.each([
     });
   }
 
-  test('compaction costs about one request and half a kilobyte for each entry, and leaves nothing', async () => {
+  test('compaction costs about one message and half a kilobyte for each entry, and leaves nothing', async () => {
     const before = await bucket.usage();
     await inParallel(keysOf(200), 32, async (key) => bucket.delete(key, await write(key, 9, 4_000)));
     const compaction = await indexed();
@@ -196,12 +196,16 @@ describe.each([
     await bucket.usage();
     const { connection } = requests.mock.contexts[0] as Link;
     const bytes = () => connection.stats().inBytes + connection.stats().outBytes;
-    const bytesBefore = bytes();
+    const [bytesBefore, sentBefore] = [bytes(), connection.stats().outMsgs];
     await compact(compaction);
-    expect(requests.mock.calls.length / 2_000).toBeLessThan(1.15);
+    expect(requests.mock.calls.length / 2_000).toBeLessThan(0.15);
+    expect((connection.stats().outMsgs - sentBefore) / 2_000).toBeLessThan(1.15);
     expect((bytes() - bytesBefore) / 2_000).toBeLessThan(500);
     // The compaction mark and the removal list.
-    expect((await bucket.usage()).keys).toBe(before.keys + 2);
+    await until(
+      'nothing else is left',
+      async () => (await bucket.usage()).keys === before.keys + 2 || undefined,
+    );
   });
 
   test('an index from before the store went back removes no current value', async () => {
