@@ -1,5 +1,6 @@
 // Finds the invoke of this release that continues each one of another release, within one machine. Pure.
 
+import { groupBy } from '../../../schemas/group-by.ts';
 import type { Chart } from '../xstate/charts.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
 import { HASH_LENGTH, type InvokeIdentity, invokesOf, isInline } from '../xstate/invoke-identity.ts';
@@ -37,11 +38,11 @@ export function matchByEvidence<Former extends InvokeIdentity, Current extends I
     if (found) pairs.set(found, one);
   }
   for (const evidence of EVIDENCE) {
-    const candidates = groupBy(
+    const candidates = byEvidence(
       current.filter((one) => !pairs.has(one)),
       evidence,
     );
-    for (const [key, group] of groupBy([...open], evidence)) {
+    for (const [key, group] of byEvidence([...open], evidence)) {
       if (candidates.get(key)?.length !== group.length) continue;
       for (const [index, one] of group.entries()) {
         pairs.set(candidates.get(key)![index]!, one);
@@ -136,13 +137,7 @@ export function renaming(id: string, to: string, actor?: string): string {
   return `renameInvokes({ ${JSON.stringify(id)}: "${to}" }${options})`;
 }
 
-function groupBy<T extends InvokeIdentity>(invokes: readonly T[], evidence: Evidence): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of invokes) {
-    const parts = evidence(one);
-    if (parts.includes(undefined)) continue;
-    const key = JSON.stringify(parts);
-    groups.set(key, [...(groups.get(key) ?? []), one]);
-  }
-  return groups;
+function byEvidence<T extends InvokeIdentity>(invokes: readonly T[], evidence: Evidence): Map<string, T[]> {
+  const known = invokes.filter((one) => !evidence(one).includes(undefined));
+  return groupBy(known, (one) => JSON.stringify(evidence(one)));
 }

@@ -33,7 +33,8 @@ export async function indexAt(
 ): Promise<PastIndex> {
   const keys = await summarise(entries, point);
   let oldest = await windowStart(source);
-  let why = point.value < oldest[point.by] ? 'it is outside the retention window' : undefined;
+  const isOutsideWindow = point.value < oldest[point.by];
+  let why: string | undefined;
   let revision = point.by === 'revision' ? point.value : oldest.revision;
   const versions: Pick<Entry, 'key' | 'revision'>[] = [];
   for (const [key, { first, last, count, found, isCreatedLater }] of keys) {
@@ -47,7 +48,7 @@ export async function indexAt(
     revision = Math.max(revision, found?.revision ?? 0);
     if (found?.operation === 'put') versions.push({ key, revision: found.revision });
   }
-  if (why) throw tooOldError(point, oldest, why);
+  if (why || isOutsideWindow) throw tooOldError(point, oldest, why);
   return { revision, versions: versions.sort((left, right) => (left.key < right.key ? -1 : 1)) };
 }
 

@@ -50,9 +50,11 @@ export async function* scan({ bucket, world }: HistorySource, options: WatchOpti
   throw new TroupeError('TIMEOUT', `the history was not read within ${SCAN_MS} ms`);
 }
 
-export function tooOldError(point: Point, oldest: Stamp, why: string): TroupeError {
+/** Without `why`, the point is outside the retention window. */
+export function tooOldError(point: Point, oldest: Stamp, why?: string): TroupeError {
   const requested = point.by === 'revision' ? `revision ${point.value}` : preciseTimestamp(point.value);
   const details = { oldestRevision: String(oldest.revision), oldestTime: preciseTimestamp(oldest.createdAt) };
   const available = `the oldest revision available is ${details.oldestRevision} (${details.oldestTime})`;
-  return new TroupeError('GONE', `${requested} is too old: ${why}; ${available}`, { details });
+  const text = `${requested} is too old: ${why ?? 'it is outside the retention window'}; ${available}`;
+  return new TroupeError('GONE', text, { details: { ...details, isOutsideWindow: why === undefined } });
 }
