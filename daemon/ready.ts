@@ -11,6 +11,7 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Node } from '../schemas/node.ts';
 import { type ConnectedWorld, connectWithContext } from './connect.ts';
 import { loadContext } from './context.ts';
+import { holdAdvice, readHold } from './members/hold.ts';
 import { isReplicated } from './members/list.ts';
 import { isLocalAgentReady } from './ready-marker.ts';
 import type { Progress } from './reporting.ts';
@@ -69,9 +70,11 @@ export async function waitUntilClusterReady(options: ReadyOptions): Promise<Node
   }
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
   const hint = isReplicated(paths.nats) ? '. This member keeps running: see "troupe member list"' : '';
+  const hold = readHold(paths.nats);
+  const damage = hold ? `\nOn this member, ${hold.description}. ${holdAdvice(hold)}` : '';
   throw new TroupeError(
     'TIMEOUT',
-    `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}${hint}${logTails(paths)}`,
+    `not ready within ${withinMs / 1_000} s, still waiting for ${waiting}${hint}${damage}${logTails(paths)}`,
   );
 }
 

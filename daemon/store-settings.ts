@@ -1,8 +1,8 @@
 // Applies the settings that act on the private store before its server starts.
 
 import type { Clock } from '../messaging/ports.ts';
+import { acceptDataLoss } from './members/hold.ts';
 import { isReplicated } from './members/list.ts';
-import { acceptDataLoss } from './members/replica-guard.ts';
 import { storeKey } from './nats-server/encryption.ts';
 import { isServing } from './nats-server/nats-server.ts';
 import type { Progress } from './reporting.ts';

@@ -1,8 +1,8 @@
 // `troupe member list`: each member with the health of its server, host and node.
 import { type ClusterHealth, failuresTolerated, verifiedHealth } from '../../daemon/members/health.ts';
+import { holdAdvice, NO_GOOD_COPY, readHold } from '../../daemon/members/hold.ts';
 import { type Membership, quorumOf, serverUrls } from '../../daemon/members/list.ts';
 import { connectAdmin, readList } from '../../daemon/members/list-store.ts';
-import { NO_GOOD_COPY, readHold } from '../../daemon/members/replica-guard.ts';
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
 import { describeDamage } from '../../daemon/store/replica-damage.ts';
@@ -78,8 +78,7 @@ export async function list(
     const header = 'NAME\tSTATUS\tADDRESS\tROUTE-PORT\tSTORE\tHOST\tNODE\tNATS\tTROUPE';
     session.print(alignTabs([header, ...rows].join('\n'), { minWidth: 0, padding: 3 }));
     for (const { member, description } of damaged) session.warn(`Member "${member}": ${description}.`);
-    if (hold)
-      session.warn(`Its nats-server starts once the replica can be rebuilt: see ${local.paths.log('up')}.`);
+    if (hold) session.warn(`${holdAdvice(hold)} See ${local.paths.log('up')}.`);
     if (membership.list.restoring) session.warn('The hosts are stopped until "troupe restore" has finished.');
     session.warn(summaryOf(health));
   }

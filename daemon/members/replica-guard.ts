@@ -1,28 +1,36 @@
 // Keeps a member's damaged replica from leading or serving (decision 60). Before the server starts, the replica is
 // checked against the checkpoint. While it runs, the replica is compared with the others at an interval.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { writePrivate } from '../nats-server/index.ts';
-import { checkpointPath, REPLICA_CHECKPOINT, usableCheckpoint } from '../store/checkpoint.ts';
+import { REPLICA_CHECKPOINT, usableCheckpoint } from '../store/checkpoint.ts';
 import { type Comparison, compareReplicas, lostEverywhere } from '../store/comparison.ts';
 import { listed } from '../store/damage.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
-import { compareWithCheckpoint, damageOf, describeDamage } from '../store/replica-damage.ts';
+import {
+  compareWithCheckpoint,
+  damageOf,
+  describeDamage,
+  type Expectation,
+} from '../store/replica-damage.ts';
 import { surveyMembers } from './health.ts';
+import {
+  forgetDamage,
+  type Hold,
+  IF_NO_GOOD_COPY,
+  isLossAccepted,
+  NO_GOOD_COPY,
+  readHold,
+  releaseHold,
+  writeHold,
+} from './hold.ts';
 import { type Membership, nameOf, ownEntry, replicasFor, urlOf } from './list.ts';
 import { connectAdmin } from './list-store.ts';
-import {
-  damagedFolder,
-  holdersOf,
-  META_GROUP,
-  saveGroup,
-  startMetaRebuild,
-  startRebuild,
-} from './rebuild.ts';
+import { damagedFolder, holdersOf, META_GROUP, metaRebuild, saveGroup, startRebuild } from './rebuild.ts';
+import { serveSourceChecks } from './source-check.ts';
 import { checkedStreams, readStoppedReplicas } from './stopped-replica.ts';
 
 const INTERVAL_MS = 60_000;
@@ -37,37 +45,11 @@ const STUCK_MS = 60_000;
 /** How long a member that lacks no object stays down for a rebuild. The others may need it for their quorum. */
 const PATIENCE_MS = 30_000;
 
-export const NO_GOOD_COPY =
-  'Restore a backup with "troupe restore FILE", or keep what is left with "troupe member reset".';
-
-/** The reason why this member's server is not started. */
-export interface Hold {
-  readonly description: string;
-  readonly objects: readonly string[];
-}
-
 interface DamagedReplica extends Hold {
   readonly stream: string;
   /** The last revision that this member knows of. */
   readonly reached: number;
-}
-
-const holdPath = (nats: string): string => join(nats, 'damage.json');
-
-/** Undefined unless the supervisor is waiting to rebuild a replica, or was when it stopped. */
-export function readHold(nats: string): Hold | undefined {
-  try {
-    return JSON.parse(readFileSync(holdPath(nats), 'utf8')) as Hold;
-  } catch {
-    return undefined;
-  }
-}
-
-/** Lets a member start with a damaged replica. Resolves to the damage that it was waiting with, if any. */
-export async function acceptDataLoss(nats: string): Promise<Hold | undefined> {
-  const hold = readHold(nats);
-  if (hold) for (const path of [checkpointPath(nats), holdPath(nats)]) await rm(path, { force: true });
-  return hold;
+  readonly hasAllObjects: boolean;
 }
 
 export class ReplicaGuard {
@@ -77,6 +59,7 @@ export class ReplicaGuard {
   #found: DamagedReplica | undefined;
   #running: Promise<void> | undefined;
   #connections: NatsAdmin[] = [];
+  #sourceChecks: { readonly stop: AbortController; readonly done: Promise<void> } | undefined;
   #compareAtMs = 0;
   /** Counts the starts of the server, because a comparison says nothing about a later run. */
   #starts = 0;
@@ -102,6 +85,7 @@ export class ReplicaGuard {
     this.#found = undefined;
     this.#compareAtMs = 0;
     this.#behind.clear();
+    await this.#stopSourceChecks();
     const damaged = await this.#checkStopped(membership).catch(({ message }: Error) => {
       this.#log(`WARNING: the replica could not be checked before the start: ${message}`);
       return [];
@@ -109,19 +93,29 @@ export class ReplicaGuard {
     const others = damaged.filter(({ stream }) => stream !== found?.stream);
     for (const replica of found ? [found, ...others] : others)
       await this.#rebuild(membership, replica, signal, mustStart);
-    await rm(holdPath(this.#store.directory), { force: true });
+    await releaseHold(this.#store.directory);
   }
 
   /** Returns true if the server refused a damaged log of its meta group, which the next start then rebuilds. */
   afterFailedStart({ message }: Error): boolean {
     const [cause] = /raft: (snapshot corrupt|corrupt peer state)/.exec(message) ?? [];
     if (cause)
-      this.#found = { stream: META_GROUP, reached: 0, objects: [], description: describe(META_GROUP, cause) };
+      this.#found = {
+        stream: META_GROUP,
+        reached: 0,
+        objects: [],
+        hasAllObjects: false,
+        description: describe(META_GROUP, cause),
+      };
     return cause !== undefined;
   }
 
   /** Call often while the server runs. Returns true if it must be stopped for a rebuild. */
   poll(membership: Membership): boolean {
+    if (!this.#sourceChecks && ownEntry(membership)) {
+      const stop = new AbortController();
+      this.#sourceChecks = { stop, done: serveSourceChecks(this.#store, membership, stop.signal) };
+    }
     const isDue = this.#store.clock.monotonic() >= this.#compareAtMs;
     // The first member is still copying its store.
     const isGrowing = ownEntry(membership)?.joining && membership.list.members.length <= 2;
@@ -136,16 +130,36 @@ export class ReplicaGuard {
   async close(): Promise<void> {
     this.#starts += 1;
     await Promise.all(this.#connections.map((connection) => connection[Symbol.asyncDispose]()));
+    await this.#stopSourceChecks();
+  }
+
+  async #stopSourceChecks(): Promise<void> {
+    this.#sourceChecks?.stop.abort();
+    await this.#sourceChecks?.done;
+    this.#sourceChecks = undefined;
+  }
+
+  async #expectation(stream: string): Promise<Expectation | undefined> {
+    const { directory, cluster } = this.#store;
+    const checkpoint =
+      stream === streamName(cluster) ? await usableCheckpoint(directory, cluster) : undefined;
+    return checkpoint && { revision: checkpoint.revision, keys: checkpoint.keys };
   }
 
   async #checkStopped(membership: Membership): Promise<DamagedReplica[]> {
     const damaged: DamagedReplica[] = [];
     const replicas = await readStoppedReplicas(this.#store, membership);
-    for (const { stream, replica, damage, isMissing, checkpoint } of replicas) {
+    for (const { stream, replica, damage, isMissing, hasAllObjects, checkpoint } of replicas) {
       if (!damage || (isMissing && !(await this.#shouldHave(membership, stream)))) continue;
       const what = isMissing ? 'it is missing or unreadable' : describeDamage(damage);
       const reached = Math.max(replica.last, checkpoint?.revision ?? 0);
-      damaged.push({ stream, reached, objects: damage.objects, description: describe(stream, what) });
+      damaged.push({
+        stream,
+        reached,
+        objects: damage.objects,
+        hasAllObjects,
+        description: describe(stream, what),
+      });
     }
     return damaged;
   }
@@ -160,33 +174,38 @@ export class ReplicaGuard {
 
   async #rebuild(
     membership: Membership,
-    { stream, reached, objects, description }: DamagedReplica,
+    { stream, reached, objects, hasAllObjects, description }: DamagedReplica,
     signal: AbortSignal,
     mustStart: () => Promise<boolean>,
   ): Promise<void> {
     const { directory, clock } = this.#store;
     const sinceMs = clock.monotonic();
     this.#report(stream, description);
-    writePrivate(holdPath(directory), JSON.stringify({ description, objects }));
+    writeHold(directory, { description, objects });
+    const request = { stream, reached, expected: await this.#expectation(stream) };
+    const isMeta = stream === META_GROUP;
+    const start = isMeta
+      ? metaRebuild(this.#store, membership)
+      : () => startRebuild(this.#store, membership, request, signal);
+    const advice = isMeta || hasAllObjects ? '' : `. ${IF_NO_GOOD_COPY}`;
     // Not retry(): it ends in four ways, and reports each new obstacle.
     for (; !signal.aborted; await clock.sleep(RETRY_MS, signal)) {
-      const isMeta = stream === META_GROUP;
-      const started = isMeta
-        ? startMetaRebuild(this.#store, membership)
-        : startRebuild(this.#store, membership, stream, reached);
-      const obstacle = await started.catch(({ message }: Error) => message);
+      const obstacle = await start().catch(({ message }: Error) => message);
       if (obstacle === undefined) return this.#report(stream, `rebuilding stream ${stream} from the others`);
-      const isHarmless = !isMeta && objects.length === 0 && clock.monotonic() - sinceMs >= PATIENCE_MS;
+      const isHarmless = hasAllObjects && clock.monotonic() - sinceMs >= PATIENCE_MS;
       if (isHarmless || !readHold(directory) || (await mustStart()))
         return this.#report(stream, `WARNING: starting with the damaged replica of stream ${stream}`);
-      this.#report(stream, `nats-server does not start until the replica can be rebuilt: ${obstacle}`);
+      this.#report(
+        stream,
+        `nats-server does not start until the replica can be rebuilt: ${obstacle}${advice}`,
+      );
     }
     throw new TroupeError('SETUP', description);
   }
 
   /** Never rejects. It fails without a quorum, which the supervisor reports. */
   async #compareAll(membership: Membership): Promise<void> {
-    const { directory, cluster, clock } = this.#store;
+    const { cluster, clock } = this.#store;
     const [starts, startMs] = [this.#starts, clock.monotonic()];
     let isSettled = true;
     try {
@@ -196,8 +215,7 @@ export class ReplicaGuard {
       this.#connections = [admin, system];
       if (starts !== this.#starts) return;
       for (const stream of checkedStreams(cluster)) {
-        const expected =
-          stream === streamName(cluster) ? await usableCheckpoint(directory, cluster) : undefined;
+        const expected = await this.#expectation(stream);
         const server = await system.server(membership.self);
         if (!server) throw new TroupeError('TIMEOUT', 'nats-server did not list its streams');
         const own = server.streams.find(({ config }) => config.name === stream);
@@ -238,14 +256,29 @@ export class ReplicaGuard {
     const others = verdicts.filter((other) => other !== own);
     const source = others.find(({ state }) => state === 'intact');
     const successor = leader === own.server ? source?.server : undefined;
-    if (!own.damage && !isStuck) return isBehind ? successor : undefined;
+    // A replica that copies from a damaged leader may never catch up.
+    const hopeless = others.filter(({ server, state, damage, replica }) => {
+      const isStalled = this.#isStuck(`${stream} ${server}`, state === 'behind' && !!replica, replica?.last);
+      return damage !== undefined || isStalled;
+    });
     const description = describe(stream, own.damage ? describeDamage(own.damage) : 'it does not catch up');
-    const behind = others.find(({ state }) => state === 'behind');
-    if (!source && !behind) {
+    const objects = own.damage?.objects ?? [];
+    const hasNoSource = hopeless.length === others.length;
+    if (stream === streamName(this.#store.cluster)) {
+      const { directory } = this.#store;
+      const allLackObjects = hasNoSource && others.every(({ damage }) => damage?.objects.length !== 0);
+      if (own.state === 'intact') await forgetDamage(directory);
+      else if (isLossAccepted(directory)) await releaseHold(directory);
+      else if (allLackObjects && (objects.length > 0 || isStuck))
+        writeHold(directory, { description, objects, isServerRunning: true });
+    }
+    if (!own.damage && !isStuck) return isBehind ? successor : undefined;
+    if (hasNoSource) {
       const lost = listed('lost on every member', lostEverywhere(comparison));
       const text = [description, 'No member has an intact replica', ...lost, NO_GOOD_COPY].join('. ');
       return void this.#report(stream, text);
     }
+    const behind = others.find(({ state }) => state === 'behind');
     // A rebuild takes this server away, so the others must keep the quorum. Members take turns, by name.
     const blocker =
       behind ?? others.find(({ server, damage }) => damage && (!own.damage || server < own.server));
@@ -253,17 +286,17 @@ export class ReplicaGuard {
       const name = nameOf(membership, blocker.server);
       this.#report(stream, `${description}. It is rebuilt once member "${name}" has an intact replica`);
     } else {
-      this.#found ??= { stream, reached, description, objects: own.damage?.objects ?? [] };
+      this.#found ??= { stream, reached, description, objects, hasAllObjects: objects.length === 0 };
     }
     return successor;
   }
 
-  #isStuck(stream: string, isBehind: boolean, last: number | undefined): boolean {
+  #isStuck(replica: string, isBehind: boolean, last: number | undefined): boolean {
     const now = this.#store.clock.monotonic();
-    const before = this.#behind.get(stream);
-    if (!isBehind) this.#behind.delete(stream);
+    const before = this.#behind.get(replica);
+    if (!isBehind) this.#behind.delete(replica);
     else if (before && before.last === last) return now - before.sinceMs >= STUCK_MS;
-    else this.#behind.set(stream, { last, sinceMs: now });
+    else this.#behind.set(replica, { last, sinceMs: now });
     return false;
   }
 
@@ -273,7 +306,7 @@ export class ReplicaGuard {
     const folder = damagedFolder(this.#store, stream);
     if (existsSync(folder) && stream === streamName(cluster)) {
       const expected = await usableCheckpoint(directory, cluster, join(folder, REPLICA_CHECKPOINT));
-      const lost = expected && damageOf(compareWithCheckpoint(replica!, expected), 0);
+      const lost = expected && damageOf(compareWithCheckpoint(replica!, expected, expected.revision), 0);
       if (lost) {
         const text = `after the rebuild of stream ${stream}, ${describeDamage(lost)}. The old files are in ${folder}`;
         return this.#report(stream, `WARNING: ${text}`);

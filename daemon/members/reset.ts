@@ -14,6 +14,7 @@ import { compareWithCheckpoint, describeDamage } from '../store/replica-damage.t
 import { takeSnapshot } from '../store/snapshot.ts';
 import { type Membership, otherMembers, withJoinFinished, withRemoved, writeMembership } from './list.ts';
 import { listStream, writeList } from './list-store.ts';
+import { filesBeforeRebuild } from './rebuild.ts';
 import { createRouteKey } from './server-options.ts';
 import { readStoppedReplicas } from './stopped-replica.ts';
 import { changeStore } from './store-change.ts';
@@ -29,7 +30,8 @@ export async function checkIsOnlySurvivor(membership: Membership): Promise<void>
 
 /** What a reset on this member would keep and lose, as sentences. The other members must be off. */
 export async function describeReset(store: PrivateStore, membership: Membership): Promise<string[]> {
-  const { replica, damage, checkpoint } = (await readStoppedReplicas(store, membership))[0]!;
+  const folder = await filesBeforeRebuild(store, membership);
+  const { replica, damage, checkpoint } = (await readStoppedReplicas(store, membership, folder))[0]!;
   const records = [...replica.newest.values()].filter(({ isDeletion }) => !isDeletion).length;
   const time = replica.writtenAt ? `, written at ${new Date(replica.writtenAt).toISOString()}` : '';
   const lines = [`This member has ${records} records up to revision ${replica.last}${time}.`];

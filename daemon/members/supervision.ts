@@ -11,9 +11,11 @@ import { StoreAccounts } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { terminateServers } from '../terminate-servers.ts';
 import { grow } from './grow.ts';
+import { forgetDamage, readHold } from './hold.ts';
 import { createList, withListen } from './invitation.ts';
 import { type Membership, ownEntry, ownRemoval, readMembership, removedError, serverUrls } from './list.ts';
 import { unlessRefused } from './list-store.ts';
+import { abandonRebuild } from './rebuild.ts';
 import { learnOfRemoval, MemberReconciler } from './reconciler.ts';
 import { ReplicaGuard } from './replica-guard.ts';
 import { finishRequest, type MemberRequest, peekRequest, takeRequest } from './requests.ts';
@@ -141,11 +143,15 @@ export class MemberSupervision {
     return this.#restart?.reason;
   }
 
-  /** The host and agent do not start while this member is joining, or during a restore. */
+  /** The host and agent do not start while this member is joining, during a restore, or without an intact replica. */
   async untilStoreIsReady(signal: AbortSignal): Promise<void> {
     const { directory, clock } = this.#store;
     const mustWait = (membership?: Membership) =>
-      membership && (membership.list.restoring ?? ownEntry(membership)?.joining ?? ownRemoval(membership));
+      membership &&
+      (membership.list.restoring ??
+        ownEntry(membership)?.joining ??
+        ownRemoval(membership) ??
+        (membership.replicated && readHold(directory)));
     while (!signal.aborted && mustWait(readMembership(directory))) await clock.sleep(READY_POLL_MS, signal);
   }
 
@@ -169,6 +175,8 @@ export class MemberSupervision {
     if (!before || !serverUrls(before).includes(server.url)) return undefined;
     if (before.replicated && this.#guard.poll(before))
       return { reason: 'was stopped to rebuild its replica' };
+    // They would answer reads without the lost objects, and act on those answers.
+    if (before.replicated && readHold(directory)) await this.#terminateRoles();
     const membership = await this.#reconciler.refresh(before);
     if (ownRemoval(membership)) return void this.#removed.abort();
     if (membership !== before) await this.#saveContexts(server);
@@ -222,7 +230,10 @@ export class MemberSupervision {
     return {
       reason: 'was stopped to reset the cluster',
       whileStopped: async () => {
+        await abandonRebuild(this.#store, membership);
         await reset(this.#store, membership, streams);
+        await this.#guard.close();
+        await forgetDamage(this.#store.directory);
         // They hold records of the old store, and the addresses of the removed members.
         await this.#saveContexts(server);
         await this.#terminateRoles();

@@ -69,9 +69,15 @@ export async function compareReplicas(
   const silent = followers.filter(({ current, active = 0 }) => !current && active > SILENT_NANOS);
   const read = async (): Promise<Reading[]> => {
     const wanted = isReplicated ? [leader, ...online.map(({ name }) => name)] : undefined;
-    const replicas = await access.admin.replicas(stream, wanted);
+    const applied = new Map(
+      await Promise.all(
+        (wanted ?? ['']).map(async (server) => [server, await stateOn(access, stream, server)] as const),
+      ),
+    );
+    const delivered = await access.admin.replicas(stream, wanted);
+    const replicas = delivered.map((replica) => withApplied(replica, applied.get(replica.server)));
     // Old servers do not report that they have passed a last revision that was removed.
-    const newest = Math.max(...replicas.map(({ last }) => last));
+    const newest = Math.max(...delivered.map(({ last }) => last));
     const end = Math.min(state.last_seq, newest);
     const states = await Promise.all(replicas.map(({ server }) => stateOn(access, stream, server)));
     const led = replicas.findIndex(({ server }) => server === leader);
@@ -109,6 +115,14 @@ export async function compareReplicas(
     return { server, state: damage ? 'damaged' : isBehind ? 'behind' : 'intact', damage, replica };
   });
   return { stream, leader, verdicts };
+}
+
+/**
+ * `state` was read before the replica. A reader stops before a newest message that is unreadable, so the replica would
+ * otherwise only seem to be behind.
+ */
+export function withApplied(replica: Replica, state: StreamInfo['state'] | undefined): Replica {
+  return { ...replica, last: Math.max(replica.last, state?.last_seq ?? 0) };
 }
 
 /** `state` was read after the replica, so each message that it counts up to `last` existed during the whole read. */

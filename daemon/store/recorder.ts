@@ -1,11 +1,12 @@
 // Keeps the checkpoint current while a private nats-server runs, by watching the objects bucket.
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
-import { isReplicated } from '../members/list.ts';
+import { isReplicated, readMembership } from '../members/list.ts';
+import { connectAdmin } from '../members/list-store.ts';
 import type { NatsServer } from '../nats-server/index.ts';
 import { checkpointOf, readCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type PrivateStore, withConnection } from './maintenance.ts';
-import { clusterKey, existingBucket, type StoreAccess } from './object-stream.ts';
+import { clusterKey, existingBucket, type StoreAccess, streamName } from './object-stream.ts';
 import { takeSnapshot } from './snapshot.ts';
 
 const MIN_INTERVAL_MS = 1_000;
@@ -50,7 +51,20 @@ export class CheckpointRecorder {
   async stop(isClean: boolean): Promise<void> {
     this.#stop.abort();
     await this.#saving;
+    if (isClean && this.#isReplica && this.#index) {
+      const applied = Math.min(this.#index.revision, await this.#ownRevision().catch(() => 0));
+      this.#syncedRevision = Math.max(this.#syncedRevision, applied);
+      this.#unsynced.length = 0;
+    }
     await this.#save(isClean);
+  }
+
+  /** The last revision that this member's replica has applied. */
+  async #ownRevision(): Promise<number> {
+    const { directory, cluster } = this.#store;
+    await using system = await connectAdmin(this.#store, [this.#server.url], 'system');
+    const server = await system.server(readMembership(directory)!.self);
+    return server?.streams.find(({ config }) => config.name === streamName(cluster))?.state?.last_seq ?? 0;
   }
 
   #pause(): Promise<void> {

@@ -61,10 +61,35 @@ export function compareWithCheckpoint(replica: Replica, expected: Expectation, a
   );
   const absent = due.filter(([key]) => !replica.newest.has(key));
   // Each later revision that was removed may have been the deletion of one key.
-  let removed = Math.max(0, replica.last - expected.revision);
-  for (const revision of replica.revisions.keys()) if (revision > expected.revision) removed -= 1;
+  const removed = gapsAfter(replica, expected.revision);
   const lost = absent.length > removed ? [...outdated, ...absent] : outdated;
   return new Map(lost.map(([key, revision]) => [revision, key]));
+}
+
+/** The number of later revisions that the replica has applied, and does not deliver. */
+function gapsAfter({ last, revisions }: Replica, after: number): number {
+  let gaps = Math.max(0, last - after);
+  for (const revision of revisions.keys()) if (revision > after) gaps -= 1;
+  return gaps;
+}
+
+/** Checks a replica without the others. `hasAllObjects` is false if it may lack a current record. */
+export function checkAlone(
+  replica: Replica,
+  unreadable: number,
+  expected: Expectation | undefined,
+  applied = 0,
+): { damage: Damage | undefined; hasAllObjects: boolean } {
+  if (!expected) return { damage: damageOf(new Map(), unreadable), hasAllObjects: true };
+  const findings = compareWithCheckpoint(replica, expected, applied);
+  // Only a replica that is known to have lost something is blamed for a key that the checkpoint lacks.
+  if ((unreadable > 0 || applied > replica.last) && Math.max(replica.last, applied) >= expected.revision) {
+    const current = new Map(expected.keys);
+    for (const [key, { revision, isDeletion }] of replica.newest)
+      if (!isDeletion && revision <= expected.revision && !current.has(key)) findings.set(revision, key);
+  }
+  const mayLackNewer = unreadable > 0 && gapsAfter(replica, expected.revision) > 0;
+  return { damage: damageOf(findings, unreadable), hasAllObjects: findings.size === 0 && !mayLackNewer };
 }
 
 /** `unreadable` counts the messages that the server lists but does not deliver. Undefined if nothing is damaged. */

@@ -289,7 +289,11 @@ export class WatchConsumer {
     this.#isCheckingLeader = true;
     this.#leaderCheckedAt = link.clock.monotonic();
     try {
-      const newest = (await api.message(stream, { last_by_subj: this.#filter }))?.seq ?? 0;
+      let found = await api.message(stream, { last_by_subj: this.#filter });
+      // A leader that cannot read its newest entry reports none, so an empty replica would seem to be current.
+      if (!found && link.isClustered && !this.#isCurrent)
+        found = await api.message(stream, { seq: this.#receivedRevision + 1, next_by_subj: this.#filter });
+      const newest = found?.seq ?? 0;
       if (this.#isEnded) return;
       if (this.#receivedRevision >= newest) {
         this.#behindSince = undefined;

@@ -18,7 +18,8 @@ export async function accountClient(directory: string, servers: string[], accoun
   const js = jetstream(connection, { timeout: 20_000 });
   const { streams, consumers } = await jetstreamManager(connection, { checkAPI: false, timeout: 20_000 });
   const publish = async (name: string, texts: string) => {
-    for (const text of texts) await js.publish(`${name}.x`, text);
+    // Other servers learn of a new stream's subjects a moment later.
+    for (const text of texts) await js.publish(`${name}.x`, text, { retries: 5 });
   };
   return {
     js,

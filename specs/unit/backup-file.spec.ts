@@ -1,13 +1,15 @@
 // The backup file format, key files, and the comparison of a store with its checkpoint.
+import { createHash } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readKeyFile } from '../../daemon/nats-server/encryption.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
-import { readBackup, writeBackup } from '../../daemon/store/backup-file.ts';
+import { readBackup, writeBackup, writeFramedBackup } from '../../daemon/store/backup-file.ts';
 import { restoreKeys } from '../../daemon/store/backup-keys.ts';
 import { checkpointOf } from '../../daemon/store/checkpoint.ts';
 import { findLoss } from '../../daemon/store/damage.ts';
+import type { SavedStream } from '../../daemon/store/saved-stream.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 
@@ -45,6 +47,53 @@ test.each([
     for (const bad of [bytes.subarray(0, at), Buffer.from(bytes).fill(bytes[at]! ^ 1, at, at + 1)])
       await expect(readBackup(file('bad', bad), used)).rejects.toThrow(/checksum|not a Troupe backup/);
   }
+});
+
+const streamOf = (chunks: Buffer[]) => ({ name: 'ORDERS', chunks: () => chunks }) as unknown as SavedStream;
+
+async function bytesOf({ chunks }: SavedStream): Promise<string> {
+  let text = '';
+  for await (const chunk of chunks()) text += Buffer.from(chunk).toString('latin1');
+  return text;
+}
+
+test.each([1, 2, 3, 4])(
+  'streams of any chunk sizes are read as they were written (seed %i)',
+  async (seed) => {
+    const [random, path, used] = [seededRandom(seed), join(root, 'framed'), seed % 2 ? key : undefined];
+    const chunk = () =>
+      Buffer.alloc([0, 1, 131_072, 131_073][Math.floor(random.next() * 4)]!, random.token(7));
+    const streams = [0, 1, 5].map((length) => streamOf(Array.from({ length }, chunk)));
+    await writeBackup(path, { ...saved, streams }, used);
+    const { streams: read, ...rest } = await readBackup(path, used);
+    expect(rest).toEqual(saved);
+    expect(await Promise.all(read!.map(bytesOf))).toEqual(await Promise.all(streams.map(bytesOf)));
+    const bytes = fs.readFileSync(path);
+    expect(bytes.includes('ORDERS')).toBe(!used);
+    const at = Math.floor(random.next() * bytes.length);
+    for (const bad of [bytes.subarray(0, at), Buffer.from(bytes).fill(bytes[at]! ^ 1, at, at + 1)])
+      await expect(readBackup(file('bad', bad), used)).rejects.toThrow('checksum');
+    await writeBackup(path, { ...saved, streams }, used);
+    await expect(bytesOf(read![2]!)).rejects.toThrow('was replaced');
+  },
+);
+
+test('a failed snapshot leaves nothing in the file, and an encrypted frame cannot be changed', async () => {
+  const path = join(root, 'retried');
+  function* failing() {
+    yield Buffer.alloc(5_000);
+    throw new Error('lost');
+  }
+  const { streams } = await writeFramedBackup(path, key, async (append) => {
+    await expect(append(failing())).rejects.toThrow('lost');
+    return { backup: saved, streams: [{ ...streamOf([]), segment: await append([Buffer.from('whole')]) }] };
+  });
+  expect(await bytesOf((await readBackup(path, key)).streams![0]!)).toBe('whole');
+  const content = fs.readFileSync(path).subarray(0, -32);
+  expect(content.length).toBeLessThan(5_000);
+  content[streams[0]!.segment.start + 17]! ^= 1;
+  const changed = file('changed', Buffer.concat([content, createHash('sha256').update(content).digest()]));
+  await expect(bytesOf((await readBackup(changed, key)).streams![0]!)).rejects.toThrow('authenticate');
 });
 
 test('an encrypted backup needs its own key', async () => {

@@ -91,6 +91,27 @@ test.each([
   expect(() => parseBackupFlags(flags, 'up')).toThrow(message);
 });
 
+test('a new schedule includes streams, and an existing one keeps its contents until a flag changes them', () => {
+  const streams = (flags: object, previous?: object) =>
+    parseBackupFlags({ backupInterval: '1h', ...flags }, 'up', previous && { ...plan.backups!, ...previous })!
+      .streams;
+  expect([streams({}), streams({ backupStreams: false })]).toEqual([true, false]);
+  expect([streams({}, {}), streams({}, { streams: false })]).toEqual([undefined, false]);
+  expect([streams({ backupStreams: true }, {}), streams({ forget: ['backupStreams'] }, {})]).toEqual([
+    true,
+    true,
+  ]);
+});
+
+test.each([
+  [undefined, true],
+  [false, false],
+  [true, false],
+])('with streams: %s, doctor warns of the contents: %s', async (streams, warns) => {
+  writePlan(paths, { ...plan, backups: { ...plan.backups!, streams } });
+  expect(JSON.stringify(await backupChecks(paths.directory, START)).includes('--backup-streams')).toBe(warns);
+});
+
 test('an interval of 0 turns remembered backups off', () => {
   expect(parseBackupFlags({ backupInterval: '0', backupKeys: true }, 'up')).toBeUndefined();
 });

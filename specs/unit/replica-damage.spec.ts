@@ -1,6 +1,6 @@
 // Telling a damaged replica from one that is behind or compacted.
 import { compareReplicas, lostEverywhere } from '../../daemon/store/comparison.ts';
-import { compareWithCheckpoint, describeDamage } from '../../daemon/store/replica-damage.ts';
+import { checkAlone, compareWithCheckpoint, describeDamage } from '../../daemon/store/replica-damage.ts';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import type { Replica } from '../../messaging/nats/replica-reader.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -46,6 +46,16 @@ const statesOf = async (...input: Parameters<typeof compare>) =>
   (await compare(...input)).verdicts.map(({ state, damage }) =>
     damage ? [...damage.objects, damage.revisions].join(' ') : state,
   );
+
+test.each([
+  ['an old revision', '_ b a -b', 1, [], true],
+  ['a deletion', 'a b a _', 1, ['b'], false],
+  ['a write after the checkpoint', 'a b a -b _', 1, [], false],
+  ['nothing', 'a b a _ _', 0, undefined, true],
+])('a stopped replica cannot read %s', (_name, log, unreadable, objects, hasAllObjects) => {
+  const found = checkAlone(replicaOf(log), unreadable, { revision: 4, keys: [['a', 3]] });
+  expect([found.damage?.objects, found.hasAllObjects]).toEqual([objects, hasAllObjects]);
+});
 
 test.each([
   ['equal replicas', ['a b -a', 'a b -a', 'a b -a'], ['intact', 'intact', 'intact']],

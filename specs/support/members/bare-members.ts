@@ -36,6 +36,7 @@ export class BareMember {
   readonly log: string[] = [];
   readonly #paths;
   #skippedMs = 0;
+  #supervision: MemberSupervision | undefined;
   #supervising: { readonly stop: AbortController; readonly done: Promise<unknown> } | undefined;
 
   constructor(root: string, name: string) {
@@ -46,6 +47,13 @@ export class BareMember {
 
   get membership(): Membership {
     return readMembership(this.store.directory)!;
+  }
+
+  /** Whether the supervisor would start the host now. */
+  async mayStartHost(): Promise<boolean> {
+    const signal = AbortSignal.timeout(1);
+    await this.#supervision!.untilStoreIsReady(signal);
+    return !signal.aborted;
   }
 
   get isServing(): boolean {
@@ -66,6 +74,7 @@ export class BareMember {
     const log = (line: string) => void this.log.push(line);
     const saveContexts = async () => {};
     const member = new MemberSupervision({ paths, plan, clock: skipping, log, signal, saveContexts });
+    this.#supervision = member;
     const server = new SupervisedNatsServer(paths, plan, skipping, log, member);
     const run = async () => {
       while (!signal.aborted) {
