@@ -5,6 +5,7 @@ import { encode } from '../envelope.ts';
 import type { Link } from './link.ts';
 import { type ConsumerInfo, EXPECTED_HEADER, type StreamApi, type StreamConfig } from './stream-api.ts';
 import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
+import { fromWire } from './wire.ts';
 
 /** A delete marker has up to 60 KiB of headers, and a server drops a client that is 64 MiB behind. */
 const BATCH = 500;
@@ -37,12 +38,12 @@ export class EntryHeader {
   }
 
   get isDeletion(): boolean {
-    return /^(DEL|PURGE)$/.test(this.#message.headers?.get('KV-Operation') ?? '');
+    return /^(DEL|PURGE)$/.test(fromWire(this.#message)['KV-Operation'] ?? '');
   }
 
   /** The revision that a compare-and-set replaced. 0 for the first entry of a key, and for an unconditional write. */
   get replaced(): number {
-    return Number(this.#message.headers?.get(EXPECTED_HEADER)) || 0;
+    return Number(fromWire(this.#message)[EXPECTED_HEADER]) || 0;
   }
 }
 

@@ -16,7 +16,7 @@ import { RemovalList } from './removal-list.ts';
 import { MARKER_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
-import { controlStatusOf } from './wire.ts';
+import { controlStatusOf, fromWire } from './wire.ts';
 
 /** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
 const FIRST_BATCH = 64;
@@ -211,7 +211,7 @@ export class WatchConsumer {
   #receive(message: Msg): void {
     this.#lastMessageAt = this.#input.link.clock.monotonic();
     const { data } = message;
-    const status = data.length === 0 ? controlStatusOf(message) : 0;
+    const status = message.reply ? 0 : controlStatusOf(message);
     if (status !== 0) this.#control(status, message);
     else if (!this.#isEnded) this.#onEntry(message, data);
   }
@@ -253,13 +253,13 @@ export class WatchConsumer {
 
   #entry(message: Msg, data: Uint8Array, revision: number, createdAt: number): Entry {
     // Only an empty message can be a delete marker, and parsing headers is costly.
-    const headers = data.length === 0 ? message.headers : undefined;
-    const kind = headers?.get('KV-Operation');
-    const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.has('Nats-Marker-Reason') === true;
+    const headers = data.length === 0 ? fromWire(message) : undefined;
+    const kind = headers?.['KV-Operation'];
+    const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.['Nats-Marker-Reason'] !== undefined;
     return {
       key: message.subject.slice(this.#input.prefix.length),
       // Copied, because the payload is a view of a larger buffer that it would keep alive.
-      value: new Uint8Array(deleted ? Buffer.from(headers!.get(MARKER_HEADER)) : data),
+      value: new Uint8Array(deleted ? Buffer.from(headers![MARKER_HEADER] ?? '') : data),
       revision,
       operation: deleted ? 'delete' : 'put',
       createdAt,

@@ -6,6 +6,7 @@ import { openBuckets } from '../../actors/resources/host-buckets.ts';
 import { RUNTIME_LIMITS } from '../../actors/runtime/limits.ts';
 import { Compaction } from '../../actors/runtime/store/compaction.ts';
 import { advanceMark } from '../../actors/runtime/store/compaction-mark.ts';
+import { encodeTombstone } from '../../actors/runtime/store/record.ts';
 import { type NatsServer, startNatsCluster, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { checkpointOf, writeCheckpoint } from '../../daemon/store/checkpoint.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
@@ -198,14 +199,24 @@ describe.each([
     const bytes = () => connection.stats().inBytes + connection.stats().outBytes;
     const [bytesBefore, sentBefore] = [bytes(), connection.stats().outMsgs];
     await compact(compaction);
-    expect(requests.mock.calls.length / 2_000).toBeLessThan(0.15);
-    expect((connection.stats().outMsgs - sentBefore) / 2_000).toBeLessThan(1.15);
+    expect(requests.mock.calls.length / 2_000).toBeLessThan(0.05);
+    expect((connection.stats().outMsgs - sentBefore) / 2_000).toBeLessThan(1.05);
     expect((bytes() - bytesBefore) / 2_000).toBeLessThan(500);
     // The compaction mark and the removal list.
     await until(
       'nothing else is left',
       async () => (await bucket.usage()).keys === before.keys + 2 || undefined,
     );
+  });
+
+  test('among many tombstones, one that holds a request ID stays', async () => {
+    const marker = encodeTombstone({ outcomes: { receipts: { until: clock.now() + 3_600_000 } } } as never);
+    const { keys } = await bucket.usage();
+    for (const key of keysOf(100))
+      await bucket.delete(key, await write(key, 1), undefined, key === keyOf(50) ? marker : undefined);
+    await compactStore(world, cluster);
+    await until('the others are removed', async () => (await bucket.usage()).keys === keys + 3 || undefined);
+    expect(await bucket.get(keyOf(50))).toMatchObject({ operation: 'delete' });
   });
 
   test('an index from before the store went back removes no current value', async () => {

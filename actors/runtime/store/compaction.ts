@@ -9,7 +9,7 @@ import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, isCustomPlural, keyOf } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
-import type { Bucket, Clock, Store, World } from '../../../messaging/ports.ts';
+import type { Bucket, Clock, Entry, Store, World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { type Outcomes, outcomesAtRevision } from '../ledger/outcomes.ts';
@@ -22,10 +22,12 @@ import { PAGES, removeExpiredPages } from './request-pages.ts';
 import type { ManagedBucket } from './reserve.ts';
 import { clusterId, DEFAULT_RETENTION, type Retention, retentionIn, saveRetention } from './retention.ts';
 import type { View } from './view.ts';
+import { pluralOf } from './view-entry.ts';
 
 const BATCH_ENTRIES = 1_000;
 const PARALLEL_KEYS = 16;
-const PARALLEL_READS = 64;
+/** A watch reads tombstones more cheaply than requests, if they are this many and at most this far apart on average. */
+const DENSE_TOMBSTONES = { count: 64, revisions: 32 };
 /** Writes buffered between passes. Any more are read from the store. */
 const MAX_RECENT = 100_000;
 /** The fraction of the quota that history may use, after subtracting current objects and other streams. */
@@ -167,20 +169,34 @@ export class Compaction {
     const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs);
     await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
     const unneeded = new Set(batch);
-    await inParallel(batch, PARALLEL_READS, async (entry) => {
+    const custom = batch.filter(({ key }) => isCustomPlural(pluralOf(key)));
+    const read = await this.readIfDense(custom);
+    await inParallel(custom, PARALLEL_KEYS, async (entry) => {
       this.stopping.signal.throwIfAborted();
-      if (await this.isTombstoneNeeded(entry.key, entry.revision)) unneeded.delete(entry);
+      const stored = read.get(entry.revision) ?? (await this.bucket.getRevision(entry.key, entry.revision));
+      if (stored && (await this.isTombstoneNeeded(stored))) unneeded.delete(entry);
     });
     await this.remove([...unneeded]);
     for (const entry of unneeded) this.index.tombstoneRemoved(entry);
     return tombstones.splice(0, batch.length).length;
   }
 
+  private async readIfDense(tombstones: readonly ObsoleteEntry[]): Promise<Map<number, Entry>> {
+    const read = new Map<number, Entry>();
+    const { length } = tombstones;
+    const [from, to] = [tombstones[0]?.revision ?? 0, tombstones.at(-1)?.revision ?? 0];
+    if (length < DENSE_TOMBSTONES.count || to - from > length * DENSE_TOMBSTONES.revisions) return read;
+    const fromRevision = Math.max(from, (await this.bucket.usage()).firstRevision);
+    for await (const event of this.bucket.watch({ fromRevision, signal: this.stopping.signal })) {
+      if (event.type === 'current' || event.entry.revision > to) break;
+      if (event.entry.operation === 'delete') read.set(event.entry.revision, event.entry);
+    }
+    return read;
+  }
+
   /** A tombstone with outcomes stays until a newer one drops them. Only sending actors write that themselves. */
-  private async isTombstoneNeeded(key: string, revision: number): Promise<boolean> {
-    if (!isCustomPlural(key.slice(0, key.indexOf('.')))) return false;
-    const entry = await this.bucket.getRevision(key, revision);
-    const table = entry && outcomesAtRevision(decodeTombstone(entry.value).outcomes, revision);
+  private async isTombstoneNeeded({ key, revision, value }: Entry): Promise<boolean> {
+    const table = outcomesAtRevision(decodeTombstone(value).outcomes, revision);
     if (table?.marks) await expireMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
     if (table?.marks ?? table?.deliveries?.senders) return true;
     const hasReceipts = (table?.receipts?.until ?? 0) > this.clock.now();
