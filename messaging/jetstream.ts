@@ -1,7 +1,7 @@
 // The port for users' JetStream streams and their durable pull consumers. Its adapters are `nats/jetstream.ts` and
 // `memory/jetstream.ts`.
 
-import { TroupeError } from '../schemas/errors.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { checkBytes, MAX_NAME_BYTES } from './checks.ts';
 
 /** An unacknowledged message is delivered again after this long. */
@@ -94,7 +94,10 @@ export interface JetStream extends Consumers {
   hasApplicationAccount(): Promise<boolean>;
   /** Resolves to JetStream's response. Errors: `INVALID` if it refuses the request, and those of {@link Consumers}. */
   manage(request: ManageRequest): Promise<object>;
-  /** Does nothing if the stream exists with these subjects. Errors: `CONFLICT` if they differ or are taken. */
+  /**
+   * Keeps a stream that exists with these subjects. In a NATS cluster it gets three replicas, or as many as fit.
+   * Errors: `CONFLICT` if the subjects differ or are taken.
+   */
   createStream(stream: string, subjects: readonly string[]): Promise<void>;
   /** Deletes a stream with its consumers; does nothing if it does not exist. */
   deleteStream(stream: string): Promise<void>;
@@ -104,6 +107,19 @@ export interface JetStream extends Consumers {
 export function jetStreamOf({ jetStream }: { readonly jetStream?: JetStream }): JetStream {
   if (jetStream) return jetStream;
   throw new TroupeError('UNSUPPORTED', 'this store has no JetStream streams');
+}
+
+/** Creates a stream with `replicas`, or with fewer if JetStream refuses that many, such as while a server is down. */
+export async function withMostReplicas<T>(
+  replicas: number,
+  create: (replicas: number) => Promise<T>,
+): Promise<T> {
+  try {
+    return await create(replicas);
+  } catch (error) {
+    if (replicas <= 1 || !hasCode(error, 'INVALID')) throw error;
+    return withMostReplicas(replicas - 1, create);
+  }
 }
 
 export function checkStreamName(name: string): void {

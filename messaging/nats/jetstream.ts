@@ -1,6 +1,6 @@
 // The JetStream port over the JetStream API of nats-server 2.9 and later.
 import type { Msg } from '@nats-io/transport-node';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { APPLICATION_API, applicationApiOf } from '../application-account.ts';
 import { checkSubject } from '../checks.ts';
 import { decode, encode } from '../envelope.ts';
@@ -19,7 +19,9 @@ import {
   missingConsumer,
   missingStream,
   type StoredMessage,
+  withMostReplicas,
 } from '../jetstream.ts';
+import { resumedSubjects } from '../paused-subjects.ts';
 import { sha256 } from '../system/digest.ts';
 import { NatsBus } from './bus.ts';
 import {
@@ -31,7 +33,7 @@ import {
   limitError,
 } from './jetstream-errors.ts';
 import { type Link, offline } from './link.ts';
-import type { StreamInfo } from './stream-api.ts';
+import { CLUSTER_REPLICAS, type StreamConfig, type StreamInfo } from './stream-api.ts';
 import { controlStatusOf, forbidden, fromWire } from './wire.ts';
 
 const REQUEST_MS = 5_000;
@@ -83,23 +85,44 @@ export class NatsJetStream implements JetStream {
     try {
       return await (verb === 'CREATE' ? createDespiteRace(call) : call());
     } catch (error) {
-      const { cause } = error as Error;
-      if (!(cause instanceof JetStreamError) || TRANSIENT.test(cause.message)) throw error;
-      throw new TroupeError('INVALID', `stream "${stream}": ${cause.message}`, { cause });
+      throw asRefusal(error, stream);
     }
   }
 
   async createStream(stream: string, subjects: readonly string[]): Promise<void> {
+    const wanted = this.#link.mayBeReplicated ? CLUSTER_REPLICAS : 1;
+    const info = await withMostReplicas(wanted, (num_replicas) =>
+      this.#create(stream, subjects, num_replicas),
+    );
+    const { config, cluster } = info;
+    checkSameSubjects(stream, resumedSubjects(config.subjects), subjects);
+    if (!cluster?.name || config.num_replicas >= wanted || !hasDefaultSettings(config)) return;
+    // It was created while fewer servers ran, or by 0.4.0 or earlier.
+    await this.#call(`STREAM.UPDATE.${stream}`, { stream }, { ...config, num_replicas: wanted }).catch(
+      ({ message }: Error) =>
+        this.#link.trace.log('warn', 'a stream has fewer than three replicas', {
+          stream,
+          replicas: config.num_replicas,
+          message,
+        }),
+    );
+  }
+
+  /** Resolves to the existing stream if there is one. */
+  async #create(stream: string, subjects: readonly string[], num_replicas: number): Promise<StreamInfo> {
+    const body = { name: stream, subjects, num_replicas };
     try {
-      await createDespiteRace(() =>
-        this.#call(`STREAM.CREATE.${stream}`, { stream }, { name: stream, subjects }),
+      return await createDespiteRace(() =>
+        this.#call<StreamInfo>(`STREAM.CREATE.${stream}`, { stream }, body),
       );
     } catch (error) {
       const code = ((error as Error).cause as JetStreamError | undefined)?.apiError?.err_code;
       if (code === JS_ERROR.subjectsOverlap) throw new TroupeError('CONFLICT', (error as Error).message);
-      if (code !== JS_ERROR.streamNameInUse) throw error;
-      const { config } = await this.#call<StreamInfo>(`STREAM.INFO.${stream}`, { stream });
-      checkSameSubjects(stream, config.subjects ?? [], subjects);
+      if (code !== JS_ERROR.streamNameInUse) throw num_replicas > 1 ? asRefusal(error, stream) : error;
+      return this.#call<StreamInfo>(`STREAM.INFO.${stream}`, { stream }).catch((denial: unknown) => {
+        // A user who may only create the stream finds it by asking for the replicas that it has.
+        throw num_replicas > 1 && hasCode(denial, 'FORBIDDEN') ? error : denial;
+      });
     }
   }
 
@@ -116,7 +139,7 @@ export class NatsJetStream implements JetStream {
     const found = await this.#findConsumer(stream, prefix);
     if (found) return { stream, consumer: found };
     if (!config.mirror && !config.sources && !config.subject_transform)
-      checkConsumerFilter(options, config.subjects);
+      checkConsumerFilter(options, resumedSubjects(config.subjects));
     const consumer = prefix + sha256(created).slice(0, 8);
     const settings = {
       durable_name: consumer,
@@ -266,6 +289,41 @@ export class NatsJetStream implements JetStream {
       });
     throw fromJetStreamError(cause, what);
   }
+}
+
+/** `INVALID` if JetStream has refused the request, and otherwise the error itself. */
+function asRefusal(error: unknown, stream: string): unknown {
+  const { cause } = error as Error;
+  if (!(cause instanceof JetStreamError)) return error;
+  if (TRANSIENT.test(cause.message) && cause.apiError.err_code !== JS_ERROR.clusterNoPeers) return error;
+  return new TroupeError('INVALID', `stream "${stream}": ${cause.message}`, { cause });
+}
+
+/** False if someone has configured the stream, and so may have chosen its replicas too. */
+function hasDefaultSettings(config: StreamConfig): boolean {
+  const limits = [
+    'max_age',
+    'max_bytes',
+    'max_msgs',
+    'max_msgs_per_subject',
+    'max_msg_size',
+    'max_consumers',
+  ];
+  const others = [
+    'description',
+    'placement',
+    'sources',
+    'republish',
+    'subject_transform',
+    'allow_direct',
+    'deny_delete',
+  ];
+  return (
+    config.storage === 'file' &&
+    config.retention === 'limits' &&
+    !limits.some((name) => Number(config[name]) > 0) &&
+    !others.some((name) => config[name])
+  );
 }
 
 /** `$JS.ACK.[domain.account.]stream.consumer.attempt.sequence.number.nanoseconds.pending` */

@@ -26,12 +26,10 @@ import type { NatsOptions } from './options.ts';
 import { QuotaGuard } from './quota-guard.ts';
 import { RemovalRecords } from './removal-list.ts';
 import { queryServers } from './servers.ts';
-import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
+import { CLUSTER_REPLICAS, StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 
 const NANOS_PER_MS = 1_000_000;
 const DUPLICATE_WINDOW_MS = 120_000;
-/** The default number of replicas of a new bucket in a NATS cluster. It tolerates the loss of any one server. */
-const CLUSTER_REPLICAS = 3;
 
 export interface NatsStoreOptions {
   readonly writeTimeoutMs: number;

@@ -13,6 +13,9 @@ import {
 } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 
+/** The default number of replicas of a new stream in a NATS cluster. It tolerates the loss of any one server. */
+export const CLUSTER_REPLICAS = 3;
+
 export interface StreamConfig {
   readonly name: string;
   readonly subjects: readonly string[];
@@ -52,7 +55,8 @@ export interface ConsumerInfo {
     readonly [option: string]: unknown;
   };
   readonly delivered: { readonly stream_seq: number };
-  readonly ack_floor: { readonly stream_seq: number };
+  readonly ack_floor: { readonly stream_seq: number; readonly consumer_seq: number };
+  readonly num_pending: number;
   readonly num_ack_pending: number;
   readonly cluster?: ClusterInfo;
 }

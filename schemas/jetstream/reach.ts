@@ -23,7 +23,7 @@ export interface Reach {
 }
 
 /** The streams, buckets and consumers of every Troupe cluster. A store directory can ignore case. */
-const RESERVED_NAME = /^(KV_|OBJ_)?troupe_/i;
+export const RESERVED_NAME = /^(KV_|OBJ_)?troupe_/i;
 const NAME = /^[^\s\p{Cc}.*>/\\]+$/u;
 const MAX_NAME_BYTES = 255;
 const MAX_SUBJECT_LENGTH = 1_024;

@@ -4,7 +4,7 @@ import { natsBucketKind, natsConsumerKind, natsStreamKind } from '../../../schem
 import { timestamp } from '../../../schemas/time.ts';
 import { defineKind } from '../../resources/index.ts';
 import { jetStreamAdmission } from './admission.ts';
-import { JetStreamEvent, jetStreamMachine, READY } from './machine.ts';
+import { DATA_LOST, JetStreamEvent, jetStreamMachine, READY } from './machine.ts';
 import { remove, sync } from './sync.ts';
 
 const PERIOD_MS = 10_000;
@@ -28,9 +28,17 @@ export const JETSTREAM_DEFINITIONS = [natsStreamKind, natsConsumerKind, natsBuck
     effects: { sync, remove },
     status({ context: { report, transitionAt } }) {
       if (!report) return {};
-      const { generation, account, reason, message, state } = report;
+      const { generation, account, reason, message, state, loss } = report;
       const [status, lastTransitionTime] = [reason === READY ? 'True' : 'False', timestamp(transitionAt)];
       const conditions = [{ type: READY, status, reason, message, lastTransitionTime }];
+      if (loss)
+        conditions.push({
+          type: DATA_LOST,
+          status: 'True',
+          reason: DATA_LOST,
+          message: loss.message,
+          lastTransitionTime: timestamp(loss.at),
+        });
       return { observedGeneration: generation, conditions, ...(account && { account }), ...state };
     },
   }),

@@ -15,6 +15,10 @@ const Report = t.intersection([
     /** The last spec that JetStream accepted, and the fields that it set. */
     applied: t.type({ generation: t.number, fields: t.array(t.string) }),
     state: t.record(t.string, t.number),
+    /** The last sequence that was read, and its time. Unlike `state`, it outlasts a failed reading. */
+    position: t.intersection([t.type({ sequence: t.number }), t.partial({ at: t.number })]),
+    /** The last loss of data. It is reported until the spec changes. */
+    loss: t.type({ message: t.string, at: t.number }),
   }),
 ]);
 export type Report = t.TypeOf<typeof Report>;
@@ -26,6 +30,7 @@ export const JetStreamEvent = t.union([
 export type JetStreamEvent = t.TypeOf<typeof JetStreamEvent>;
 
 export const READY = 'Ready';
+export const DATA_LOST = 'DataLost';
 
 interface Context {
   readonly object: JetStreamObject;
@@ -53,11 +58,13 @@ export const jetStreamMachine = setup({
       guard: ({ context, event }) => !sameJson(context.report, event.report),
       actions: enqueueActions(
         ({ context: { report: last, transitionAt }, event: { report, at }, enqueue }) => {
-          const { reason, message } = report;
+          const { reason, message, loss } = report;
           const isTransition = !last || (last.reason === READY) !== (reason === READY);
           enqueue.assign({ report, reportedAt: at, transitionAt: isTransition ? at : transitionAt });
           if (reason !== READY && message !== last?.message)
             enqueue({ type: 'note', params: { type: 'Warning', reason, message } });
+          if (loss && loss.at !== last?.loss?.at)
+            enqueue({ type: 'note', params: { type: 'Warning', reason: DATA_LOST, message: loss.message } });
         },
       ),
     },

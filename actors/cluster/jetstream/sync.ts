@@ -1,20 +1,25 @@
 // The effects of the JetStream kinds: making a stream or consumer match its object, and deleting it.
-//
-// The end of its description names the object that manages it. That is the only proof of ownership: it exists on every
-// server version, is written in the same request as the stream, and outlives the object and the cluster's store.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import { type Account, type JetStream, jetStreamOf } from '../../../messaging/jetstream.ts';
+import { type Account, type JetStream, jetStreamOf, withMostReplicas } from '../../../messaging/jetstream.ts';
+import {
+  describePause,
+  pausedBy,
+  pausedSubjects,
+  resumedSubjects,
+} from '../../../messaging/paused-subjects.ts';
+import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
 import type { Config } from '../../../schemas/jetstream/config.ts';
 import type { JetStreamObject } from '../../../schemas/jetstream/kinds.ts';
+import { ownerIn, withOwner, withoutOwner } from '../../../schemas/jetstream/ownership.ts';
 import { checkReach, type Reach, sourcesOf } from '../../../schemas/jetstream/reach.ts';
 import type { EffectScope } from '../../machines/index.ts';
+import { lossSince, positionOf, type Reading } from './loss.ts';
 import { type JetStreamEvent, READY, type Report } from './machine.ts';
 import { describeTarget, differences, merged, type Target, targetOf } from './targets.ts';
 
-const OWNER = / ?\[managed by Troupe: (\S+) (\S+)\]$/;
 const MAX_UPSTREAMS = 128;
 
 type Scope = Pick<EffectScope, 'world' | 'cluster' | 'self' | 'view' | 'recordEvent'> & {
@@ -28,9 +33,17 @@ interface SourceInfo {
   readonly error?: { readonly description: string };
 }
 
-interface Info {
+interface Info extends Reading {
   readonly config: Config;
-  readonly state?: Readonly<Record<string, number>>;
+  readonly state?: Reading['state'] & { readonly bytes?: number; readonly consumer_count?: number };
+  /** It has a name only in a NATS cluster. */
+  readonly cluster?: {
+    readonly name?: string;
+    readonly leader?: string;
+    readonly replicas?: readonly unknown[];
+  };
+  /** Set while the stream is paused. `config` then has the subjects that it had before. */
+  readonly pausedBy?: string;
   readonly mirror?: SourceInfo;
   readonly sources?: readonly SourceInfo[];
   readonly num_pending?: number;
@@ -65,6 +78,8 @@ class Session {
   private account: Account | undefined;
   private applied: Report['applied'];
   private state: Report['state'];
+  private position: Report['position'];
+  private loss: Report['loss'];
 
   constructor(scope: Scope, last: Report | undefined) {
     this.scope = scope;
@@ -73,6 +88,9 @@ class Session {
     this.generation = scope.object.metadata.generation!;
     this.account = scope.object.spec!.account ?? last?.account;
     this.applied = last?.applied;
+    // COMPAT(0.4.0): its reports have no position.
+    this.position = last?.position ?? (last?.applied && { sequence: last.state?.last_seq ?? 0 });
+    this.loss = last?.generation === this.generation ? last.loss : undefined;
   }
 
   private get jetStream(): JetStream {
@@ -94,9 +112,10 @@ class Session {
     const { cluster, object } = this.scope;
     const what = describeTarget(this.target);
     let info = await this.describe(this.target);
+    this.checkForLoss(info);
     if (info) this.checkOwner(info);
     const description = object.spec!.description ?? this.keptDescription(info);
-    const marked = `${description} [managed by Troupe: ${cluster} ${this.key}]`.trimStart();
+    const marked = withOwner(description, { cluster, key: this.key });
     const wanted = { ...this.target.config, description: marked };
     const config = merged({ ...this.target, config: wanted }, info?.config, this.applied?.fields);
     await this.checkReach(config);
@@ -107,11 +126,14 @@ class Session {
       differences(wanted, info.config).length > 0
     ) {
       const before = info;
-      info = await this.save(config, before !== undefined);
+      info = await this.saveReplicated(config, before);
+      this.position ??= positionOf(info);
       this.recordChange(before);
       this.applied = { generation: this.generation, fields: Object.keys(this.target.config) };
       this.state = stateOf(info);
     }
+    const shortfall = await this.raiseReplicas(info);
+    if (info.pausedBy) throw new NotReady('DiskFull', describePause(this.target.stream));
     const ignored = differences(wanted, info.config).join(', ');
     if (ignored)
       throw new NotReady(
@@ -121,7 +143,7 @@ class Session {
     const failing = [info.mirror, ...(info.sources ?? [])].find((one) => one?.error);
     if (failing)
       throw new NotReady('SourceFailed', `source "${failing.name}": ${failing.error!.description}`);
-    return this.report(READY, `${what} matches the spec`);
+    return this.report(READY, `${what} matches the spec${shortfall}`);
   }
 
   /** Deletes the stream or consumer only if this object manages it. */
@@ -132,15 +154,30 @@ class Session {
   }
 
   private report(reason: string, message: string): JetStreamEvent {
-    const { generation, account, applied, state } = this;
-    const known = { ...(account && { account }), ...(applied && { applied }), ...(state && { state }) };
+    const { generation, account, applied, state, position, loss } = this;
+    const known = {
+      ...(account && { account }),
+      ...(applied && { applied }),
+      ...(state && { state }),
+      ...(position && { position }),
+      ...(loss && { loss }),
+    };
     return { type: 'jetstream.reported', report: { generation, reason, message, ...known } };
   }
 
+  private checkForLoss(info: Info | undefined): void {
+    // Without a leader, a replica that is behind can answer.
+    if (!this.applied || (info?.cluster && !info.cluster.leader)) return;
+    const loss = this.position && lossSince(this.position, info, this.target.consumer !== undefined);
+    // While it stays missing, the first message has the sequence that it had reached.
+    const isKnown = !info && this.loss && this.position?.sequence === 0;
+    if (loss && !isKnown)
+      this.loss = { message: `${describeTarget(this.target)} ${loss}`, at: this.scope.world.clock.now() };
+    this.position = positionOf(info ?? {});
+  }
+
   private keptDescription(info: Info | undefined): string {
-    return this.applied?.fields.includes('description')
-      ? ''
-      : String(info?.config.description ?? '').replace(OWNER, '');
+    return this.applied?.fields.includes('description') ? '' : withoutOwner(info?.config.description);
   }
 
   private recordChange(before: Info | undefined): void {
@@ -154,7 +191,7 @@ class Session {
   }
 
   private isOwn({ config }: Info): boolean {
-    const [, cluster, key] = OWNER.exec(String(config.description)) ?? [];
+    const { cluster, key } = ownerIn(config.description) ?? {};
     return cluster === this.scope.cluster && key === this.key;
   }
 
@@ -162,7 +199,7 @@ class Session {
     if (this.isOwn(info)) return;
     const { object, view } = this.scope;
     const what = describeTarget(this.target);
-    const [, cluster, key = ''] = OWNER.exec(String(info.config.description)) ?? [];
+    const { cluster, key = '' } = ownerIn(info.config.description) ?? {};
     if (cluster && cluster !== this.scope.cluster)
       throw new NotReady(
         'Conflict',
@@ -214,23 +251,73 @@ class Session {
     }
   }
 
-  private save(config: Config, exists: boolean): Promise<Info> {
-    const { stream, consumer } = this.target;
-    if (consumer) return this.request('DURABLE.CREATE', this.target, { stream_name: stream, config });
-    return this.request(exists ? 'UPDATE' : 'CREATE', this.target, config);
+  /** JetStream gives a consumer without `num_replicas` those of its stream, and cannot replicate async writes. */
+  private get followsCluster(): boolean {
+    const { consumer, config } = this.target;
+    return !consumer && !config.num_replicas && config.persist_mode !== 'async';
   }
 
-  private describe(name: Name): Promise<Info | undefined> {
-    return this.request('INFO', name).catch((error) => {
+  /** The number of servers that store the cluster's objects. */
+  private async clusterReplicas(): Promise<number> {
+    const objects = await this.describe({ stream: `KV_${bucketsOf(this.scope.cluster).objects}` }, 'Cluster');
+    return objects ? Math.min(replicasOf(objects), 1 + (objects.cluster?.replicas?.length ?? 0)) : 1;
+  }
+
+  private async saveReplicated(config: Config, live: Info | undefined): Promise<Info> {
+    if (!this.followsCluster) return this.save(config, live);
+    const save = (num_replicas: number) => this.save({ ...config, num_replicas }, live);
+    return live ? save(replicasOf(live)) : withMostReplicas(await this.clusterReplicas(), save);
+  }
+
+  /**
+   * An adopted stream keeps its replicas, like its other settings. A stream that cannot get more still works, so this
+   * resolves to a remark for the condition.
+   */
+  private async raiseReplicas(live: Info): Promise<string> {
+    if (!this.followsCluster || !live.cluster?.name || this.scope.object.spec!.adopt) return '';
+    const wanted = await this.clusterReplicas();
+    if (replicasOf(live) >= wanted) return '';
+    try {
+      await this.save({ ...live.config, num_replicas: wanted }, live);
+      return '';
+    } catch (error) {
+      if (!hasCode(error, 'INVALID', 'FORBIDDEN')) throw error;
+      return `, but has ${replicasOf(live)} of the cluster's ${wanted} replicas: ${(error as Error).message}`;
+    }
+  }
+
+  private save(config: Config, live: Info | undefined): Promise<Info> {
+    const { stream, consumer } = this.target;
+    if (consumer) return this.request('DURABLE.CREATE', this.target, { stream_name: stream, config });
+    const paused = live?.pausedBy && {
+      subjects: pausedSubjects((config as Reach).subjects ?? [], live.pausedBy),
+    };
+    return this.request(live ? 'UPDATE' : 'CREATE', this.target, { ...config, ...paused });
+  }
+
+  private describe(name: Name, account?: Account): Promise<Info | undefined> {
+    return this.request('INFO', name, undefined, account).catch((error) => {
       if (hasCode(error, 'NOT_FOUND')) return undefined;
       throw error;
     });
   }
 
-  private async request(verb: string, { stream, consumer }: Name, body?: object): Promise<Info> {
-    return (await this.jetStream.manage({ account: this.account!, verb, stream, consumer, body })) as Info;
+  private async request(
+    verb: string,
+    { stream, consumer }: Name,
+    body?: object,
+    account = this.account!,
+  ): Promise<Info> {
+    const info = (await this.jetStream.manage({ account, verb, stream, consumer, body })) as Info;
+    const { subjects }: Reach = info.config ?? {};
+    const server = pausedBy(subjects);
+    return server
+      ? { ...info, config: { ...info.config, subjects: resumedSubjects(subjects) }, pausedBy: server }
+      : info;
   }
 }
+
+const replicasOf = ({ config }: Info): number => Number(config.num_replicas) || 1;
 
 function stateOf(info: Info): Record<string, number> {
   const { state, mirror, sources = [], num_pending = 0, num_ack_pending = 0, num_redelivered = 0 } = info;

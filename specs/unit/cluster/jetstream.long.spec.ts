@@ -1,4 +1,5 @@
 // NatsStream, NatsConsumer and NatsBucket in memory. specs/system/jetstream-objects.spec.ts runs them on nats-server.
+import { lossSince, positionOf } from '../../../actors/cluster/jetstream/loss.ts';
 import { targetOf } from '../../../actors/cluster/jetstream/targets.ts';
 import { natsObject, stateOf } from '../../support/jetstream-objects.ts';
 import { clusterPerSpec, deployment, eventMessages } from '../../support/policy-cluster.ts';
@@ -55,6 +56,48 @@ test('a stream that is deleted in JetStream is created again, with a warning', a
   expect(await eventMessages(spec.cluster, 'Recreated')).toEqual([
     'stream "orders" was missing, and was created again',
   ]);
+});
+
+test('a stream that has lost its messages has the condition DataLost until its spec changes', async () => {
+  const { cluster } = spec;
+  const conditionsAfter = async (time: string) =>
+    (await after(time, 'natsstream', 'orders')).status.conditions.map(
+      (one: any) => `${one.type}=${one.status}`,
+    );
+  await cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'] }));
+  await cluster.advance('1s');
+  for (const id of [1, 2, 3]) await cluster.streams.publish(`orders.${id}`, '');
+  expect(await conditionsAfter('11s')).toEqual(['Ready=True']);
+  await cluster.streams.delete('orders');
+  expect(await conditionsAfter('60s')).toEqual(['Ready=True', 'DataLost=True']);
+  expect(await eventMessages(cluster, 'DataLost')).toEqual([
+    'stream "orders" has lost its messages, which had reached sequence 3',
+  ]);
+  await cluster.apply(natsObject('Stream', 'orders', { subjects: ['orders.>'], description: 'refilled' }));
+  expect(await conditionsAfter('1s')).toEqual(['Ready=True']);
+});
+
+test.each([
+  ['new messages', { messages: 9, first_seq: 1, first_ts: '2026-01-01T00:00:00Z', last_seq: 9 }, undefined],
+  ['a purge', { messages: 0, first_seq: 6, first_ts: '1970-01-01T00:00:00Z', last_seq: 5 }, undefined],
+  [
+    'expired messages',
+    { messages: 1, first_seq: 6, first_ts: '2026-01-01T00:01:05Z', last_seq: 6 },
+    undefined,
+  ],
+  [
+    'a lower sequence',
+    { messages: 0, first_seq: 0, last_seq: 0 },
+    'has lost messages: it went back from sequence 5 to 0',
+  ],
+  [
+    'sequences that were used again',
+    { messages: 9, first_seq: 1, first_ts: '2026-01-01T00:01:05Z', last_seq: 9 },
+    'has lost its messages, which had reached sequence 5',
+  ],
+])('the loss of a stream with %s', (_what, state, loss) => {
+  const before = positionOf({ state: { last_seq: 5, last_ts: '2026-01-01T00:01:00Z' } });
+  expect(lossSince(before, { state }, false)).toBe(loss);
 });
 
 test('an object that is deleted right after its creation leaves no stream', async () => {
