@@ -1,10 +1,18 @@
 // `troupe member list`: each member with the health of its server, host and node.
-import { type ClusterHealth, failuresTolerated, verifiedHealth } from '../../daemon/members/health.ts';
+
+import {
+  type ClusterHealth,
+  failuresTolerated,
+  type StreamAtRisk,
+  streamsAtRisk,
+  verifiedHealth,
+} from '../../daemon/members/health.ts';
 import { holdAdvice, NO_GOOD_COPY, readHold } from '../../daemon/members/hold.ts';
 import { type Membership, quorumOf, serverUrls } from '../../daemon/members/list.ts';
 import { connectAdmin, readList } from '../../daemon/members/list-store.ts';
 import { hostPort } from '../../daemon/nats-server/index.ts';
 import { isReady } from '../../daemon/ready.ts';
+import { describeStream } from '../../daemon/store/inventory.ts';
 import { describeDamage } from '../../daemon/store/replica-damage.ts';
 import { decode } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Message } from '../../messaging/ports.ts';
@@ -66,8 +74,14 @@ export async function list(
     if (damage) return [{ member: name, description: describeDamage(damage), objects: damage.objects }];
     return hold && server === membership.self ? [{ member: name, ...hold }] : [];
   });
+  const atRisk = await checkStreams(session, local, membership, health);
   if (asJson) {
-    const summary = { quorum: health.hasQuorum, failuresTolerated: failuresTolerated(health), damaged };
+    const summary = {
+      quorum: health.hasQuorum,
+      failuresTolerated: failuresTolerated(health),
+      damaged,
+      streamsAtRisk: atRisk,
+    };
     session.print(JSON.stringify({ ...summary, members }, null, 2));
   } else {
     const rows = members.map((one) =>
@@ -81,6 +95,7 @@ export async function list(
     if (hold) session.warn(`${holdAdvice(hold)} See ${local.paths.log('up')}.`);
     if (membership.list.restoring) session.warn('The hosts are stopped until "troupe restore" has finished.');
     session.warn(summaryOf(health));
+    for (const stream of atRisk) session.warn(describeRisk(stream));
   }
   return members.every(({ status }) => status === 'Healthy') ? 0 : 1;
 }
@@ -94,6 +109,24 @@ async function newest({ store }: LocalMember, membership: Membership): Promise<M
   } catch {
     return membership;
   }
+}
+
+async function checkStreams(
+  session: Session,
+  { store }: LocalMember,
+  membership: Membership,
+  health: ClusterHealth,
+): Promise<StreamAtRisk[]> {
+  if (!health.hasQuorum || !membership.replicated) return [];
+  return streamsAtRisk(store, membership, health).catch(({ message }: Error) => {
+    session.warn(`Your streams were not checked: ${message}.`);
+    return [];
+  });
+}
+
+function describeRisk(stream: StreamAtRisk): string {
+  const names = stream.members.map((name) => `"${name}"`).join(' and ');
+  return `Warning: ${describeStream(stream)} is ${names ? `only on ${names}` : 'offline: no running member has it'}.`;
 }
 
 function summaryOf(health: ClusterHealth): string {

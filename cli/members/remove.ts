@@ -27,7 +27,10 @@ export async function remove(
 ): Promise<void> {
   const step = new Progress(session.io.stderr, session.clock).step(`removing member "${name}"`);
   try {
-    await removeMember(local.store, membership, name);
+    for (const stream of await removeMember(local.store, membership, name))
+      session.warn(
+        `Warning: no running member had a replica of ${stream}. If "${name}" had the only one, its messages are lost.`,
+      );
     await deleteNodes(session, local, [name]);
   } finally {
     step.done();

@@ -1,34 +1,34 @@
 // Turns the standalone store of the first member into a replicated one, when the second member joins. JetStream cannot
-// convert a store, so each stream is copied from a snapshot, which keeps its revisions. Both servers listen on
-// temporary ports meanwhile, so that no host sees an incomplete store.
+// convert a store, so each stream of each account is copied from a snapshot, which keeps its revisions and consumers.
+// Both servers listen on temporary ports meanwhile, so that no host sees an incomplete store.
 
 import { createServer } from 'node:net';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
-import type { StreamConfig } from '../../messaging/nats/stream-api.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { syncTree } from '../nats-server/durable-file.ts';
-import { issueTrust, serverPaths, startNatsServer } from '../nats-server/index.ts';
+import { serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { usableCheckpoint } from '../store/checkpoint.ts';
 import { compareReplicas } from '../store/comparison.ts';
+import { checkCopy, checkIsComplete, copyStreams, failedCopy, streamsOnDisk } from '../store/copy.ts';
+import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
 import { describeDamage } from '../store/replica-damage.ts';
 import { type ClusterMember, type Membership, ownEntry, replicasFor, writeMembership } from './list.ts';
-import { connectAdmin, unlessRefused } from './list-store.ts';
-import { raiseReplicas } from './replication.ts';
+import { unlessRefused } from './list-store.ts';
+import { copyTimeMs, raiseReplicas } from './replication.ts';
 import { memberServerOptions } from './server-options.ts';
-import { changeStore } from './store-change.ts';
+import { changeStore, startPrevious } from './store-change.ts';
 
 const ELECTION_MS = 30_000;
-const CATCH_UP_MS = 300_000;
 
 export interface Growth {
   readonly store: PrivateStore;
   /** With the joining member in its list. */
   readonly membership: Membership;
   /** The streams in memory, which are created again, empty. */
-  readonly memoryStreams: readonly StreamConfig[];
+  readonly memoryStreams: readonly StoredStream[];
 }
 
 /** Call while the server is stopped. After an error, the standalone store is unchanged. */
@@ -37,13 +37,7 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
   const grown = { ...membership, replicated: true };
   return changeStore(store, async (previous) => {
     await checkRoutePort(ownEntry(membership)!);
-    await issueTrust(directory, [{ directory: previous, host: '127.0.0.1' }], cluster, clock.now());
-    const standalone = await startNatsServer({
-      directory: previous,
-      clock,
-      trust: 'issued',
-      maintenance: true,
-    });
+    const standalone = await startPrevious(store);
     const clustered = await startNatsServer({
       ...memberServerOptions(directory, cluster, grown),
       directory,
@@ -53,30 +47,66 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
       maintenance: true,
     });
     {
-      await using source = await connectAdmin(store, [standalone.url]);
-      await checkIsIntact(store, source, previous);
-      await using target = await connectAdmin(store, [clustered.url]);
-      await retry(unlessRefused(store.clock, ELECTION_MS), undefined, () => target.streamNames()).catch(
-        (cause: unknown) => {
-          const check = 'check that the members can reach each other on their route ports';
-          throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
-        },
-      );
-      // Creating a stream is idempotent, so it also waits until the leader can place one.
-      for (const config of memoryStreams)
-        await retry(unlessRefused(store.clock, ELECTION_MS), undefined, () => target.create(config));
-      for (const name of await source.streamNames()) await source.copyStream(name, target);
-      // A Raft log in memory would be lost in the restart that follows.
-      const inMemory = memoryStreams.map(({ name }) => name);
-      await retry(unlessRefused(store.clock, CATCH_UP_MS), undefined, async () => {
-        const pending = await raiseReplicas(target, replicasFor(grown.list), inMemory);
-        if (pending.length > 0) throw new TroupeError('TIMEOUT', `not replicated: ${pending.join(', ')}`);
-      });
+      await using source = new StoreAccounts(store, [standalone.url]);
+      await checkIsIntact(store, await source.admin('Cluster'), previous);
+      const streams = await source.inventory(1);
+      checkIsComplete(directory, streamsOnDisk(previous), streams);
+      await using target = new StoreAccounts(store, [clustered.url]);
+      await untilElected(store, await target.admin('Cluster'));
+      for (const stream of memoryStreams) await createEmpty(store, target, stream);
+      await copyStreams(streams, source, target);
+      await replicate(store, target, streams, replicasFor(grown.list));
     }
     await Promise.all([standalone.stop(), clustered.stop()]);
     await syncTree(serverPaths(directory).store);
     await writeMembership(directory, grown);
   });
+}
+
+async function untilElected({ clock }: PrivateStore, admin: NatsAdmin): Promise<void> {
+  await retry(unlessRefused(clock, ELECTION_MS), undefined, () => admin.streamNames()).catch(
+    (cause: unknown) => {
+      const check = 'check that the members can reach each other on their route ports';
+      throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
+    },
+  );
+}
+
+/** Creating a stream is idempotent, so this also waits until the leader can place one. */
+async function createEmpty(
+  { clock }: PrivateStore,
+  target: StoreAccounts,
+  stream: StoredStream,
+): Promise<void> {
+  const admin = await target.admin(stream.account);
+  await retry(unlessRefused(clock, ELECTION_MS), undefined, async () => {
+    await admin.create(stream.config);
+    for (const consumer of stream.consumers) await admin.saveConsumer(stream.name, consumer);
+  }).catch(failedCopy(stream));
+}
+
+/**
+ * A restore puts a stream on either member. So each gets a replica on both, even if its object will ask for one, and a
+ * join that fails later leaves the first member with all data.
+ */
+async function replicate(
+  store: PrivateStore,
+  target: StoreAccounts,
+  streams: readonly StoredStream[],
+  replicas: number,
+): Promise<void> {
+  // The consumers of a restored stream are assigned after the restore has been confirmed.
+  const verify = () =>
+    retry(unlessRefused(store.clock, ELECTION_MS), undefined, async () =>
+      checkCopy(streams, await target.inventory(replicas)),
+    );
+  await verify();
+  await retry(unlessRefused(store.clock, copyTimeMs(streams)), undefined, async () => {
+    // A Raft log in memory would be lost in the restart that follows.
+    const pending = await raiseReplicas(store, target, replicas, ({ config }) => config.storage === 'file');
+    if (pending.length > 0) throw new TroupeError('TIMEOUT', `not replicated: ${pending.join(', ')}`);
+  });
+  await verify();
 }
 
 /** A snapshot copies the files as they are, so both members would have the damage. */

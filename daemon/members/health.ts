@@ -6,10 +6,11 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { usableCheckpoint } from '../store/checkpoint.ts';
 import { type Comparison, compareReplicas } from '../store/comparison.ts';
+import { isUserStream, StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
 import type { Damage } from '../store/replica-damage.ts';
-import { type ClusterMember, type Membership, quorumOf, urlOf } from './list.ts';
+import { type ClusterMember, type Membership, nameOf, quorumOf, replicasFor, urlOf } from './list.ts';
 import { connectAdmin } from './list-store.ts';
 import { currentReplicas, metaLeader } from './replication.ts';
 import { checkedStreams } from './stopped-replica.ts';
@@ -75,6 +76,31 @@ export async function verifiedHealth(store: PrivateStore, membership: Membership
     const members = health.members.map((one) => (isUp(one) ? { ...one, store: 'unknown' as const } : one));
     return { members, hasQuorum: false };
   }
+}
+
+export interface StreamAtRisk extends Pick<StoredStream, 'account' | 'name'> {
+  /** The running members that have a replica. Empty if the stream is offline. */
+  readonly members: readonly string[];
+}
+
+/** The users' streams that are offline, or have fewer replicas than the objects. Needs a quorum. */
+export async function streamsAtRisk(
+  store: PrivateStore,
+  membership: Membership,
+  { members }: ClusterHealth,
+): Promise<StreamAtRisk[]> {
+  const urls = members.filter((one) => one.store !== 'unreachable').map(({ member }) => urlOf(member));
+  await using accounts = new StoreAccounts(store, urls);
+  const inventory = await accounts.inventory(urls.length);
+  const fewer = inventory.filter(({ config }) => config.num_replicas < replicasFor(membership.list));
+  return [
+    ...(await accounts.offlineStreams(inventory)).map((stream) => ({ ...stream, members: [] })),
+    ...fewer.map(({ account, name, holders }) => ({
+      account,
+      name,
+      members: holders.map((server) => nameOf(membership, server)).sort(),
+    })),
+  ].filter(isUserStream);
 }
 
 function withVerdicts(health: ClusterHealth, comparisons: readonly Comparison[]): ClusterHealth {

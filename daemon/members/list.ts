@@ -48,7 +48,7 @@ export interface Membership {
 
 const MAX_MEMBERS = 7;
 const MAX_REMOVED = 20;
-const MAX_REPLICAS = 3;
+export const MAX_REPLICAS = 3;
 
 export const membershipPath = (nats: string): string => join(nats, 'members.json');
 

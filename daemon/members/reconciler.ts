@@ -4,6 +4,7 @@ import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { fetchServerInfo, hostPort } from '../nats-server/index.ts';
 import { compareReplicas } from '../store/comparison.ts';
+import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import type { Growth } from './grow.ts';
 import {
@@ -19,7 +20,7 @@ import {
   writeMembership,
 } from './list.ts';
 import { connectAdmin, readList, type StoredList, writeList } from './list-store.ts';
-import { raiseReplicas, stalePeers } from './replication.ts';
+import { followsCluster, raiseReplicas, stalePeers } from './replication.ts';
 import { checkedStreams } from './stopped-replica.ts';
 
 /** A join is cancelled if the new member's server does not respond for this long. */
@@ -63,15 +64,18 @@ export class MemberReconciler implements AsyncDisposable {
     const joining = list.members.find((member) => member.joining);
     if (!joining || !(await this.#isReachable(joining, membership))) return undefined;
     const admin = await this.#connect(membership);
+    await using accounts = new StoreAccounts(this.#store, [urlOf(ownEntry(membership)!)]);
     if (!replicated) {
-      const streams = await Promise.all((await admin.streamNames()).map((name) => admin.info(name)));
-      const memoryStreams = streams.map(({ config }) => config).filter(({ storage }) => storage === 'memory');
+      const memoryStreams = (await accounts.inventory(1)).filter(({ config }) => config.storage === 'memory');
       return { store: this.#store, membership, memoryStreams };
     }
     // With more members than replicas, the new one receives no stream, and a member that is down must not block it.
-    const needsReplicas = list.members.length <= replicasFor(list);
-    if (needsReplicas && (await raiseReplicas(admin, replicasFor(list))).length > 0) return undefined;
-    if (needsReplicas) await this.#checkReplicasOf(joining, admin);
+    if (list.members.length <= replicasFor(list)) {
+      const follows = (stream: StoredStream) => followsCluster(this.#store, accounts, stream);
+      const [pending] = await raiseReplicas(this.#store, accounts, replicasFor(list), follows);
+      if (pending) throw new TroupeError('UNAVAILABLE', `${pending} is not replicated yet`);
+      await this.#checkReplicasOf(joining, admin);
+    }
     await writeList(admin, this.#store.cluster, { list: withJoinFinished(list), revision });
     return undefined;
   }

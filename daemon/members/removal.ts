@@ -1,8 +1,11 @@
-// Removes a member from the list, and waits until the remaining members have removed its Raft peer.
+// Removes a member: hands over the streams that depend on it, takes it off the list, and waits until the remaining
+// members have removed its Raft peer.
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { describeStream, StoreAccounts } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
-import { checkQuorum, verifiedHealth } from './health.ts';
+import { handOver } from './hand-over.ts';
+import { type ClusterHealth, checkQuorum, verifiedHealth } from './health.ts';
 import { type ClusterMember, type Membership, quorumOf, serverUrls, urlOf, withRemoved } from './list.ts';
 import { connectAdmin, readList, unlessRefused, writeList } from './list-store.ts';
 import { stalePeers } from './replication.ts';
@@ -10,13 +13,17 @@ import { stalePeers } from './replication.ts';
 const ELECTION_MS = 20_000;
 const REMOVAL_MS = 60_000;
 
-/** Can be repeated after an interruption. Errors: `NOT_FOUND`; `SETUP` if the cluster would lose its quorum. */
+/**
+ * Can be repeated after an interruption. Resolves to the streams that were offline, if the member did not respond.
+ * Errors: `NOT_FOUND`; `SETUP` if the cluster would lose its quorum, or a stream cannot be handed over.
+ */
 export async function removeMember(
   store: PrivateStore & { readonly signal: AbortSignal },
   membership: Membership,
   name: string,
-): Promise<void> {
+): Promise<string[]> {
   const { cluster } = store;
+  let offline: string[] = [];
   const list = await retry(unlessRefused(store.clock, ELECTION_MS), store.signal, async () => {
     await checkQuorum(store, membership);
     await using admin = await connectAdmin(store, serverUrls(membership));
@@ -24,7 +31,12 @@ export async function removeMember(
     const member = stored.list.members.find((one) => one.name === name);
     if (!member && stored.list.removed.some((one) => one.name === name)) return stored.list;
     if (!member) throw new TroupeError('NOT_FOUND', `members "${name}" not found`);
-    await checkRemoval(store, { ...membership, ...stored }, member);
+    const { members } = await checkRemoval(store, { ...membership, ...stored }, member);
+    const running = members.filter((one) => one.store !== 'unreachable').map((one) => one.member);
+    await using accounts = new StoreAccounts(store, running.map(urlOf));
+    if (running.includes(member)) await handOver(store, accounts, member, running.length);
+    else
+      offline = (await accounts.offlineStreams(await accounts.inventory(running.length))).map(describeStream);
     const without = withRemoved(stored.list, [member.server], 'it was removed');
     await writeList(admin, cluster, { ...stored, list: without });
     return without;
@@ -40,13 +52,14 @@ export async function removeMember(
         `the NATS servers have not removed "${name}" yet: run this command again`,
       );
   });
+  return offline;
 }
 
 async function checkRemoval(
   store: PrivateStore,
   membership: Membership,
   member: ClusterMember,
-): Promise<void> {
+): Promise<ClusterHealth> {
   const refuse = (why: string) => new TroupeError('SETUP', `cannot remove member "${member.name}": ${why}`);
   if (member.server === membership.self)
     throw refuse('it is this machine. Run the command on a member that stays');
@@ -59,7 +72,7 @@ async function checkRemoval(
   if (!health.hasQuorum) throw new TroupeError('UNAVAILABLE', 'the NATS servers have no leader');
   const healthy = rest.filter((one) => ['leader', 'current', 'none'].includes(one.store));
   const copies = healthy.filter((one) => one.store !== 'none');
-  if (healthy.length >= quorumOf(rest.length) && copies.length >= 2) return;
+  if (healthy.length >= quorumOf(rest.length) && copies.length >= 2) return health;
   const others = rest.filter((one) => !healthy.includes(one));
   const causes = others.map((one) => `"${one.member.name}" is ${one.store}`);
   const text = `the cluster would lose quorum, because ${causes.join(' and ')}`;

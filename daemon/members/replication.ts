@@ -1,24 +1,85 @@
 // Brings JetStream in line with the member list: raises the replicas of the streams, and removes the Raft peers of
 // removed members. Every step is idempotent, so several members may run it at once.
 import { createHash } from 'node:crypto';
-import type { NatsAdmin, ServerState } from '../../messaging/nats/admin.ts';
+import type { ServerState } from '../../messaging/nats/admin.ts';
 import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { NatsStream } from '../../schemas/jetstream/kinds.ts';
+import { ownerIn } from '../../schemas/jetstream/ownership.ts';
+import { describeStream, isSameStream, type StoreAccounts, type StoredStream } from '../store/inventory.ts';
+import type { PrivateStore } from '../store/maintenance.ts';
+import { streamName } from '../store/object-stream.ts';
 import type { MemberList } from './list.ts';
 
-/** Raises the replicas of the streams that have fewer. Resolves to the streams that are not fully replicated yet. */
+/** The time that a current replica gets to apply what its leader had. */
+const APPLY_MS = 200;
+const MIN_COPY_MS = 300_000;
+const COPY_BYTES_PER_MS = 1_000;
+
+/** How long to wait for new replicas of these streams. */
+export const copyTimeMs = (streams: readonly StoredStream[]): number =>
+  streams.reduce((sum, { state }) => sum + state.bytes / COPY_BYTES_PER_MS, MIN_COPY_MS);
+
+/**
+ * Gives each stream that `follows` accepts a replica on each of the cluster's `replicas` servers. NATS does the same
+ * for its consumers. Resolves to the streams that are not fully replicated yet.
+ */
 export async function raiseReplicas(
-  admin: NatsAdmin,
+  { clock }: PrivateStore,
+  accounts: StoreAccounts,
   replicas: number,
-  except: readonly string[] = [],
+  follows: (stream: StoredStream) => boolean | Promise<boolean> = () => true,
 ): Promise<string[]> {
-  const pending: string[] = [];
-  for (const name of await admin.streamNames()) {
-    if (except.includes(name)) continue;
-    const info = await admin.info(name);
-    if (info.config.num_replicas < replicas) await admin.update({ ...info.config, num_replicas: replicas });
-    if (currentReplicas(info).length < replicas) pending.push(name);
+  const raised: StoredStream[] = [];
+  for (const stream of await accounts.inventory(replicas)) {
+    // JetStream cannot replicate a stream that it writes asynchronously.
+    if (stream.config.persist_mode === 'async' || !(await follows(stream))) continue;
+    raised.push(stream);
+    if (stream.config.num_replicas >= replicas) continue;
+    const admin = await accounts.admin(stream.account);
+    const { config } = await admin.info(stream.name);
+    await admin.update({ ...config, num_replicas: replicas }).catch((cause: Error) => {
+      throw new TroupeError('UNAVAILABLE', `cannot replicate ${describeStream(stream)}: ${cause.message}`, {
+        cause,
+      });
+    });
   }
-  return pending;
+  await clock.sleep(APPLY_MS);
+  const inventory = await accounts.inventory(replicas);
+  const isPending = (before: StoredStream) => {
+    const now = inventory.find((one) => isSameStream(one, before));
+    return !now || !isReplicated(now, replicas, before.state.last_seq);
+  };
+  return raised.filter(isPending).map(describeStream);
+}
+
+/** NATS calls a replica current once it has the Raft log, so each one must also report the sequence itself. */
+function isReplicated(stream: StoredStream, replicas: number, sequence: number): boolean {
+  const complete = currentReplicas(stream).filter((server) => (stream.sequences[server] ?? -1) >= sequence);
+  const following = stream.consumers.filter(({ config }) => config.durable_name && !config.num_replicas);
+  return complete.length >= replicas && following.every((one) => currentReplicas(one).length >= replicas);
+}
+
+/** False if a NatsStream or NatsBucket sets the stream's `num_replicas`. */
+export async function followsCluster(
+  { cluster }: PrivateStore,
+  accounts: StoreAccounts,
+  { config }: StoredStream,
+): Promise<boolean> {
+  const owner = ownerIn(config.description);
+  if (owner?.cluster !== cluster) return true;
+  const admin = await accounts.admin('Cluster');
+  const record = await admin.lastMessage(
+    streamName(cluster),
+    `$KV.${bucketsOf(cluster).objects}.${owner.key}`,
+  );
+  return !(record?.value as { object?: NatsStream } | undefined)?.object?.spec?.num_replicas;
+}
+
+/** The servers to which a stream or consumer is assigned, according to its leader. */
+export function peersOf({ cluster }: Pick<StreamInfo, 'cluster'>): string[] {
+  return cluster?.leader ? [cluster.leader, ...(cluster.replicas ?? []).map(({ name }) => name)] : [];
 }
 
 /** The servers that have all of a stream, according to its leader. */

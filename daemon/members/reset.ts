@@ -3,10 +3,19 @@
 import { existsSync } from 'node:fs';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { RESERVED_NAME } from '../../schemas/jetstream/reach.ts';
 import { syncTree } from '../nats-server/durable-file.ts';
-import { fetchServerInfo, serverPaths, startNatsServer } from '../nats-server/index.ts';
-import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
+import { fetchServerInfo, serverPaths } from '../nats-server/index.ts';
+import { checkCopy, checkIsComplete, folderOf, streamsOnDisk } from '../store/copy.ts';
+import {
+  isUserStream,
+  readInventory,
+  type StoredConsumer,
+  type StoredStream,
+  withStoreAccounts,
+} from '../store/inventory.ts';
 import { type PrivateStore, withMaintenanceServer } from '../store/maintenance.ts';
 import { clusterKey } from '../store/object-stream.ts';
 import { restoreStore } from '../store/private-store.ts';
@@ -43,8 +52,16 @@ export async function describeReset(store: PrivateStore, membership: Membership)
   const lost = { objects, revisions: damage?.revisions ?? 0 };
   if (objects.length + lost.revisions > 0) lines.push(`Its replica is incomplete: ${describeDamage(lost)}.`);
   else if (checkpoint) lines.push('It has every record that it knows of.');
+  const names = userStreamsOnDisk(store.directory).map(({ name }) => `"${name}"`);
+  if (names.length > 0 || [...replica.newest.keys()].some((key) => /^nats(stream|bucket)s\./.test(key)))
+    lines.push(
+      `Of your streams, it has messages of ${names.join(', ') || 'none'}. Those of any other would be lost.`,
+    );
   return lines;
 }
+
+const userStreamsOnDisk = (directory: string) =>
+  streamsOnDisk(directory).filter(({ name }) => !RESERVED_NAME.test(name));
 
 /** Call while the server is stopped. `streams` are those that it had. After an error, the replica is unchanged. */
 export function reset(
@@ -52,7 +69,7 @@ export function reset(
   membership: Membership,
   streams: readonly StoredStream[],
 ): Promise<void> {
-  const { directory, cluster, clock } = store;
+  const { directory, cluster } = store;
   const others = otherMembers(membership).map(({ server }) => server);
   const { restoring: _restoring, ...before } = membership.list;
   const list = withJoinFinished(withRemoved(before, others, 'the cluster was reset'));
@@ -60,21 +77,16 @@ export function reset(
     ({ name, config }) => config.storage === 'file' && name !== listStream(cluster),
   );
   return changeStore(store, async (previous) => {
+    checkIsComplete(directory, userStreamsOnDisk(previous), streams);
     await writeMembership(directory, { self: membership.self, replicated: false, list, revision: 0 });
-    const server = await startNatsServer({
-      directory,
-      clock,
-      trust: { cluster, members: [] },
-      maintenance: true,
-    });
-    {
-      await using accounts = new StoreAccounts(store, [server.url]);
-      for (const { account, config } of kept)
-        await (await accounts.admin(account)).create({ ...config, num_replicas: 1, placement: undefined });
+    await withStoreAccounts(store, async (accounts) => {
+      for (const stream of kept)
+        await createStandalone(await accounts.admin(stream.account), stream, previous, directory);
       await writeList(await accounts.admin('Cluster'), cluster, { list, revision: 0 });
-    }
-    await server.stop();
-    for (const { name } of kept) await copyContents(name, previous, directory);
+    });
+    for (const stream of kept) await copyContents(stream, previous, directory);
+    // Damage to Troupe's own streams was reported before the reset, and accepted.
+    if (kept.some(isUserStream)) checkCopy(kept.filter(isUserStream), await readInventory(store));
     const snapshot = await withMaintenanceServer(store, takeSnapshot);
     if (!snapshot?.records.some(({ key }) => key === clusterKey(cluster)))
       throw new TroupeError(
@@ -88,17 +100,39 @@ export function reset(
   });
 }
 
-async function copyContents(stream: string, from: string, to: string): Promise<void> {
-  const [source, target] = [from, to].map((nats) => join(serverPaths(nats).store, 'jetstream')) as [
-    string,
-    string,
-  ];
-  for (const account of await readdir(target)) {
-    for (const folder of ['msgs', 'obs']) {
-      const path = join(account, 'streams', stream, folder);
-      if (!existsSync(join(source, path))) continue;
-      await rm(join(target, path), { recursive: true, force: true });
-      await cp(join(source, path), join(target, path), { recursive: true });
-    }
+/** A standalone server does not load these consumers, so each is created again, and receives only its position. */
+const replicatedConsumers = ({ consumers }: StoredStream): StoredConsumer[] =>
+  consumers.filter(({ config }) => (config.num_replicas ?? 0) > 1);
+
+async function createStandalone(
+  admin: NatsAdmin,
+  stream: StoredStream,
+  from: string,
+  to: string,
+): Promise<void> {
+  const config = { ...stream.config, num_replicas: 1, placement: undefined };
+  // In an encrypted store, a new stream or consumer uses the key that it finds. Its index or position needs that key.
+  await copyPart(stream, 'meta.key', from, to);
+  // Only an update can seal a stream.
+  await admin.create({ ...config, sealed: false });
+  if (stream.config.sealed) await admin.update(config);
+  for (const { name, config } of replicatedConsumers(stream)) {
+    await copyPart(stream, join('obs', name, 'meta.key'), from, to);
+    await admin.saveConsumer(stream.name, { name, config: { ...config, num_replicas: 0 } });
   }
+}
+
+async function copyContents(stream: StoredStream, from: string, to: string): Promise<void> {
+  await copyPart(stream, 'msgs', from, to);
+  const recreated = replicatedConsumers(stream).map(({ name }) => name);
+  const consumers = join(folderOf(from, stream), 'obs');
+  for (const name of existsSync(consumers) ? await readdir(consumers) : [])
+    await copyPart(stream, join('obs', name, recreated.includes(name) ? 'o.dat' : ''), from, to);
+}
+
+async function copyPart(stream: StoredStream, path: string, from: string, to: string): Promise<void> {
+  const [source, target] = [join(folderOf(from, stream), path), join(folderOf(to, stream), path)];
+  if (!existsSync(source)) return;
+  await rm(target, { recursive: true, force: true });
+  await cp(source, target, { recursive: true });
 }

@@ -1,24 +1,24 @@
-// Replaces a stopped store with one of the other kind, standalone or replicated. The old store is set aside until the
-// new one is complete, so a failure or a crash leaves the computer as it was.
+// Replaces a stopped store with a standalone, replicated or encrypted one. The old store is set aside until the
+// new one is verified, so a failure or a crash leaves the computer as it was.
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncPath } from '../nats-server/durable-file.ts';
-import { serverPaths } from '../nats-server/index.ts';
+import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { serverProcesses, terminateProcesses } from '../roles.ts';
 import { REPLICA_CHECKPOINT } from '../store/checkpoint.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 
 /** The files that belong to one store. */
 const CHECKPOINTS = ['checkpoint.json', REPLICA_CHECKPOINT];
-const FILES = ['members.json', 'route.key', ...CHECKPOINTS];
+const FILES = ['members.json', 'route.key', 'encryption.json', ...CHECKPOINTS];
 const STOP_MS = 5_000;
 
 /** A server directory that holds the old store during a change. */
 export const previousDirectory = (nats: string): string => join(nats, 'previous');
 const discardedDirectory = (nats: string): string => join(nats, 'discarded');
 
-/** `build` starts from an empty store, and writes the new membership. */
+/** `build` starts from an empty store, and must verify and sync the new one. */
 export async function changeStore(
   store: PrivateStore,
   build: (previous: string) => Promise<void>,
@@ -27,7 +27,7 @@ export async function changeStore(
   const previous = previousDirectory(directory);
   try {
     await mkdir(previous, { recursive: true, mode: 0o700 });
-    for (const name of [...FILES, 'encryption.json'].filter((file) => existsSync(join(directory, file)))) {
+    for (const name of FILES.filter((file) => existsSync(join(directory, file)))) {
       await copyFile(join(directory, name), join(previous, name));
       await syncPath(join(previous, name));
     }
@@ -40,6 +40,24 @@ export async function changeStore(
   } finally {
     await recoverStoreChange(store);
   }
+}
+
+/** Opens the old store of a change on a temporary port. It gets a copy of the keys, which is removed with it. */
+export async function startPrevious({
+  directory,
+  cluster,
+  clock,
+  environment,
+}: PrivateStore): Promise<NatsServer> {
+  const previous = previousDirectory(directory);
+  await copyFile(serverPaths(directory).seeds, serverPaths(previous).seeds);
+  return startNatsServer({
+    directory: previous,
+    clock,
+    environment,
+    trust: { cluster, members: [] },
+    maintenance: true,
+  });
 }
 
 /** Rolls back an unfinished change, and removes the old store of a finished one. */

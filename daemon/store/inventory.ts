@@ -11,9 +11,13 @@ import {
   type Seeds,
 } from '../../messaging/nats/trust.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { groupBy } from '../../schemas/group-by.ts';
+import { RESERVED_NAME } from '../../schemas/jetstream/reach.ts';
 import { connectAdmin } from '../members/list-store.ts';
-import { readSeeds } from '../nats-server/index.ts';
+import { readSeeds, startNatsServer } from '../nats-server/index.ts';
 import type { PrivateStore } from './maintenance.ts';
+
+const ACCOUNTS = ['Cluster', 'Application'] as const;
 
 /** A stream as its leader reports it. Without a leader, the report is that of the replica with the highest sequence. */
 export interface StoredStream {
@@ -27,6 +31,8 @@ export interface StoredStream {
   readonly cluster?: StreamReplica['cluster'];
   /** The responding servers that have a replica. */
   readonly holders: readonly string[];
+  /** The last sequence on each of them. */
+  readonly sequences: Readonly<Record<string, number>>;
   /** The consumers that are meant to outlive their clients. */
   readonly consumers: readonly StoredConsumer[];
 }
@@ -35,8 +41,17 @@ export interface StoredConsumer extends ConsumerInfo {
   readonly holders: readonly string[];
 }
 
+export type StreamId = Pick<StoredStream, 'accountKey' | 'name'>;
+
+export const isSameStream = (a: StreamId, b: StreamId): boolean =>
+  a.accountKey === b.accountKey && a.name === b.name;
+
+/** False for the streams that hold Troupe's own data. */
+export const isUserStream = ({ account, name }: Pick<StoredStream, 'account' | 'name'>): boolean =>
+  account !== 'Cluster' || !RESERVED_NAME.test(name);
+
 export const describeStream = ({ account, name }: Pick<StoredStream, 'account' | 'name'>): string =>
-  `stream "${name}" of the ${account} account`;
+  `stream ${JSON.stringify(name)} of the ${account} account`;
 
 /** Merges the servers' reports. It lacks a stream if none of the servers that have a replica responded. Pure. */
 export function inventoryOf(
@@ -50,13 +65,14 @@ export function inventoryOf(
       .flatMap(({ server, consumer_detail = [] }) => consumer_detail.map((one) => ({ ...one, server })))
       .filter(isDurable);
     return {
-      account: (['Cluster', 'Application'] as const).find((name) => keys[name] === accountKey) ?? 'Other',
+      account: ACCOUNTS.find((name) => keys[name] === accountKey) ?? 'Other',
       accountKey,
       name: config.name,
       config,
       state: state!,
       cluster,
       holders: group.map(({ server }) => server),
+      sequences: Object.fromEntries(group.map((one) => [one.server, one.state!.last_seq])),
       consumers: groups(consumers, ({ name }) => name).map((copies) => ({
         ...newest(copies, ({ delivered }) => delivered.stream_seq),
         holders: copies.map(({ server }) => server),
@@ -73,8 +89,7 @@ export function isDurable({ config }: ConsumerInfo): boolean {
 }
 
 function groups<T>(items: readonly T[], keyOf: (item: T) => string): T[][] {
-  const found = new Map<string, T[]>();
-  for (const item of items) found.set(keyOf(item), [...(found.get(keyOf(item)) ?? []), item]);
+  const found = groupBy(items, keyOf);
   return [...found.keys()].sort().map((key) => found.get(key)!);
 }
 
@@ -91,6 +106,7 @@ export class StoreAccounts implements AsyncDisposable {
   readonly #store: PrivateStore;
   readonly #urls: readonly string[];
   readonly #seeds: Seeds;
+  readonly #keys: Readonly<Record<Account, string>>;
   readonly #connections = new Map<string, Promise<NatsAdmin>>();
 
   /** Errors: `SETUP` if the store's directory does not have the cluster's keys. */
@@ -100,6 +116,7 @@ export class StoreAccounts implements AsyncDisposable {
     this.#store = store;
     this.#urls = urls;
     this.#seeds = seeds;
+    this.#keys = accountKeys(seeds);
   }
 
   /**
@@ -110,7 +127,27 @@ export class StoreAccounts implements AsyncDisposable {
     const servers = await (await this.admin('System')).servers(expected, { consumers: true });
     if (servers.length < (expected ?? 1))
       throw new TroupeError('UNAVAILABLE', 'a NATS server did not list its streams');
-    return inventoryOf(servers, accountKeys(this.#seeds));
+    return inventoryOf(servers, this.#keys);
+  }
+
+  /** The streams of one server, without their consumers. Errors: `UNAVAILABLE`. */
+  async streamsOn(server: string): Promise<StoredStream[]> {
+    const state = await (await this.admin('System')).server(server);
+    if (!state) throw new TroupeError('UNAVAILABLE', 'a NATS server did not list its streams');
+    return inventoryOf([state], this.#keys);
+  }
+
+  /** The streams that exist, but of which no server in the inventory has a replica. Needs a quorum. */
+  async offlineStreams(
+    inventory: readonly StoredStream[],
+  ): Promise<Pick<StoredStream, 'account' | 'name'>[]> {
+    const offline = [];
+    for (const account of ACCOUNTS) {
+      for (const name of await (await this.admin(account)).streamNames())
+        if (!inventory.some((one) => one.account === account && one.name === name))
+          offline.push({ account, name });
+    }
+    return offline;
   }
 
   /** The caller must not close it. Errors: `SETUP` for `Other`; `UNAVAILABLE`. */
@@ -145,3 +182,22 @@ export class StoreAccounts implements AsyncDisposable {
     return connectAdmin(this.#store, this.#urls, { jwt, seed });
   }
 }
+
+/** Opens a stopped standalone store on a temporary port. When this resolves, the server has stopped again. */
+export async function withStoreAccounts<T>(
+  store: PrivateStore,
+  work: (accounts: StoreAccounts) => Promise<T>,
+): Promise<T> {
+  const { directory, cluster, clock, environment } = store;
+  const trust = { cluster, members: [] };
+  const server = await startNatsServer({ directory, clock, environment, trust, maintenance: true });
+  try {
+    await using accounts = new StoreAccounts(store, [server.url]);
+    return await work(accounts);
+  } finally {
+    await server.stop();
+  }
+}
+
+export const readInventory = (store: PrivateStore): Promise<StoredStream[]> =>
+  withStoreAccounts(store, (accounts) => accounts.inventory(1));

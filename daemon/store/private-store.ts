@@ -1,11 +1,12 @@
 // Operations on a private store while its server is stopped: the damage check, repair, restore, and enabling
-// encryption. Each change first saves the intended contents as a journal, so the next start completes a change that was
-// interrupted.
+// encryption. A repair or restore first saves the intended contents as a journal, so the next start completes one that
+// was interrupted.
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isReplicated } from '../members/list.ts';
+import { changeStore, startPrevious } from '../members/store-change.ts';
 import { syncPath, syncTree } from '../nats-server/durable-file.ts';
 import {
   type EncryptionKey,
@@ -14,7 +15,7 @@ import {
   recordStoreKey,
   storeKey,
 } from '../nats-server/encryption.ts';
-import { serverPaths, startNatsServer } from '../nats-server/index.ts';
+import { serverPaths } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
 import {
@@ -25,8 +26,9 @@ import {
   writeCheckpoint,
 } from './checkpoint.ts';
 import { convertStore } from './conversion.ts';
+import { checkCopy, checkIsComplete, copyStreams, streamsOnDisk } from './copy.ts';
 import { findLoss } from './damage.ts';
-import { StoreAccounts } from './inventory.ts';
+import { readInventory, StoreAccounts, withStoreAccounts } from './inventory.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
 import { replaceStreams, verifyStreams } from './restore-streams.ts';
@@ -103,7 +105,7 @@ export async function restoreStore(
   await mkdir(directory, { recursive: true, mode: 0o700 });
   await convertStore(directory);
   if (snapshot.streams?.length) {
-    const live = await withAccounts(store, (accounts) => accounts.inventory());
+    const live = await withStoreAccounts(store, (accounts) => accounts.inventory());
     await verifyStreams(store, snapshot.streams, live, transfer);
   }
   transfer.step?.update(`writing ${journalPath(directory)}`);
@@ -112,21 +114,6 @@ export async function restoreStore(
 }
 
 const unreported = ({ clock }: PrivateStore): Transfer => ({ clock, warn: () => {} });
-
-async function withAccounts<T>(
-  store: PrivateStore,
-  work: (accounts: StoreAccounts) => Promise<T>,
-): Promise<T> {
-  const { directory, cluster, clock, environment } = store;
-  const trust = { cluster, members: [] };
-  const server = await startNatsServer({ directory, clock, environment, trust, maintenance: true });
-  try {
-    await using accounts = new StoreAccounts(store, [server.url]);
-    return await work(accounts);
-  } finally {
-    await server.stop();
-  }
-}
 
 /** Rejects a key file inside the server's directory, because it would be copied and deleted together with the data. */
 export function externalKey(directory: string, file: string): EncryptionKey {
@@ -172,16 +159,31 @@ function survivingRecords(
   return { cluster, revision, records };
 }
 
-/** nats-server converts the existing files in place when it first starts with a key. */
+/**
+ * Copies the streams into a new store. nats-server can convert a store in place, but not atomically, and it then
+ * deletes the streams that have never had a message.
+ */
 async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
   const { directory } = store;
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const before = (await streamFolder(store)) ? await withMaintenanceServer(store, takeSnapshot) : undefined;
-  if (!before?.records.length) return recordStoreKey(directory, key);
-  await writeBackup(journalPath(directory), before, key);
-  await recordStoreKey(directory, key);
-  // The in-place conversion by nats-server is not atomic, so the store is rewritten from the journal.
-  await applyJournal(store, before);
+  if (streamsOnDisk(directory).length === 0) return recordStoreKey(directory, key);
+  const objects = await withMaintenanceServer(store, takeSnapshot);
+  await changeStore(store, async (previous) => {
+    await recordStoreKey(directory, key);
+    const plain = await startPrevious(store);
+    const copied = await withStoreAccounts(store, async (target) => {
+      await using source = new StoreAccounts(store, [plain.url]);
+      const streams = await source.inventory(1);
+      checkIsComplete(directory, streamsOnDisk(previous), streams);
+      await copyStreams(streams, source, target);
+      return streams;
+    });
+    await plain.stop();
+    // After a restart, so that the check reads the files.
+    checkCopy(copied, await readInventory(store));
+    if (objects?.records.length) await restoreStore(store, objects);
+    await syncTree(serverPaths(directory).store);
+  });
 }
 
 async function applyJournal(
@@ -192,7 +194,7 @@ async function applyJournal(
   const { directory, clock } = store;
   const { streams = [] } = snapshot;
   if (streams.length > 0) {
-    await withAccounts(store, (accounts) => replaceStreams(accounts, streams, 1, transfer));
+    await withStoreAccounts(store, (accounts) => replaceStreams(accounts, streams, 1, transfer));
     await syncTree(serverPaths(directory).store);
   }
   transfer.step?.update('restoring the records');

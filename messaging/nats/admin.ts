@@ -1,7 +1,6 @@
 // Administrative requests that change which servers store a cluster's data: stream configurations, snapshots and the
 // peers of JetStream's meta group. Except in a copy, each request is sent once, and callers retry.
 
-import { TroupeError } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import { type RetryPolicy, retry } from '../retry.ts';
 import {
@@ -26,10 +25,7 @@ const COPY_TIMEOUT_MS = 10_000;
 const COPY_ATTEMPTS = 5;
 /** nats-server abandons a transfer after 5 s without a chunk, and accepts no other restore of the stream until then. */
 const COPY_PAUSE_MS = 6_000;
-/** The last chunk is acknowledged only when the whole stream is stored, at this speed or faster. */
-const RESTORE_BYTES_PER_MS = 1_000;
 const SURVEY_MS = 2_000;
-const EMPTY = new Uint8Array(0);
 
 /** What one server reports about itself. It answers even without a quorum. */
 export interface ServerState {
@@ -199,6 +195,32 @@ export class NatsAdmin implements AsyncDisposable {
     await this.#api(`STREAM.LEADER.STEPDOWN.${stream}`, { placement: { preferred } });
   }
 
+  async stepDownConsumer(stream: string, consumer: string): Promise<void> {
+    await this.#api(`CONSUMER.LEADER.STEPDOWN.${stream}.${consumer}`, undefined);
+  }
+
+  /** Starts to move a stream of this account off a server. */
+  async moveStream(accountKey: string, stream: string, server: string): Promise<void> {
+    await this.#api(`ACCOUNT.STREAM.MOVE.${accountKey}.${stream}`, { server });
+  }
+
+  /** Answers publishers like a stream without storage. Returns a function that ends that. */
+  refusePublishers(subjects: readonly string[], description: string): () => Promise<void> {
+    const { connection } = this.#link;
+    const refusal = encode({ error: { code: 500, err_code: JS_ERROR.storageExceeded, description } });
+    const subscriptions = subjects.map((subject) =>
+      connection.subscribe(subject, {
+        // A publisher chooses the reply subject, and must not reach an API with this user's permissions.
+        callback: (error, message) =>
+          void (!error && !/^(\$|troupe\.)/.test(message.reply ?? '') && message.respond(refusal)),
+      }),
+    );
+    return () => {
+      for (const subscription of subscriptions) subscription.unsubscribe();
+      return connection.flush();
+    };
+  }
+
   /** See {@link readReplicas}. */
   replicas(bucketStream: string, servers?: readonly string[]): Promise<Replica[]> {
     return readReplicas(this.#link, bucketStream, servers);
@@ -224,10 +246,13 @@ export class NatsAdmin implements AsyncDisposable {
   }
 
   /**
-   * Copies a stream with its sequence numbers and durable consumers. Nothing may write to it meanwhile. A transfer
+   * Copies a stream with its sequence numbers and durable consumers. The caller verifies the copy. A transfer
    * cannot recover from a lost chunk, such as when a route of the target reconnects, so it then starts again.
    */
-  async copyStream(stream: string, target: NatsAdmin): Promise<void> {
+  async copyStream(stream: string, target: NatsAdmin, { keepsBatches = false } = {}): Promise<void> {
+    const { config } = await this.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, COPY_TIMEOUT_MS);
+    // Replicas of a bucket need no atomic batches, and a member older than 2.12 cannot hold a stream that allows them.
+    if (config.allow_atomic && !keepsBatches) await this.update({ ...config, allow_atomic: false });
     const { clock, trace } = this.#link;
     const policy: RetryPolicy = {
       clock,
@@ -241,7 +266,9 @@ export class NatsAdmin implements AsyncDisposable {
     await retry(policy, undefined, async (attempt) => {
       const timeoutMs = COPY_TIMEOUT_MS * 2 ** attempt;
       if (attempt > 0) await target.deleteIfExists(stream, timeoutMs);
-      await this.#transfer(stream, target, timeoutMs);
+      await this.withSnapshot(stream, { timeoutMs }, (info, chunks) =>
+        target.restoreSnapshot(info, chunks, timeoutMs),
+      );
     });
   }
 
@@ -251,49 +278,6 @@ export class NatsAdmin implements AsyncDisposable {
     } catch (error) {
       if (!isJetStreamError(error, JS_ERROR.streamNotFound)) throw error;
     }
-  }
-
-  async #transfer(stream: string, target: NatsAdmin, timeoutMs: number): Promise<void> {
-    const { config, state } = await this.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, timeoutMs);
-    if (config.allow_atomic) {
-      // Replicas need no atomic batches, and a member older than 2.12 cannot hold a stream that allows them.
-      await this.update({ ...config, allow_atomic: false });
-      return this.#transfer(stream, target, timeoutMs);
-    }
-    const { connection, clock } = this.#link;
-    const restore = await target.#api<{ deliver_subject: string }>(
-      `STREAM.RESTORE.${stream}`,
-      { config, state },
-      timeoutMs,
-    );
-    const inbox = this.#link.newInbox();
-    const chunks = connection.subscribe(inbox);
-    const endWait = () => clock.after(timeoutMs, () => chunks.unsubscribe());
-    let timer = endWait();
-    try {
-      await this.#api(`STREAM.SNAPSHOT.${stream}`, { deliver_subject: inbox }, timeoutMs);
-      // The server sends a bounded window of unacknowledged chunks. An empty chunk ends both transfers.
-      for await (const chunk of chunks) {
-        timer.cancel();
-        const waitMs = timeoutMs + (chunk.data.length === 0 ? state.bytes / RESTORE_BYTES_PER_MS : 0);
-        const { data } = await target.#link.request(restore.deliver_subject, chunk.data, undefined, waitMs);
-        if (data.length > 0) checked(data);
-        if (chunk.data.length === 0) break;
-        chunk.respond(EMPTY);
-        timer = endWait();
-      }
-    } finally {
-      timer.cancel();
-      chunks.unsubscribe();
-    }
-    const { state: copy } = await target.#api<StreamInfo>(`STREAM.INFO.${stream}`, {}, timeoutMs);
-    // Messages with a maximum age may expire during the copy.
-    if (copy.last_seq === state.last_seq && (copy.messages === state.messages || config.max_age > 0)) return;
-    const counts = (of: StreamInfo['state']) => `${of.messages} messages up to sequence ${of.last_seq}`;
-    throw new TroupeError(
-      'INTERNAL',
-      `stream ${stream} has ${counts(state)}, but its copy has ${counts(copy)}`,
-    );
   }
 
   async #api<T = object>(verb: string, body: object | undefined, timeoutMs = REQUEST_MS): Promise<T> {

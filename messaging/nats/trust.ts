@@ -208,6 +208,24 @@ export async function buildTrustConfig(
   };
 }
 
+/**
+ * Makes a server load every account before JetStream starts, through an import that no system user may use. Otherwise
+ * nats-server 2.9 opens the streams of an account twice if one is a mirror, and reports the instances that are unused.
+ */
+export async function withEarlyAccounts(
+  config: TrustConfig,
+  seeds: Seeds,
+  cluster: string,
+): Promise<TrustConfig> {
+  const { systemAccount, account, accounts } = config;
+  const imports = [
+    { name: 'Services', subject: subjectsOf(cluster).services, type: 'service' as const, account },
+  ];
+  const claims = { ...claimsIn<Account>(accounts[systemAccount]!).nats, imports };
+  const jwt = await encodeAccount('SYS', keysOf(seeds.system), claims, { signer: keysOf(seeds.operator) });
+  return { ...config, accounts: { ...accounts, [systemAccount]: jwt } };
+}
+
 /** Equal for two operator JWTs if servers with either accept the same account and user JWTs. */
 export function operatorTrust(operatorJwt: string): string {
   const { sub, nats } = claimsIn<Operator & { strict_signing_key_usage?: boolean }>(operatorJwt);

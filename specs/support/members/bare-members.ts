@@ -11,6 +11,7 @@ import { prepareTrust, readKeyFiles, saveKeyFiles, serverPaths } from '../../../
 import { freePort } from '../../../daemon/nats-server/process.ts';
 import { serverProcesses } from '../../../daemon/roles.ts';
 import { type ClusterPlan, createStateDirectory } from '../../../daemon/state-directory.ts';
+import { StoreAccounts } from '../../../daemon/store/inventory.ts';
 import type { PrivateStore } from '../../../daemon/store/maintenance.ts';
 import { streamName } from '../../../daemon/store/object-stream.ts';
 import { SupervisedNatsServer } from '../../../daemon/supervised-process.ts';
@@ -135,7 +136,8 @@ export class BareMembers implements AsyncDisposable {
     await eventually('the member list is replicated', async () => {
       await using admin = await connectAdmin(store, this.urls);
       if (!(await readList(admin, CLUSTER))) await writeList(admin, CLUSTER, { list, revision: 0 });
-      return (await raiseReplicas(admin, members.length)).length === 0;
+      await using accounts = new StoreAccounts(store, this.urls);
+      return (await raiseReplicas(store, accounts, members.length)).length === 0;
     });
   }
 
