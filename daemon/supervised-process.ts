@@ -8,10 +8,12 @@ import type { Clock } from '../messaging/ports.ts';
 import { MAX_LOG_BYTES } from './log-rotation.ts';
 import { readMembership } from './members/list.ts';
 import type { MemberSupervision } from './members/supervision.ts';
-import { type NatsServer, startNatsServer } from './nats-server/index.ts';
+import { diskSpace } from './nats-server/disk-space.ts';
+import { type NatsServer, serverPaths, startNatsServer } from './nats-server/index.ts';
 import { spawnTracked } from './nats-server/tracked-process.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import type { ClusterPlan, StateDirectory } from './state-directory.ts';
+import { DiskGuard } from './store/disk-guard.ts';
 import type { PrivateStore } from './store/maintenance.ts';
 import { ensurePrepared } from './store/private-store.ts';
 import { CheckpointRecorder } from './store/recorder.ts';
@@ -144,12 +146,16 @@ export class SupervisedNatsServer implements SupervisedProcess {
     return this.#server;
   }
 
+  get #standaloneName(): string {
+    return `troupe-${this.#plan.cluster}`;
+  }
+
   async start(): Promise<void> {
     const memberOptions = await this.#member.beforeStart();
     for (const warning of await ensurePrepared(this.#store)) this.#log(`WARNING: ${warning}`);
     const options = {
       directory: this.#paths.nats,
-      name: `troupe-${this.#plan.cluster}`,
+      name: this.#standaloneName,
       detached: true,
       trust: { cluster: this.#plan.cluster, members: localMembers(this.#plan) },
       syncAlways: this.#plan.syncAlways,
@@ -170,6 +176,12 @@ export class SupervisedNatsServer implements SupervisedProcess {
   /** After a full disk the server keeps running with an unresponsive store, so it is terminated and then restarted. */
   async #monitor(signal: AbortSignal, replica?: string): Promise<string> {
     const store = new StoreProbe(this.#clock);
+    await using _guard = new DiskGuard({
+      store: this.#store,
+      server: { name: replica ?? this.#standaloneName, url: this.#server!.url },
+      measure: () => diskSpace(serverPaths(this.#paths.nats).store),
+      log: this.#log,
+    });
     let renewAtMs = this.#clock.monotonic() + RENEW_MS;
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {
       await this.#clock.sleep(POLL_MS, signal);

@@ -9,7 +9,7 @@ const SAMPLE_MS = 10;
 
 /** Returns false if the directory's file system is almost full. */
 export function hasFreeDiskSpace(directory: string): boolean {
-  return freeBytes(directory) >= MIN_FREE_BYTES;
+  return diskSpace(directory).freeBytes >= MIN_FREE_BYTES;
 }
 
 /** Reports the free space below the directory, cheaply enough to be called before every write. */
@@ -19,7 +19,7 @@ export function diskGauge(directory: string, clock: Clock): () => number {
     const atMs = clock.monotonic();
     if (atMs - sample.atMs < SAMPLE_MS) return sample.bytes;
     try {
-      sample = { bytes: freeBytes(directory), atMs };
+      sample = { bytes: diskSpace(directory).freeBytes, atMs };
     } catch {
       // There is no store on this computer, or its disk cannot be measured.
       sample = { bytes: Number.POSITIVE_INFINITY, atMs };
@@ -28,7 +28,12 @@ export function diskGauge(directory: string, clock: Clock): () => number {
   };
 }
 
-function freeBytes(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory);
-  return bavail * bsize;
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+export function diskSpace(directory: string): DiskSpace {
+  const { bavail, blocks, bsize } = statfsSync(directory);
+  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
 }
