@@ -1,6 +1,6 @@
 // Creates and feeds JetStream streams for an embedded cluster, in memory or on its NATS server.
 
-import { consumerOf } from '../actors/machines/index.ts';
+import { consumerOf, isCatchingUp } from '../actors/machines/index.ts';
 import type { ActorDefinition } from '../actors/resources/index.ts';
 import { checkPattern } from '../messaging/checks.ts';
 import { decode, encode } from '../messaging/envelope.ts';
@@ -105,6 +105,11 @@ export class ClusterStreams {
           );
         await clock.sleep(POLL_MS);
       }
+    }
+    while (isCatchingUp(jetStream)) {
+      if (clock.monotonic() >= untilMs)
+        throw new TroupeError('TIMEOUT', 'acknowledged messages are still being read again');
+      await clock.sleep(POLL_MS);
     }
   }
 }

@@ -30,6 +30,8 @@ export interface ConsumerPosition {
   readonly deliveries: number;
   /** The number of messages that are not acknowledged, delivered or not. */
   readonly pending: number;
+  /** Set if the server's limit of unacknowledged deliveries is below its default. */
+  readonly maxUnacknowledged?: number;
 }
 
 export interface StoredMessage {

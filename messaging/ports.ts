@@ -179,6 +179,8 @@ export interface WatchOptions {
    * reached it comes after `current`.
    */
   readonly fromRevision?: number;
+  /** @internal Called when the watch continues in a stream that may have been replaced, or have lost its end. */
+  readonly onInterrupted?: () => void;
   readonly signal?: AbortSignal;
 }
 

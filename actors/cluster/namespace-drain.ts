@@ -1,10 +1,9 @@
 // The effect that deletes the objects of a terminating Namespace, and reports those that remain.
 import { fromToken, idOfKey } from '../../messaging/identity.ts';
-import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
 import type { EffectScope, PerformEffect } from '../machines/index.ts';
-import type { ViewEntry } from '../runtime/index.ts';
+import { objectBucket, type ViewEntry } from '../runtime/index.ts';
 import type { NamespaceContent } from './namespace-conditions.ts';
 
 /** Delete requests sent concurrently. */
@@ -23,7 +22,7 @@ export const drain: PerformEffect = async (_params, scope) => {
 };
 
 async function contentsOf({ view, world, cluster, self }: EffectScope): Promise<ViewEntry[]> {
-  const bucket = await world.store.bucket(bucketsOf(cluster).objects);
+  const bucket = await objectBucket({ world, cluster });
   await view.reach(await bucket.lastRevision());
   const large = () =>
     view.idle.largeKinds.filter((plural) => view.idle.summaryIfLarge(plural)!.namespaces.has(self.name));

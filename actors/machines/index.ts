@@ -61,7 +61,7 @@ export {
 } from './record/stored-machine.ts';
 export { bytesOf } from './record/stored-outbox.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
-export { checkSubscriptions, startSubscriptions } from './subscriptions/subscriber.ts';
+export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscriptions/subscriber.ts';
 export { ambiguousInvokes } from './upgrades/match-invokes.ts';
 export { renameInvokes } from './upgrades/rename-invokes.ts';
 export { renameStates } from './upgrades/rename-states.ts';

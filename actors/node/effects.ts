@@ -5,12 +5,12 @@
 
 import { type ActorId, hashOf, keyOf } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
-import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, subnetsOf } from '../../schemas/ipv4-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../machines/index.ts';
 import {
+  objectBucket,
   plainRecord,
   type RecordOf,
   readPlainRecord,
@@ -51,7 +51,7 @@ const claimCidr: PerformEffect = async (params: AllocateCidrParams, scope) => {
 };
 
 const allocate: PerformEffect = async (params: AllocateCidrParams, scope) => {
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   for (const cidr of candidates(params, scope)) {
     if (await tryAllocate(bucket, cidr, params.machine, scope)) return { type: 'node.cidrClaimed', cidr };
   }

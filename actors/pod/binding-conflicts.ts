@@ -9,10 +9,9 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';
-import { bucketsOf } from '../../messaging/subjects.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EffectScope } from '../machines/index.ts';
-import { decodeRecord } from '../runtime/index.ts';
+import { decodeRecord, objectBucket } from '../runtime/index.ts';
 import { waitForBoundClaims } from './claims-bound.ts';
 import type { PodContext } from './context.ts';
 import { runRequestId } from './context-updates.ts';
@@ -169,7 +168,7 @@ async function podsToIgnore(
   self: PlacedPod,
 ): Promise<PlacedPod[]> {
   const table = nodeTableOf(scope.view);
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const ownRevision = await boundAt(bucket, self);
   const found: PlacedPod[] = [];
   for (const other of possibleConflicts(podInfo, table, self, ownRevision)) {

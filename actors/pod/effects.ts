@@ -7,14 +7,14 @@
 // conflicts with an earlier one. `order` is the ID of a run request. `repels` holds the anti-affinity terms of an
 // offer, and `note` records an Event.
 
-import { idOfKey } from '../../messaging/identity.ts';
+import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Accepted, OfferAnswer } from '../../schemas/protocols/node.ts';
 import { matches } from '../../schemas/selector.ts';
 import { entriesIn } from '../admission/namespaced.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../machines/index.ts';
-import type { View } from '../runtime/index.ts';
+import { objectBucket, type View } from '../runtime/index.ts';
 import { type BindingVerdict, verifyBinding } from './binding-conflicts.ts';
 import { PREEMPTED } from './disruption.ts';
 import { nodeRejection } from './node-rejection.ts';
@@ -124,7 +124,7 @@ async function offer(scope: EffectScope<Pod>, node: Candidate, podInfo: PodInfo)
     fence: scope.fence,
   };
   try {
-    const answer = (await scope.askNode(node.name, 'offer', body, {
+    const answer = (await askNode(scope, node.name, 'offer', body, {
       withinMs: OFFER_TIMEOUT_MS,
     })) as OfferAnswer;
     return answer.granted ? [] : (answer.reasons ?? [answer.reason ?? 'node(s) refused the pod']);
@@ -132,6 +132,16 @@ async function offer(scope: EffectScope<Pod>, node: Candidate, podInfo: PodInfo)
     if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     return ['node(s) did not answer'];
   }
+}
+
+/** A node refuses the fence of a pod's current record only if the store has lost a later one. */
+function askNode(scope: EffectScope<Pod>, ...request: Parameters<EffectScope['askNode']>): Promise<unknown> {
+  const checkStore = async () =>
+    (await objectBucket(scope)).expectAbove(scope.fence, `node "${request[0]}"`, keyOf(scope.self));
+  const reply = scope.askNode(...request);
+  // The machine repeats the request, and with it a check that has failed.
+  reply.catch((error: unknown) => (hasCode(error, 'STALE_FENCE') ? checkStore() : undefined)).catch(() => {});
+  return reply;
 }
 
 /** Returns the namespaces that a term's namespace selector currently matches. */
@@ -169,7 +179,7 @@ const run: PerformEffect<Pod> = async ({ node, order, isPinned, attempts }: RunP
     // The view must show every NetworkPolicy that is older than the pod.
     if (view.revision < fence) await view.reach(fence, NODE_TIMEOUT_MS);
     const policyRevision = entriesIn(view, 'networkpolicies', self.namespace).length > 0 ? fence : undefined;
-    await scope.askNode(node, 'run', Object.assign(runRequestBody(scope), { policyRevision }), {
+    await askNode(scope, node, 'run', Object.assign(runRequestBody(scope), { policyRevision }), {
       withinMs: NODE_TIMEOUT_MS,
     });
     return undefined;
@@ -183,7 +193,8 @@ const run: PerformEffect<Pod> = async ({ node, order, isPinned, attempts }: RunP
 /** Sends the changed spec of a running pod to its node. The machine repeats it until the node reports it. */
 const update: PerformEffect<Pod> = async ({ node }: { node: string }, scope) => {
   try {
-    await scope.askNode(
+    await askNode(
+      scope,
       node,
       'run',
       { pod: scope.object, fence: scope.fence },
@@ -201,7 +212,7 @@ const stop: PerformEffect<Pod> = async (params: { node: string }, scope) => {
   const graceSeconds = object.metadata.deletionGracePeriodSeconds ?? 30;
   const body = { uid, namespace, name, graceSeconds, fence };
   try {
-    const answer = (await scope.askNode(params.node, 'stop', body, {
+    const answer = (await askNode(scope, params.node, 'stop', body, {
       withinMs: NODE_TIMEOUT_MS,
     })) as Accepted;
     return answer.gone ? { type: 'pod.gone' } : undefined;

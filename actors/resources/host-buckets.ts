@@ -2,7 +2,7 @@
 // recreated if the servers lose them.
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
-import { type ClusterSettings, ensureCluster, readMark } from '../runtime/index.ts';
+import { type ClusterSettings, ensureCluster, objectBucket, readMark } from '../runtime/index.ts';
 import { type LimitOverrides, resolveLimits } from './limits.ts';
 
 export interface HostBuckets {
@@ -32,11 +32,11 @@ export async function openBuckets(
   const limits = resolveLimits(overrides);
   const names = bucketsOf(cluster);
   const inMemory = { history: 1, storage: 'memory', replicas } as const;
-  const objects = await world.store.bucket(names.objects, { replicas, maxAgeMs: 0 });
+  const objects = await objectBucket({ world, cluster }, { replicas, maxAgeMs: 0 });
   const opening = [
     world.store.bucket(names.leases, { ...inMemory, maxAgeMs: 0 }),
     world.store.bucket(names.events, { ...inMemory, maxAgeMs: limits.eventTtlMs }),
-    ensureCluster(objects, world, cluster, { shards: limits.shards, ...defaults }),
+    ensureCluster(objects.raw, world, cluster, { shards: limits.shards, ...defaults }),
   ] as const;
   // After a failure the caller closes the connection, on which the others would keep retrying.
   await Promise.allSettled(opening);

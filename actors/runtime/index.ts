@@ -58,8 +58,10 @@ export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { Compactor } from './store/compaction.ts';
 export { readCompactedAt, readMark } from './store/compaction-mark.ts';
+export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
+export { objectBucket } from './store/object-bucket.ts';
 export {
   deletePlainRecord,
   listPlainRecords,
@@ -113,6 +115,14 @@ export {
   type Retention,
   retentionIn,
 } from './store/retention.ts';
+export {
+  ownerOfPosition,
+  POSITION_KIND,
+  POSITIONS,
+  positionId,
+  positionRecord,
+  type StreamPosition,
+} from './store/stream-positions.ts';
 export {
   inNewestVersion,
   newestVersion,

@@ -6,6 +6,7 @@ import { type ActorId, idOfKey, isCustomPlural, keyOf, shardOf } from '../../mes
 import type { Bucket, World } from '../../messaging/ports.ts';
 import { sharedAbortController } from '../../messaging/shared-abort.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { ActivationHost } from './activation/activation-host.ts';
 import { Catalog } from './activation/catalog.ts';
 import type { Behavior } from './behavior.ts';
@@ -24,6 +25,7 @@ import { ShardOwnership } from './sharding/shard-ownership.ts';
 import { Shards } from './sharding/shards.ts';
 import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
 import { type HostViewOptions, hostView, observeStoredVersions } from './store/host-view.ts';
+import { ObjectBucket } from './store/object-bucket.ts';
 import type { ManagedBucket } from './store/reserve.ts';
 import { manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
 import { type ReadableVersions, StoredVersions } from './store/versions.ts';
@@ -53,6 +55,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly subjects: Subjects;
   readonly view: View;
   readonly bucket: ManagedBucket;
+  /** Undefined if another host reads and writes the store for this one. */
+  readonly objects: ObjectBucket | undefined;
   readonly router: Router;
   readonly requester: ActorRequester;
   readonly catalog: Catalog;
@@ -92,6 +96,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.view = options.view ?? hostView(options.objects, options);
     const { subjects, view, stopped } = this;
     this.bucket = manageSpace(options.objects, { ...options, view, stopped });
+    this.objects = options.objects instanceof ObjectBucket ? options.objects : undefined;
     const newId = () => this.nextId();
     const hasShardGroup = (plural: string) => this.hasShardGroup(plural);
     const local: LocalState = {
@@ -122,7 +127,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     });
     this.hosts = hosts;
     this.releases = new MixedReleases(hosts, name, clock);
-    this.leases = new Leases({ ...shared, bucket: options.leases, hosts, shardGroup });
+    this.leases = new Leases({ ...shared, bucket: options.leases, hosts, view, shardGroup });
     this.newerRecords = new NewerRecords({ ...shared, hosts, versions: this.versions, shardGroup });
     this.shards = new Shards({
       ...shared,
@@ -180,12 +185,17 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     if (this.ownsView) stopped.addEventListener('abort', () => view.stop());
     else observeStoredVersions(view, shardGroup!, this.versions);
     view.onChange((change) => this.onViewChange(change), shardGroup ? [shardGroup] : undefined);
+    stopped.addEventListener(
+      'abort',
+      view.onEpoch(() => this.onEpoch()),
+    );
     const loaded = this.ownsView ? view.start() : undefined;
     await Promise.all([loaded, untilNameIsFree({ ...world, subjects, host, limits })]);
     this.onViewLoaded();
     if (shardGroup) answerPings(world.bus, subjects, shardGroup, stopped);
     this.hosts.start();
     await (this.newerRecords.check()?.then(() => this.leases.start()) ?? this.leases.start());
+    if (!shardGroup && this.leases.highestSeen > view.revision) await this.checkLeasedRevision();
     await this.shards.balance();
     this.replaced.throwIfAborted();
     await this.openRequests();
@@ -255,6 +265,22 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.world.trace.log('error', taken.message, { host: this.name });
     this.crash();
     this.replacing.abort(taken);
+  }
+
+  /** The leases outlive a restore of the object bucket alone, so they show one that no process has seen. */
+  private async checkLeasedRevision(): Promise<void> {
+    await this.objects?.expect({ revision: this.leases.highestSeen }, 'the leases');
+    await this.view.untilLoaded(this.objects?.epoch.revision ?? 0);
+  }
+
+  private onEpoch(): void {
+    this.objects?.doubt();
+    this.ownership.restart();
+  }
+
+  checkEpoch(epoch = this.view.epoch): void {
+    if (epoch >= (this.objects?.epoch.revision ?? 0)) return;
+    throw new TroupeError('UNAVAILABLE', 'the store went back, and is being read again');
   }
 
   private runsKind({ plural }: ActorId): boolean {

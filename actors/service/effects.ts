@@ -2,14 +2,14 @@
 //
 // `service.balanced` reports the load balancer IP and node that were assigned. `surplus` lists the allocations that are
 // no longer needed.
-import { bucketsOf } from '../../messaging/subjects.ts';
 import type { EffectScope } from '../machines/index.ts';
 import type { EffectsOf } from '../resources/index.ts';
+import { objectBucket } from '../runtime/index.ts';
 import { type AllocationHolder, releaseAllocation, tryAllocate } from './allocation-records.ts';
 import { freeLeaked } from './leak-detector.ts';
 import type { serviceMachine } from './machine.ts';
 
-const bucketOf = ({ world, cluster }: EffectScope) => world.store.bucket(bucketsOf(cluster).objects);
+const bucketOf = ({ world, cluster }: EffectScope) => objectBucket({ world, cluster });
 const holderOf = ({ self, uid }: EffectScope): AllocationHolder => ({
   namespace: self.namespace,
   service: self.name,

@@ -2,7 +2,6 @@
 // variables for the claim, as with Kubernetes' external provisioner. Provisioned volumes refer to the Secrets by name
 // only. The values are read for each call and never appear in a record, Event, error or log line.
 
-import { bucketsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import {
@@ -11,7 +10,7 @@ import {
   secretTexts,
 } from '../../schemas/volume/secret-references.ts';
 import type { EffectScope } from '../machines/index.ts';
-import { readPlainRecord } from '../runtime/index.ts';
+import { objectBucket, readPlainRecord } from '../runtime/index.ts';
 
 type StringMap = Readonly<Record<string, string>>;
 
@@ -137,7 +136,7 @@ export async function readDriverSecrets(
 ): Promise<{ secrets?: Record<string, string> }> {
   if (!reference) return {};
   const { name = '', namespace = 'default' } = reference;
-  const bucket = await world.store.bucket(bucketsOf(cluster).objects);
+  const bucket = await objectBucket({ world, cluster });
   const stored = await readPlainRecord(bucket, { plural: 'secrets', namespace, name });
   if (stored) return { secrets: secretTexts(stored.record.object) };
   throw new TroupeError('REFUSED', `secret "${namespace}/${name}" not found`);

@@ -4,6 +4,14 @@
 // write that superseded it is then in the log, so the reader replays the log in rounds. After a round with no missing
 // revision, it holds exactly the state at that round's last revision.
 import { belongsToCluster } from '../../actors/cluster/adoption.ts';
+import {
+  decodeRecord,
+  encodeRecord,
+  epochIn,
+  nextEpoch,
+  type RecordOf,
+  withEpoch,
+} from '../../actors/runtime/index.ts';
 import type { Bucket, Entry } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -18,8 +26,6 @@ import {
 const MAX_ROUNDS = 200;
 const STALL_MS = 15_000;
 const PING_MS = 2_000;
-/** Higher than any store's write rate, so a revision derived from the time exceeds all earlier ones. */
-const REVISIONS_PER_MS = 1_000;
 
 export type StoredRecord = Pick<Entry, 'key' | 'value' | 'revision'>;
 
@@ -112,21 +118,40 @@ export async function loadSnapshot(
     throw new TroupeError('TOO_LARGE', `${large.key} has ${large.value.length} bytes, but ${limit}`);
   }
   const bucket = await store.bucket(bucketsOf(cluster).objects, { replicas });
-  const byTime = Math.floor(clock.now()) * REVISIONS_PER_MS;
-  let revision = Math.max(byTime, snapshot.revision, await bucket.lastRevision()) + 1;
+  const last = clusterKey(cluster);
+  const clusterRecord = clusterRecordIn(snapshot.records.find(({ key }) => key === last));
+  const highest = Math.max(
+    snapshot.revision + epochIn(clusterRecord).offset,
+    (await bucket.lastRevision()) + epochIn(clusterRecordIn(await bucket.get(last))).offset,
+  );
+  const epoch = nextEpoch(highest, clock.now(), 'it was restored or repaired');
+  let revision = epoch.revision + 1;
   await purgeToRevision(access, revision + 1);
   if ((await bucket.lastRevision()) < revision)
     throw new TroupeError('UNSUPPORTED', `NATS did not advance the revision of bucket "${bucket.name}"`);
   // The cluster record is written last, so that no host starts on an incomplete restore.
-  const last = clusterKey(cluster);
   const ordered = snapshot.records.toSorted((a, b) => Number(a.key === last) - Number(b.key === last));
   const records: StoredRecord[] = [];
   for (const { key, value: saved } of ordered) {
-    const value = withoutObjectRevision(saved);
+    const value =
+      key === last && clusterRecord
+        ? encodeRecord(withEpoch(clusterRecord, epoch))
+        : withoutObjectRevision(saved);
     revision = await bucket.put(key, value);
     records.push({ key, value, revision });
   }
   return { cluster, revision, records };
+}
+
+/** Undefined also for one that is damaged. */
+function clusterRecordIn(
+  stored: Pick<StoredRecord, 'key' | 'value'> | undefined,
+): RecordOf<'clusters'> | undefined {
+  try {
+    return stored && decodeRecord<'clusters'>(stored.value, stored.key);
+  } catch {
+    return undefined;
+  }
 }
 
 /** A restored object gets a new resourceVersion, so that no version from before the restore is accepted. */

@@ -57,7 +57,8 @@ export class SnapshotStream implements Follower {
     try {
       this.#unfollow = records.follow(key, this);
       const current = await records.current(key);
-      const past = after !== undefined && after < current.revision ? await records.history(key) : [];
+      const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
+      const past = mayResume ? await records.history(key) : [];
       const known = [...past, current].find(({ revision }) => revision === after);
       if (known) [this.#revision, this.#content] = [known.revision, this.#messageOf(known).content];
       const missed = past.filter(({ revision }) => revision > after!);

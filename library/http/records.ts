@@ -46,6 +46,11 @@ export class Records {
     return entry ? versionOf(entry) : { revision: 0 };
   }
 
+  /** A lower revision is from before the store went back. */
+  get epoch(): number {
+    return this.#source.view.epoch;
+  }
+
   /** The retained versions, oldest first. Errors: `UNAVAILABLE`. */
   async history(key: string): Promise<Version[]> {
     return (await this.#source.bucket.history(key).catch(throwNoLeader)).map(versionOf);

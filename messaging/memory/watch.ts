@@ -139,6 +139,7 @@ class Watch implements Observer {
 
   onEntry(entry: Entry): void {
     // A consumer does not rewind when the bucket is rolled back.
+    if (entry.revision <= this.#cursor) this.#input.options.onInterrupted?.();
     if (this.#needsReplay || entry.revision <= (this.#queue.at(-1)?.revision ?? this.#cursor)) return;
     if (this.#queue.length - this.#next >= MAX_WAITING) {
       this.#dropQueue();

@@ -40,6 +40,7 @@ const REQUEST_MS = 5_000;
 /** How long after its expiry a pull request may still be answered. */
 const PULL_MARGIN_MS = 2_000;
 const MAX_LIMITED_CONSUMERS = 1_024;
+const DEFAULT_MAX_ACK_PENDING = 1_000;
 const NANOS_PER_MS = 1_000_000;
 /** Of the errors that JetStream reports with the status 500 or above, these pass without a change of the request. */
 const TRANSIENT = /temporarily unavailable|offline|not leader|not enabled|no metadata leader|incomplete/i;
@@ -155,8 +156,10 @@ export class NatsJetStream implements JetStream {
 
   async position(ref: ConsumerRef): Promise<ConsumerPosition> {
     const info = await this.#call<ConsumerInfo>(`CONSUMER.INFO.${ref.stream}.${ref.consumer}`, ref);
-    this.#limitBatch(ref, info.config.max_ack_pending ?? -1);
+    const limit = info.config.max_ack_pending ?? -1;
+    this.#limitBatch(ref, limit);
     return {
+      ...(limit > 0 && limit < DEFAULT_MAX_ACK_PENDING && { maxUnacknowledged: limit }),
       ackFloor: info.ack_floor.stream_seq,
       delivered: info.delivered.stream_seq,
       deliveries: info.delivered.consumer_seq,

@@ -288,6 +288,7 @@ export class WatchConsumer {
     const { api, link, stream } = this.#input;
     this.#isCheckingLeader = true;
     this.#leaderCheckedAt = link.clock.monotonic();
+    const received = this.#receivedRevision;
     try {
       let found = await api.message(stream, { last_by_subj: this.#filter });
       // A leader that cannot read its newest entry reports none, so an empty replica would seem to be current.
@@ -295,6 +296,8 @@ export class WatchConsumer {
         found = await api.message(stream, { seq: this.#receivedRevision + 1, next_by_subj: this.#filter });
       const newest = found?.seq ?? 0;
       if (this.#isEnded) return;
+      // A consumer can outlive the end of its stream, when the replicas that had it are lost.
+      if (newest < received && !this.#input.options.filter) this.#input.options.onInterrupted?.();
       if (this.#receivedRevision >= newest) {
         this.#behindSince = undefined;
         this.#reachCurrent();

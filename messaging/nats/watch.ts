@@ -76,6 +76,7 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
         await pause(input, failures, end.signal);
         continue;
       }
+      if (stale.size > 0) input.options.onInterrupted?.();
       void deleteStaleConsumers(input, stale);
       for (;;) {
         const event = await active.next();
@@ -86,6 +87,8 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
       }
       active.close();
       stale.add(active.consumer);
+      // In a cluster this is usually a failover, which the reader should not delay with requests to the lost server.
+      if (!end.signal.aborted && !input.link.isClustered) input.options.onInterrupted?.();
       drops = active.drops;
       if (drops === DROPS_TO_WARN) input.link.trace.log('warn', DROPS_WARNING, { bucket: input.name });
       failures += 1;

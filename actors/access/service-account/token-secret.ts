@@ -2,7 +2,6 @@
 // expire, and it is replaced when the signing key is rotated. The account becomes an owner of the Secret, so that
 // deleting the account deletes it.
 import { keyOf } from '../../../messaging/identity.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -10,7 +9,7 @@ import { SECRET_TYPE, type Secret } from '../../../schemas/secret.ts';
 import { ROOT_CA, serviceAccountKind } from '../../../schemas/service-account.ts';
 import type { EffectScope } from '../../machines/index.ts';
 import type { Watch } from '../../resources/index.ts';
-import type { View } from '../../runtime/index.ts';
+import { objectBucket, type View } from '../../runtime/index.ts';
 import { rootCaOf } from './root-ca.ts';
 import { keyIdOf, SIGNING_KEY_RECORD, storedSigningKey } from './signing-key.ts';
 import { ISSUER, nameAndUid, signToken } from './tokens.ts';
@@ -60,7 +59,7 @@ export async function fillToken(_params: unknown, scope: EffectScope): Promise<u
   const account = entry && accountForToken(entry.record.object, view);
   if (!account) return;
   const secret = entry.record.object;
-  const bucket = await world.store.bucket(bucketsOf(cluster).objects);
+  const bucket = await objectBucket({ world, cluster });
   const binding = {
     namespace: self.namespace,
     serviceaccount: nameAndUid(account),

@@ -1,7 +1,7 @@
 // The CustomResourceDefinition kind. Deleting a definition deletes its objects first.
 
 import * as t from 'io-ts';
-import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import {
@@ -17,7 +17,7 @@ import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';
 import { defineKind, deleteObject, summarize, writeObjects } from '../../resources/index.ts';
-import { hasHost, type View, type ViewEntry } from '../../runtime/index.ts';
+import { hasHost, objectBucket, type View, type ViewEntry } from '../../runtime/index.ts';
 import { definitionMachine } from './machine.ts';
 
 const namesSummary = summarize(({ record }: ViewEntry<Definition>) => {
@@ -94,7 +94,7 @@ function checkNamesFree({ metadata, spec }: Definition, view: View): void {
 async function deleteObjects(force: boolean, scope: EffectScope): Promise<boolean> {
   const { view, world, cluster, object } = scope;
   const plural = storagePlural(object.metadata.name);
-  const bucket = await world.store.bucket(bucketsOf(cluster).objects);
+  const bucket = await objectBucket({ world, cluster });
   await view.reach(await bucket.lastRevision());
   await view.idle.load(plural);
   const entries = [...view.all(plural)];

@@ -129,6 +129,7 @@ export async function changesAfter(
     await world.clock.sleep(POLL_MS, woken.signal);
     closing.removeEventListener('abort', wake);
     unsubscribe();
+    if (after > view.revision) await host.objects?.expectAbove(after - 1, 'a service');
     changes = read();
   }
   return batchOf(host, changes, Math.max(after, view.revision));

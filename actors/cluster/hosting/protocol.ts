@@ -63,6 +63,8 @@ export interface StoreRequest {
   readonly revision?: number;
   readonly confirmed?: boolean;
   readonly user?: string;
+  /** For a write: the epoch of the service's view. */
+  readonly epoch?: number;
 }
 
 export interface RelayedMessage {

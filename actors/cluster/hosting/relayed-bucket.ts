@@ -16,8 +16,10 @@ type Arguments = Omit<StoreRequest, 'bucket'>;
 export class RelayedBucket implements Bucket {
   readonly name: StoreRequest['bucket'];
   private readonly link: ClusterLink;
+  private readonly epoch: (() => number) | undefined;
 
-  constructor(link: ClusterLink, name: StoreRequest['bucket']) {
+  constructor(link: ClusterLink, name: StoreRequest['bucket'], epoch?: () => number) {
+    this.epoch = epoch;
     this.link = link;
     this.name = name;
   }
@@ -93,7 +95,8 @@ export class RelayedBucket implements Bucket {
 
   private async write(request: Arguments, data: Uint8Array | undefined): Promise<number> {
     try {
-      const [reply] = await this.link.call('store', [{ head: { bucket: this.name, ...request }, data }]);
+      const head = { bucket: this.name, epoch: this.epoch?.(), ...request };
+      const [reply] = await this.link.call('store', [{ head, data }]);
       return reply!.head as number;
     } catch (cause) {
       if (!hasCode(cause, 'TIMEOUT')) throw cause;

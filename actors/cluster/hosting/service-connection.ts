@@ -58,7 +58,8 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
   });
   if (!reply) return undefined;
   const { settings, grant } = reply[0]!.head as Opened;
-  const relayed = (name: RelayedBucket['name']) => new RelayedBucket(link, name);
+  const relayed = (name: RelayedBucket['name']) =>
+    new RelayedBucket(link, name, name === 'objects' ? (): number => view.epoch : undefined);
   const opened = grant
     ? {
         settings,
@@ -71,7 +72,7 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
   const feed = new Feed(link, [...kernel, ...needs.kinds, ...needs.owns, ...needs.watches], keptKinds);
   const limits = resolveLimits(options.limits);
   const { objects } = opened.buckets;
-  const view = new View({
+  const view: View = new View({
     bucket: {
       name: objects.name,
       lastRevision: () => objects.lastRevision(),

@@ -13,7 +13,15 @@ import { decodeObject } from '../../../schemas/validate.ts';
 import { activeCredential } from '../../access/credentials.ts';
 import { checkKind, checkNamespace } from '../../access/service-grant.ts';
 import { checkDepth, type Host } from '../../resources/index.ts';
-import { decodeRecord, ownerOfPage, PAGE_KIND, PAGES } from '../../runtime/index.ts';
+import {
+  decodeRecord,
+  ownerOfPage,
+  ownerOfPosition,
+  PAGE_KIND,
+  PAGES,
+  POSITION_KIND,
+  POSITIONS,
+} from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import { encodeParts, entryPart, type Part, POLL_MS, type StoreRequest } from './protocol.ts';
 
@@ -30,7 +38,7 @@ export async function relayStoreRequest(
   caller: Caller,
   { head, data }: Required<Part>,
 ): Promise<Part[]> {
-  const { bucket: name, method, key = '', revision = 0, confirmed, user } = head as StoreRequest;
+  const { bucket: name, method, key = '', revision = 0, confirmed, user, epoch } = head as StoreRequest;
   if (!Object.hasOwn(CHECKS, name) || !Number.isInteger(revision) || typeof key !== 'string')
     throw new TroupeError('BAD_REQUEST', 'a store request needs a valid bucket, key and revision');
   const bucket = buckets[name];
@@ -38,6 +46,7 @@ export async function relayStoreRequest(
   checkKey(key);
   const isWrite = method === 'update' || method === 'put';
   await CHECKS[name](host, caller, key, isWrite ? data : undefined, bucket);
+  if (epoch !== undefined) host.checkEpoch(epoch);
   switch (method) {
     case 'get':
     case 'getRevision': {
@@ -73,11 +82,7 @@ type Check = (
 const CHECKS: Readonly<Record<StoreRequest['bucket'], Check>> = {
   async objects(host, caller, key, value) {
     const id = idOfKey(key);
-    // A page of request IDs needs the grant for its actor.
-    const owner = id.plural === PAGES ? ownerOfPage(id) : id;
-    const { kind: hosted } = await hostedDefinition(host, caller, owner.plural);
-    checkNamespace(caller.grant, owner.plural, owner.namespace);
-    const kind = id.plural === PAGES ? { kind: PAGE_KIND, apiVersion: 'troupe.dev/v1' } : hosted;
+    const kind = await allowedKind(host, caller, id);
     if (!value) return;
     // Every host reads the type and metadata of a record, and the fact relay reads its facts.
     const { object, actor } = decodeRecord(value, key);
@@ -115,6 +120,23 @@ const CHECKS: Readonly<Record<StoreRequest['bucket'], Check>> = {
     }
   },
 };
+
+/** A stream position needs the grant for its kind, and a page of request IDs that for its actor. */
+async function allowedKind(
+  host: Host,
+  caller: Caller,
+  id: ActorId,
+): Promise<Pick<KubeObject, 'kind' | 'apiVersion'>> {
+  const apiVersion = 'troupe.dev/v1';
+  if (id.plural === POSITIONS) {
+    await hostedDefinition(host, caller, ownerOfPosition(id));
+    return { kind: POSITION_KIND, apiVersion };
+  }
+  const owner = id.plural === PAGES ? ownerOfPage(id) : id;
+  const { kind } = await hostedDefinition(host, caller, owner.plural);
+  checkNamespace(caller.grant, owner.plural, owner.namespace);
+  return id.plural === PAGES ? { kind: PAGE_KIND, apiVersion } : kind;
+}
 
 function checkIdentity({ plural }: ActorId, key: string, object: KubeObject): void {
   checkDepth(object);

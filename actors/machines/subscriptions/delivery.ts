@@ -19,7 +19,10 @@ const RETRY_DELAY = exponential(50, 5_000);
 const WARN_EVERY = 10;
 const MAX_DEAD_LETTER_BYTES = 16 * 1024;
 
-export type SubscriptionHost = Pick<Runtime, 'world' | 'subjects' | 'limits' | 'router' | 'view'>;
+export type SubscriptionHost = Pick<
+  Runtime,
+  'world' | 'subjects' | 'limits' | 'router' | 'view' | 'bucket' | 'checkEpoch'
+>;
 
 export interface Source extends ConsumerRef {
   readonly key: string;

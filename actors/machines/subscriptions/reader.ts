@@ -1,13 +1,15 @@
 // Reads a consumer without gaps, and delivers the messages of each actor one at a time.
 //
-// An actor remembers only the last message that it received (store/stream-marks.ts). That is enough, because a reader
-// starts at the consumer's acknowledgement floor and skips nothing: it reads from the stream what was delivered before
-// it started, and fails if a later delivery goes missing. Several readers at once are therefore safe, however stale.
+// An actor remembers only the last message that it received (ledger/stream-marks.ts). That is enough, because a reader
+// starts at the stored position or the acknowledgement floor, whichever is lower, and skips nothing: it reads
+// from the stream what was delivered before it started, and fails if a later delivery goes missing. Several readers at
+// once are therefore safe, however stale.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Consumers, Delivery, StoredMessage } from '../../../messaging/jetstream.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { deliver, type RoutedMessage, route, type Source, type SubscriptionHost } from './delivery.ts';
+import { isUpTo, type Place, Position, START } from './position.ts';
 
 const MAX_MESSAGES = 256;
 const MAX_BYTES = 8 * 1_048_576;
@@ -16,11 +18,15 @@ const MAX_LEAD = 10_000;
 const STALE_READ_MS = 1_000;
 const FETCH_BYTES = 1_048_576;
 const FETCH_WAIT_MS = 2_000;
+/** The time between two writes of the position, unless a whole batch waits for its acknowledgement. */
+const SAVE_MS = 100;
 
 interface HeldMessage extends RoutedMessage {
   /** Counts the messages of this reader. */
   readonly index: number;
   readonly since: number;
+  /** The position while this is the oldest unfinished message. */
+  readonly after: Place;
   readonly sizeBytes: number;
   /** Undefined for a message that was read from the stream, until it is redelivered. */
   receipt?: string;
@@ -40,7 +46,15 @@ export class Reader {
   /** Finished messages that can only be acknowledged when they are redelivered. */
   private readonly awaitingReceipt = new Set<number>();
   private receipts: string[] = [];
-  private isAcknowledging = false;
+  private readonly position: Position;
+  /** The newest message that is finished or held. */
+  private newest = START;
+  /** The number of messages that were read from the stream at the start. */
+  private backlog = Infinity;
+  private batch = MAX_MESSAGES;
+  private hasUnsaved = false;
+  /** Set while the position is being stored. Aborting it ends the pause after that. */
+  private saving: AbortController | undefined;
   private heldBytes = 0;
   private count = 0;
   private onFinished: (() => void) | undefined;
@@ -49,11 +63,19 @@ export class Reader {
     this.host = host;
     this.consumers = consumers;
     this.source = source;
+    this.position = new Position(host, source, (sequence) => this.readAfter(sequence));
+  }
+
+  /** True once it has finished the messages that the consumer had delivered before it started. */
+  get hasCaughtUp(): boolean {
+    const [oldest] = this.held.values();
+    return (oldest?.index ?? this.count + 1) > this.backlog;
   }
 
   /** Makes {@link run} reject with `reason`. */
   stop(reason: unknown): void {
     this.stopping.abort(reason);
+    this.saving?.abort();
     this.onFinished?.();
   }
 
@@ -62,7 +84,22 @@ export class Reader {
     const { consumers, source, host } = this;
     const currentRevision = () => Math.max(revision, host.view.revision);
     const ref = { stream: source.stream, consumer: source.consumer };
-    let number = await this.readDelivered(currentRevision());
+    const startedAt = currentRevision();
+    const consumer = await consumers.position(ref);
+    const { ackFloor, delivered, pending, maxUnacknowledged = Infinity } = consumer;
+    const applied = await this.position.load(consumer);
+    this.newest = applied;
+    this.batch = Math.min(MAX_MESSAGES, maxUnacknowledged);
+    const from = pending > 0 ? Math.min(applied.sequence, ackFloor) : applied.sequence;
+    let read = await this.readDelivered(from, delivered, startedAt);
+    if (pending > 0 && Math.max(read, ackFloor) < delivered) {
+      // A deposed or newly elected leader of the stream can lack its newest messages for a moment.
+      await host.world.clock.sleep(STALE_READ_MS, this.stopping.signal);
+      read = await this.readDelivered(read, delivered, startedAt);
+    }
+    this.backlog = this.count;
+    this.acknowledge();
+    let number = consumer.deliveries;
     for (;;) {
       await this.untilRoom();
       const since = currentRevision();
@@ -70,37 +107,37 @@ export class Reader {
       const deliveries = await consumers.fetch(ref, limits, this.stopping.signal);
       this.stopping.signal.throwIfAborted();
       this.hasProgressed ||= deliveries.length === 0;
+      // If the stream has lost its end, the consumer skips the new messages that get those sequence numbers.
+      if (read < delivered) read = await this.readDelivered(read, delivered, since);
       for (const delivery of deliveries) {
         number += 1;
         if (delivery.number !== number)
           throw new TroupeError('UNAVAILABLE', 'a delivery was lost, or went to another replica');
-        this.receive(delivery, since);
+        read = Math.max(read, delivery.sequence);
+        // A consumer that was restored, or created after a restore, is behind the actors.
+        if (delivery.sequence > delivered && isUpTo(delivery, applied)) this.acknowledge(delivery.receipt);
+        else this.receive(delivery, since);
       }
     }
   }
 
-  /** Reads the messages that were delivered before and may be unfinished. Resolves to the number of deliveries. */
-  private async readDelivered(since: number): Promise<number> {
-    const { stream, consumer } = this.source;
-    const { ackFloor, delivered, deliveries, pending } = await this.consumers.position({ stream, consumer });
-    for (let sequence = ackFloor; pending > 0 && sequence < delivered; ) {
+  /** Reads the messages after `from` that the consumer has passed. Resolves to the sequence that it has reached. */
+  private async readDelivered(from: number, delivered: number, since: number): Promise<number> {
+    let sequence = from;
+    while (sequence < delivered) {
       await this.untilRoom();
       const message = await this.readAfter(sequence);
-      if (!message || message.sequence > delivered) break;
+      if (!message) break;
+      if (message.sequence > delivered) return delivered;
       this.hold(message, since);
       sequence = message.sequence;
     }
-    return deliveries;
+    return sequence;
   }
 
-  /** A deposed or newly elected leader of the stream can lack its newest messages for a moment. */
-  private async readAfter(sequence: number): Promise<StoredMessage | undefined> {
+  private readAfter(sequence: number): Promise<StoredMessage | undefined> {
     const { stream, subscription } = this.source;
-    const read = () => this.consumers.read(stream, subscription.subject ?? '>', sequence + 1);
-    const message = await read();
-    if (message) return message;
-    await this.host.world.clock.sleep(STALE_READ_MS, this.stopping.signal);
-    return read();
+    return this.consumers.read(stream, subscription.subject ?? '>', sequence + 1);
   }
 
   private receive(delivery: Delivery, since: number): void {
@@ -114,7 +151,10 @@ export class Reader {
   private hold(stored: StoredMessage, since: number, receipt?: string): void {
     const sizeBytes = stored.data.length + JSON.stringify(stored.headers).length;
     this.count += 1;
-    const message = { ...route(this.source, stored), index: this.count, since, sizeBytes, receipt };
+    const after = this.newest;
+    const timeMicros = Math.max(stored.timeMicros, after.timeMicros);
+    if (!isUpTo(stored, after)) this.newest = { sequence: stored.sequence, timeMicros };
+    const message = { ...route(this.source, stored), index: this.count, since, after, sizeBytes, receipt };
     this.held.set(stored.sequence, message);
     this.heldBytes += sizeBytes;
     const key = keyOf(message.to);
@@ -131,26 +171,36 @@ export class Reader {
       this.held.delete(message.stored.sequence);
       this.heldBytes -= message.sizeBytes;
       this.hasProgressed = true;
-      if (message.receipt) this.acknowledge(message.receipt);
-      else if (this.awaitingReceipt.size < MAX_LEAD) this.awaitingReceipt.add(message.stored.sequence);
+      if (!message.receipt && this.awaitingReceipt.size < MAX_LEAD)
+        this.awaitingReceipt.add(message.stored.sequence);
+      this.acknowledge(message.receipt);
       this.onFinished?.();
     }
     this.queues.delete(key);
   }
 
-  /** Sends one batch at a time. A lost acknowledgement only causes a redelivery. */
+  /** Stores the position, and then sends the receipt. A lost acknowledgement only causes a redelivery. */
   private acknowledge(receipt?: string): void {
     if (receipt && this.receipts.length < MAX_LEAD) this.receipts.push(receipt);
-    if (this.isAcknowledging || this.receipts.length === 0) return;
+    this.hasUnsaved = true;
+    if (!this.saving) this.keepSaving().catch((error) => this.stop(error));
+    else if (this.receipts.length >= this.batch) this.saving.abort();
+  }
+
+  private async keepSaving(): Promise<void> {
     const { stream, consumer } = this.source;
-    this.isAcknowledging = true;
-    void this.consumers
-      .ack({ stream, consumer }, this.receipts.splice(0, MAX_MESSAGES))
-      .catch((error) => this.stop(error))
-      .then(() => {
-        this.isAcknowledging = false;
-        this.acknowledge();
-      });
+    while (this.hasUnsaved) {
+      this.hasUnsaved = false;
+      this.saving = new AbortController();
+      const receipts = this.receipts.splice(0);
+      const [oldest] = this.held.values();
+      await this.position.save(oldest?.after ?? this.newest, this.hasCaughtUp);
+      for (let at = 0; at < receipts.length; at += MAX_MESSAGES)
+        await this.consumers.ack({ stream, consumer }, receipts.slice(at, at + MAX_MESSAGES));
+      if (this.count > 0 && !this.stopping.signal.aborted)
+        await this.host.world.clock.sleep(SAVE_MS, this.saving.signal);
+    }
+    this.saving = undefined;
   }
 
   private async untilRoom(): Promise<void> {

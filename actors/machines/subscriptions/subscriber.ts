@@ -39,6 +39,14 @@ export async function checkSubscriptions(
   }
 }
 
+/** For each running subscription of a connection, a test of whether it is behind its consumer. */
+const lagTests = new WeakMap<Consumers, Set<() => boolean>>();
+
+/** True while a reader on this connection may have messages to apply that its consumer counts as acknowledged. */
+export function isCatchingUp(consumers: Consumers): boolean {
+  return [...(lagTests.get(consumers) ?? [])].some((isBehind) => isBehind());
+}
+
 /** They run until the host stops. */
 export function startSubscriptions(host: Runtime, consumers: Consumers, definition: MachineDefinition): void {
   for (const subscription of definition.subscribes ?? [])
@@ -60,13 +68,16 @@ async function subscribe(
   const isOwner = () => !stopped.aborted && host.accepts(actor);
   const beforeDrop = () => passOnEvent(host, asDurable(definition), { actor, type: STREAMS, canWait: true });
   let [failures, revision] = [0, 0];
+  let reader: Reader | undefined;
+  const isBehind = () => isOwner() && !reader?.hasCaughtUp;
+  lagTests.set(consumers, (lagTests.get(consumers) ?? new Set()).add(isBehind));
+  stopped.addEventListener('abort', () => lagTests.get(consumers)!.delete(isBehind));
   // Not retry(): it runs until the host stops, and the progress of a reader resets the back-off.
   while (!stopped.aborted) {
     if (!isOwner()) {
       await clock.sleep(OWNERSHIP_CHECK_MS, stopped);
       continue;
     }
-    let reader: Reader | undefined;
     let timer: Timer | undefined;
     const stop = () => reader?.stop(new TroupeError('UNAVAILABLE', 'the subscription has moved'));
     const checkOwnership = () => {
@@ -74,6 +85,8 @@ async function subscribe(
       else stop();
     };
     stopped.addEventListener('abort', stop);
+    // The store may have gone back, and with it the position.
+    const listeners = [host.view.onGap((isReload) => isReload && stop()), host.view.onEpoch(stop)];
     try {
       reader = new Reader(host, consumers, {
         ...(await consumers.open(options)),
@@ -93,8 +106,10 @@ async function subscribe(
       if (isOwner()) trace.log(level, 'failed to read a stream', fields);
     } finally {
       stop();
+      reader = undefined;
       timer?.cancel();
       stopped.removeEventListener('abort', stop);
+      for (const remove of listeners) remove();
     }
     await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), stopped);
   }

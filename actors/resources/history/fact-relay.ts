@@ -21,7 +21,7 @@ import {
 } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { isOutcomeOnly } from './changes.ts';
-import { storeStart } from './window.ts';
+import { epochStart, storeStart } from './window.ts';
 
 const CHECK_MS = 500;
 /** The objects whose last state is remembered for their deletion. That of others is read from their history. */
@@ -81,15 +81,24 @@ export class FactRelay {
   }
 
   private async relay(setting: FactSetting, signal: AbortSignal): Promise<void> {
-    const { bucket, cluster, name, world } = this.host;
+    const { bucket, objects, cluster, name, world } = this.host;
     const log = new FactLog(world.bus, cluster);
     await log.ensure(setting);
     let { sequence, fact: last } = await log.end();
+    const copied = last && {
+      key: last.subject,
+      revision: last.data.revision,
+      createdAt: Date.parse(last.time),
+    };
+    if (copied) await objects?.expect(copied, 'the stored facts');
+    // The entries that have outlived an epoch have new revisions, so only their time shows which are copied.
+    const isRenumbered = copied !== undefined && copied.revision < (objects?.epoch.revision ?? 0);
+    const start = await epochStart(this.host);
     const fromRevision = Math.max(
       last?.data.revision ?? 0,
       setting.afterRevision + 1,
       // Restored records still hold the facts of their original commits.
-      (await storeStart(this.host)).revision,
+      (last ? await storeStart(this.host) : start).revision,
       (await bucket.usage()).firstRevision,
     );
     // A stream whose facts have all expired has no cursor.
@@ -98,6 +107,7 @@ export class FactRelay {
     for await (const event of bucket.watch({ fromRevision, signal })) {
       if (event.type === 'current' || event.entry.createdAt <= expiredAt) continue;
       const { key, revision, createdAt: at, operation } = event.entry;
+      if (isRenumbered && revision < start.revision && at <= copied.createdAt) continue;
       if (operation === 'delete' && isOutcomeOnly(event.entry)) continue;
       const record = recordIn(event.entry);
       let summary = record && summaryOf(record);

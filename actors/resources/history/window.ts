@@ -4,7 +4,7 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, WatchOptions } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
-import { clusterId, readCompactedAt, readMark } from '../../runtime/index.ts';
+import { clusterId, decodeRecord, epochIn, readCompactedAt, readMark } from '../../runtime/index.ts';
 
 const SCAN_MS = 30_000;
 
@@ -21,10 +21,19 @@ export async function storeStart({ bucket, cluster }: HistorySource): Promise<St
   return (await bucket.history(keyOf(clusterId(cluster))))[0] ?? { revision: 1, createdAt: 0 };
 }
 
+/** The write that began the current epoch. Earlier entries were issued under other revisions. */
+export async function epochStart({ bucket, cluster }: HistorySource): Promise<Stamp> {
+  const entries = (await bucket.history(keyOf(clusterId(cluster)))).filter(
+    ({ operation }) => operation === 'put',
+  );
+  const epochs = entries.map(({ key, value }) => epochIn(decodeRecord(value, key)).revision);
+  return entries[epochs.indexOf(epochs.at(-1)!)] ?? { revision: 1, createdAt: 0 };
+}
+
 /** The start of the retention window. Call it after reading entries: the mark advances before they are removed. */
 export async function windowStart(source: HistorySource): Promise<Stamp> {
   const { bucket, world } = source;
-  const start = await storeStart(source);
+  const start = await epochStart(source);
   const { compactedRevision: revision } = await readMark(bucket);
   if (revision <= start.revision) return start;
   const compactedAt = (await readCompactedAt(bucket)) ?? world.clock.now();

@@ -42,6 +42,8 @@ export interface ActivationHost {
   newestCommonVersion(plural: string): number;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
+  /** Errors: `UNAVAILABLE` if the store has left the epoch of the view, in which a write was decided. */
+  checkEpoch(): void;
   nextId(): string;
 }
 

@@ -405,6 +405,7 @@ export class Activation implements ActiveActor {
       // Loading and admission take time: this host may have been paused meanwhile.
       while (this.isPaused) await this.host.untilResumed(this.id);
       this.checkOwnership();
+      this.host.checkEpoch();
       return await send();
     } catch (error) {
       this.cache.invalidate();

@@ -110,6 +110,9 @@ export class RequestDeduplicator {
     } = this;
     const { revision, outcomes, current } = cache;
     const lookup = { message, key, revision, nowMs: host.world.clock.now(), commits: current?.record.actor };
+    // Its reader must first go back to the messages that the store has lost, which this one would overtake.
+    if (origin.type === 'stream' && origin.identity.since < host.view.epoch)
+      throw staleStamp(key, host.view.epoch);
     const duplicate = ledgerOf(origin).find(outcomes, origin.identity, lookup);
     if (duplicate) return duplicate;
     if (isFirstAttempt(origin.identity) && unstoredByHost.get(host)?.has(id))

@@ -15,6 +15,8 @@ export interface ShardLease {
   readonly incarnation: string;
   /** True if it was given up with no work in flight, so the next holder need not resume its actors' effects. */
   readonly finished?: boolean;
+  /** The revision of the object store that its writer had seen. */
+  readonly seen?: number;
   readonly revision: number;
 }
 
@@ -27,6 +29,7 @@ export interface LeasesOptions {
   readonly host: string;
   readonly incarnation: string;
   readonly hosts: HostMembership;
+  readonly view: { readonly revision: number; readonly epoch: number };
   readonly onChange: () => void;
 }
 
@@ -70,6 +73,16 @@ export class Leases {
     return lease?.host === host && lease.incarnation === incarnation;
   }
 
+  /** True if the last holder has finished the effects of the records that the store has now. */
+  isFinished(lease: ShardLease | undefined): boolean {
+    return lease?.host === '' && lease.finished === true && (lease.seen ?? 0) >= this.options.view.epoch;
+  }
+
+  /** The highest revision of the object store that a lease names. */
+  get highestSeen(): number {
+    return Math.max(0, ...Array.from(this.byShard.values(), ({ seen = 0 }) => seen));
+  }
+
   /** Acquires a shard's lease. Resolves to false if another host won or the outcome is unknown. */
   acquire(shard: number): Promise<boolean> {
     const { host, incarnation } = this.options;
@@ -81,7 +94,8 @@ export class Leases {
     return this.write(shard, { host: '', incarnation: this.options.incarnation, finished });
   }
 
-  private async write(shard: number, value: Omit<ShardLease, 'revision'>): Promise<boolean> {
+  private async write(shard: number, holder: Omit<ShardLease, 'revision'>): Promise<boolean> {
+    const value = { ...holder, seen: this.options.view.revision };
     const expected = this.byShard.get(shard)?.revision ?? 0;
     try {
       const revision = await this.options.bucket.update(
@@ -165,6 +179,7 @@ export class Leases {
       host: text(value?.host),
       incarnation: text(value?.incarnation),
       finished: value?.finished === true,
+      seen: Number.isSafeInteger(value?.seen) ? value!.seen : undefined,
       revision: entry.revision,
     });
   }

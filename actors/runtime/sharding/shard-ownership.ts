@@ -69,6 +69,15 @@ export class ShardOwnership {
     this.scheduleScan(shard);
   }
 
+  /** Starts the actors of all shards again from their records, as after a crash. */
+  restart(): void {
+    this.drainedShards.clear();
+    for (const shard of this.mailboxes.keys()) {
+      this.options.catalog.dropShard(shard);
+      this.scheduleScan(shard);
+    }
+  }
+
   private scheduleScan(shard: number): void {
     const { world, view } = this.options;
     this.acquiredRevisions.set(shard, view.revision);

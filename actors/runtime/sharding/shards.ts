@@ -217,7 +217,7 @@ export class Shards {
   private async acquire(shard: number): Promise<void> {
     const { leases } = this.options;
     const before = leases.byShard.get(shard);
-    const finished = before?.host === '' && before.finished === true;
+    const finished = leases.isFinished(before);
     const { pauses } = this.counts;
     if (this.held.has(shard) && isMissing(before)) this.missing.add(shard);
     this.busy.add(shard);

@@ -283,6 +283,7 @@ export class Compactor {
       }),
       // A server that crashed may have lost writes or removals, so the index is rebuilt.
       world.bus.onStatus(() => this.reset()),
+      view.onEpoch(() => this.reset()),
     ];
     void this.run();
   }

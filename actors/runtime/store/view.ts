@@ -11,6 +11,7 @@ import { RUNTIME_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent } from './compacted-log.ts';
+import { epochIn } from './epoch.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { RecentCache } from './recent.ts';
@@ -45,6 +46,8 @@ export class View {
   readonly freshness: Freshness;
   readonly idle: IdleRecords;
   readonly backlog: Backlog;
+  /** The revision that identifies the epoch of the store, as of the last complete load. */
+  epoch = 0;
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, ViewEntry>>();
   private readonly listeners: ChangeListeners;
@@ -53,6 +56,7 @@ export class View {
   private readonly waiters: RevisionWaiters;
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<(isReload: boolean) => void>();
+  private readonly epochListeners = new Set<() => void>();
   private readonly decoded = new RecentCache<ViewEntry>(DECODED_BYTES, evict);
   private readonly ownWrites = new RecentCache<OwnWrite>(DECODED_BYTES);
   private latest = 0;
@@ -80,12 +84,17 @@ export class View {
   }
 
   /** Starts the watcher, and resolves when all existing entries are loaded. */
-  async start(): Promise<void> {
+  start(): Promise<void> {
     void this.watchLoop();
+    return this.untilLoaded(0);
+  }
+
+  /** Like {@link reach}, for a revision that takes a whole load. */
+  async untilLoaded(revision: number): Promise<void> {
     // Not retry(): a large bucket loads slowly, so the wait goes on for as long as there is progress.
     for (let before = 0; ; before = this.received) {
       try {
-        return await this.reach(0);
+        return await this.reach(revision);
       } catch (error) {
         if (this.received === before) throw error;
       }
@@ -193,6 +202,12 @@ export class View {
   onGap(listener: (isReload: boolean) => void): () => void {
     this.gapListeners.add(listener);
     return () => this.gapListeners.delete(listener);
+  }
+
+  /** Calls `listener` when the view has reloaded a store that went back. Returns a function that unsubscribes. */
+  onEpoch(listener: () => void): () => void {
+    this.epochListeners.add(listener);
+    return () => this.epochListeners.delete(listener);
   }
 
   /** Changes of one kind after `revision`; throws GONE when they are no longer kept. */
@@ -357,10 +372,24 @@ export class View {
 
   private caughtUp(revision: number): void {
     this.latest = Math.max(this.latest, revision);
-    if (!this.synced) this.backlog.reset(this.latest);
-    this.synced = true;
+    if (!this.synced) {
+      this.backlog.reset(this.latest);
+      this.synced = true;
+      this.readEpoch();
+    }
     this.wasSynced = true;
     this.waiters.wakeUpTo(this.latest);
+  }
+
+  private readEpoch(): void {
+    const [cluster] = this.all('clusters');
+    const { revision, reason } = epochIn(cluster?.record);
+    const isNew = this.wasSynced && revision !== this.epoch;
+    this.epoch = revision;
+    if (!isNew) return;
+    const text = 'the store went back: later writes are lost, and actors continue from their stored state';
+    this.options.trace.log('warn', text, { reason, revision });
+    for (const listener of this.epochListeners) listener();
   }
 }
 

@@ -7,12 +7,11 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { UnprovisionAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { EventDetails, PerformEffect } from '../../machines/index.ts';
-import { decodeRecord, readPlainRecord } from '../../runtime/index.ts';
+import { decodeRecord, objectBucket, readPlainRecord } from '../../runtime/index.ts';
 import { deletionSecret, readDriverSecrets } from '../driver-secrets.ts';
 import { callProvisioner } from '../provisioners.ts';
 import { isExternallyManaged } from '../sidecars.ts';
@@ -24,7 +23,7 @@ const verify: PerformEffect = async (_params, scope) => {
   const { claimRef } = volumeSpecOf(scope.object);
   const { namespace = '', name = '', uid } = claimRef ?? {};
   const id = { plural: 'persistentvolumeclaims', namespace, name } as const;
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const claim = await readPlainRecord(bucket, id);
   const { metadata, spec } = claim?.record.object ?? {};
   if (metadata?.uid === uid) {

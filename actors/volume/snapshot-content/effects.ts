@@ -4,13 +4,12 @@
 // Results: `content.refused` is a final failure, and `content.stuck` an unknown outcome or a failed deletion.
 // `content.kept` means that the VolumeSnapshot still exists, and `content.free` that it does not.
 import { asTroupeError } from '../../../messaging/envelope.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { SnapshotAnswer } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope, EventDetails, PerformEffect } from '../../machines/index.ts';
-import { readPlainRecord } from '../../runtime/index.ts';
+import { objectBucket, readPlainRecord } from '../../runtime/index.ts';
 import { readDriverSecrets, secretOfContent } from '../driver-secrets.ts';
 import { callProvisioner, FINAL_ERRORS } from '../provisioners.ts';
 import { hasSidecars } from '../sidecars.ts';
@@ -68,7 +67,7 @@ const take: PerformEffect<SnapshotContent> = async ({ retries }: { retries: numb
 const verify: PerformEffect<SnapshotContent> = async (_params, scope) => {
   const { namespace = '', name = '', uid } = contentSpecOf(scope.object).volumeSnapshotRef;
   if (!uid) return { type: 'content.free' };
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const snapshot = await readPlainRecord(bucket, { plural: 'volumesnapshots', namespace, name });
   const { metadata } = snapshot?.record.object ?? {};
   const exists = metadata?.uid === uid && metadata.deletionTimestamp === undefined;

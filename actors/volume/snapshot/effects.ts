@@ -2,11 +2,10 @@
 // on deletion. All are idempotent, and the machine makes the decisions.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { PerformEffect } from '../../machines/index.ts';
-import { readPlainRecord } from '../../runtime/index.ts';
+import { objectBucket, readPlainRecord } from '../../runtime/index.ts';
 import { catchUp } from '../catch-up.ts';
 import type { PendingReason } from '../claim/events.ts';
 import type { ContentClaimAnswer } from '../snapshot-content/events.ts';
@@ -46,7 +45,7 @@ const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   if (storageTableOf(scope.view).isSource(keyOf(scope.self))) return undefined;
   const { source } = scope.object.spec!;
   const id = contentId(source.volumeSnapshotContentName ?? contentNameFor(scope.object));
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const content = (await readPlainRecord(bucket, id))?.record.object;
   const { volumeSnapshotRef, deletionPolicy } = content?.spec ?? {};
   if (volumeSnapshotRef?.uid !== scope.uid || deletionPolicy !== 'Delete') return { type: 'snapshot.free' };

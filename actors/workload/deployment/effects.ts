@@ -2,14 +2,13 @@
 // the decisions.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import { REVISION, userAnnotationsOf } from '../../../schemas/workload/well-known-keys.ts';
 import type { EffectScope, PerformEffect } from '../../machines/index.ts';
-import { decodeRecord } from '../../runtime/index.ts';
+import { decodeRecord, objectBucket } from '../../runtime/index.ts';
 import { tryCreate } from '../create.ts';
 import { CREATE_ERROR } from './conditions.ts';
 import type { DeploymentContext, ScaleRequest } from './plan.ts';
@@ -59,7 +58,7 @@ async function isOwnReplicaSet(
   template: PodTemplate,
 ): Promise<boolean> {
   const key = keyOf(setId(scope, name));
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const entry = await bucket.get(key);
   if (entry?.operation !== 'put') return true;
   const set = decodeRecord(entry.value, key).object;

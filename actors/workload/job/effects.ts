@@ -5,12 +5,11 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/well-known-keys.ts';
 import type { EffectScope, PerformEffect } from '../../machines/index.ts';
-import { decodeRecord } from '../../runtime/index.ts';
+import { decodeRecord, objectBucket } from '../../runtime/index.ts';
 import { inBatches } from '../batches.ts';
 import { UNKNOWN_OUTCOME } from '../create.ts';
 import { createWorkloadPods, deleteWorkloadPods, podId } from '../pods.ts';
@@ -50,7 +49,7 @@ const releasePods: PerformEffect<Job> = async (
  */
 async function removeTrackingFinalizer(name: string, uid: string, scope: EffectScope<Job>): Promise<void> {
   const key = keyOf(podId(scope, name));
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const entry = await bucket.get(key);
   if (entry?.operation !== 'put') return;
   const { metadata } = decodeRecord(entry.value, key).object;

@@ -3,12 +3,11 @@
 //
 // The event `pods.unmade` lists the pods that could not be created.
 import { keyOf } from '../../../messaging/identity.ts';
-import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { EffectScope, PerformEffect } from '../../machines/index.ts';
-import { decodeRecord } from '../../runtime/index.ts';
+import { decodeRecord, objectBucket } from '../../runtime/index.ts';
 import { createWorkloadPods, deleteWorkloadPods } from '../pods.ts';
 import { buildStatefulPod, type RequestedPod, statefulPodClaims } from './pod.ts';
 
@@ -34,7 +33,7 @@ const createStatefulPods: PerformEffect<StatefulSet> = async (
 async function ensureClaim(claim: VolumeClaim, scope: EffectScope): Promise<void> {
   const { name, namespace = '' } = claim.metadata;
   const id = { plural: 'persistentvolumeclaims', namespace, name };
-  const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
+  const bucket = await objectBucket(scope);
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation === 'put') {
     const { metadata } = decodeRecord(entry.value, entry.key).object;

@@ -1,0 +1,146 @@
+// The object bucket goes back under a host, a service, an agent and a client on the memory network.
+import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { decodeRecord, objectBucket } from '../../../actors/runtime/index.ts';
+import { encode, respondError } from '../../../messaging/envelope.ts';
+import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { add, Journal, STREAMS } from '../../support/journal.ts';
+import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { BASE_KINDS } from '../../support/kind-sets.ts';
+
+const limits = { shards: 4, tombstoneGraceMs: 5_000 };
+const objectsOf = (world: KernelWorld) => world.network.buckets.get('troupe_spec')!;
+const reasonsIn = (world: KernelWorld) =>
+  world.lines
+    .filter(({ message }) => message.startsWith('the store went back:'))
+    .map(({ fields }) => fields!.reason);
+
+async function fixture() {
+  const world = new KernelWorld().withKinds(BASE_KINDS);
+  const { clock } = world;
+  const { bus, store } = world.of('publisher');
+  await jetStreamOf(store).createStream('ITEMS', STREAMS.ITEMS);
+  let count = 0;
+  const startHost = () => world.host(`h${++count}`, { limits, historyRetention: { maxAgeMs: 30_000 } });
+  const startService = (name = `s${++count}`) =>
+    clock.until(startKindHosts({ world: world.of(name), cluster: 'spec', name, definitions: [Journal] }));
+  const publish = async (id: string, ...items: number[]) => {
+    for (const item of items) bus.publish(`items.${id}`, encode(add(item)));
+    await clock.advance(4_000);
+  };
+  const itemsOf = (id: string) => {
+    const entry = objectsOf(world).newest(`${Journal.kind.plural}.default.${id}`, 0);
+    return entry?.operation === 'put' ? decodeRecord(entry.value, entry.key).actor.context.items : undefined;
+  };
+  const remove = (id: string) => clock.until(world.client().actor(Journal, id).delete());
+  const [host, service] = [await startHost(), await startService()];
+  return { world, clock, host, service, startHost, startService, publish, itemsOf, remove };
+}
+
+test.each(['with a restart of NATS', 'in silence'])(
+  'a store that goes back %s is read again by a running host and service',
+  async (how) => {
+    const { world, clock, host, publish, itemsOf, remove } = await fixture();
+    await publish('a', 1);
+    await publish('deleted', 1);
+    await remove('deleted');
+    const goBack = objectsOf(world).mark();
+    await publish('a', 2, 3);
+    await publish('b', 1);
+    const before = host.kernel.view.revision;
+    goBack();
+    if (how !== 'in silence') world.network.restart();
+    await publish('a', 4);
+    await clock.advance(5_000);
+    expect(['a', 'b', 'deleted'].map(itemsOf)).toEqual([[1, 2, 3, 4], [1], undefined]);
+    expect(
+      Math.min(...Array.from(host.kernel.view.everything(), ({ revision }) => revision)),
+    ).toBeGreaterThan(before);
+    expect(reasonsIn(world)).toEqual([
+      expect.stringContaining('went back from revision'),
+      reasonsIn(world)[0],
+    ]);
+  },
+);
+
+test.each([
+  ['the leases', 'the leases'],
+  ['a running service', 'a service'],
+  ['only the consumer', undefined],
+])('after the host has stopped, %s can show that the store went back', async (_, witness) => {
+  const { world, clock, host, service, startHost, startService, publish, itemsOf } = await fixture();
+  await publish('a', 1);
+  const goBack = objectsOf(world).mark();
+  await publish('a', 2, 3, 4, 5);
+  if (witness !== 'a service') await clock.until(service.stop());
+  await clock.until(host.stop());
+  goBack();
+  if (witness !== 'the leases') world.network.restart();
+  await startHost();
+  if (witness !== 'a service') await startService();
+  await clock.advance(10_000);
+  expect(itemsOf('a')).toEqual([1, 2, 3, 4, 5]);
+  expect(reasonsIn(world)[0]).toEqual(witness && expect.stringContaining(witness));
+  const replays = world.lines.filter(({ message }) =>
+    message.includes('reading acknowledged messages again'),
+  );
+  expect(replays.map(({ fields }) => fields)).toEqual([{ kind: 'Journal', stream: 'ITEMS', from: 2, to: 5 }]);
+});
+
+test('a loss is found after other writers have passed the lost revision, and a compacted write is none', async () => {
+  const { world, clock, host, service } = await fixture();
+  await clock.until(service.stop().then(() => host.stop()));
+  const bucket = await objectBucket({ world: world.of('p'), cluster: 'spec' });
+  const write = async (key: string) => {
+    for (let count = 0; count < 70; count += 1) await clock.until(bucket.raw.put(key, encode(count)));
+    bucket.doubt();
+    await clock.until(bucket.lastRevision());
+  };
+  await clock.until(bucket.put('x.y.a', encode(0)));
+  await write('x.y.a');
+  expect(bucket.epoch.revision).toBe(0);
+  const goBack = objectsOf(world).mark();
+  const lost = await clock.until(bucket.put('x.y.a', encode(0)));
+  goBack();
+  await write('x.y.b');
+  expect(bucket.epoch.reason).toBe(`it has lost revision ${lost}`);
+  await expect(bucket.update('x.y.a', encode(1), lost - 1)).rejects.toMatchObject({ code: 'STALE_REVISION' });
+});
+
+test.each(['missing', 'outdated'])(
+  '[long] a position that a release has left %s does not bring back a compacted actor',
+  async (state) => {
+    const { world, clock, service, startService, publish, itemsOf, remove } = await fixture();
+    await clock.advance(1_000);
+    const [first] = objectsOf(world).snapshot('streampositions.>', 0);
+    await publish('a', 1);
+    await clock.advance(1_000);
+    objectsOf(world).append(first!.key, first!.value, state === 'missing' ? 'delete' : 'put', clock.now());
+    await remove('a');
+    await clock.until(service.stop());
+    await clock.advance(120_000);
+    await startService();
+    await publish('b', 1);
+    expect(['a', 'b'].map(itemsOf)).toEqual([undefined, [1]]);
+  },
+);
+
+test('[long] a node that has seen a lost fence gets a higher one', async () => {
+  const world = new KernelWorld();
+  const { kernel } = await world.host('h1');
+  const seen = kernel.view.revision + 5_000;
+  const fences: number[] = [];
+  await world.agent('n1', false);
+  world.network.faults = {
+    onMessage: (_, to, subject) => (to === 'n1' && subject.endsWith('.run') ? 'drop' : 'deliver'),
+  };
+  world.network.bus('fences').subscribe('troupe.spec.node.n1.run', (message) => {
+    fences.push(JSON.parse(Buffer.from(message.data).toString()).fence);
+    if (fences.at(-1)! < seen) respondError(message, new TroupeError('STALE_FENCE', 'stale'));
+  });
+  await world.clock.until(world.client().apply(podNamed('web', { nodeName: 'n1' })));
+  await world.clock.advance(3_000);
+  expect(fences[0]).toBeLessThan(seen);
+  expect(fences.at(-1)).toBeGreaterThan(seen);
+  expect(reasonsIn(world)).toEqual(['node "n1" has seen a revision that it lacks']);
+});
