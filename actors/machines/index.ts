@@ -67,6 +67,7 @@ export { renameInvokes } from './upgrades/rename-invokes.ts';
 export { renameStates } from './upgrades/rename-states.ts';
 export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
+export { uidFrom } from './xstate/causes.ts';
 export { type Charts, nodesOf } from './xstate/charts.ts';
 export { EDITED, isOutdated, releaseDigest, UpgradeNeeded, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';

@@ -14,7 +14,7 @@ export type {
 export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';
 export { checkedFactRetention, factSettingIn, factsIn, saveFactSetting } from './facts/stored-facts.ts';
 export type { DeliveryResult } from './ledger/deliveries.ts';
-export { OUTCOME_WINDOW_MS } from './ledger/outcomes.ts';
+export { OUTCOME_WINDOW_MS, outcomesAtRevision } from './ledger/outcomes.ts';
 export type { KeyRetention } from './ledger/receipts.ts';
 export { type ActorLimits, DEFAULT_LIMITS, RUNTIME_LIMITS, type RuntimeLimits } from './limits.ts';
 export {
@@ -76,6 +76,7 @@ export {
   type ActorState,
   type Call,
   type CallLog,
+  type Cause,
   type CommittedFact,
   type DeferredEvent,
   decodeRecord,
@@ -95,6 +96,7 @@ export {
   type Ref,
   type Restarts,
   recordIn,
+  type StoredCauses,
   type StoredChild,
   type StoredMachine,
   type StoredOutbox,

@@ -12,6 +12,8 @@ export interface UserNats extends AsyncDisposable {
   readonly directory: string;
   /** Waits for a line of the server's log and returns the pattern's first group. */
   logged(pattern: RegExp): Promise<string>;
+  /** Starts again on the same port. */
+  restart(whileStopped: () => void): Promise<void>;
 }
 
 export const JETSTREAM = 'jetstream { store_dir: store }';
@@ -25,12 +27,16 @@ export async function userNats(
   const directory = mkdtempSync(join(tmpdir(), 'troupe-user-nats-'));
   const all = { ...files, 'nats.conf': `host: "127.0.0.1"\nport: -1\n${configuration}\n` };
   for (const [name, text] of Object.entries(all)) writeFileSync(join(directory, name), text);
-  const child = spawn(findServer(environment), ['--config', 'nats.conf'], { cwd: directory });
-  const exited = once(child, 'close');
   let log = '';
-  child.stderr.on('data', (chunk) => {
-    log += chunk;
-  });
+  const start = (...flags: string[]) => {
+    log = '';
+    const started = spawn(findServer(environment), ['--config', 'nats.conf', ...flags], { cwd: directory });
+    started.stderr.on('data', (chunk) => {
+      log += chunk;
+    });
+    return [started, once(started, 'close')] as const;
+  };
+  let [child, exited] = start();
   const logged = async (pattern: RegExp) => {
     while (!pattern.test(log)) {
       if (child.exitCode !== null || child.signalCode !== null)
@@ -45,7 +51,14 @@ export async function userNats(
     rmSync(directory, { recursive: true });
   };
   const url = `nats://${await logged(/client connections on (\S+)\n/)}`;
-  return { url, directory, logged, [Symbol.asyncDispose]: stop };
+  const restart = async (whileStopped: () => void) => {
+    child.kill('SIGINT');
+    await exited;
+    whileStopped();
+    [child, exited] = start('--port', new URL(url).port);
+    await logged(/Server is ready/);
+  };
+  return { url, directory, logged, restart, [Symbol.asyncDispose]: stop };
 }
 
 /** Exercises writes, watches, actor mailboxes and a node. */

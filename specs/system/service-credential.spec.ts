@@ -7,6 +7,7 @@ import { ATTEMPT_MS, ClusterLink } from '../../actors/cluster/hosting/cluster-li
 import { encodeParts, type Operation } from '../../actors/cluster/hosting/protocol.ts';
 import { relayedConsumers } from '../../actors/cluster/hosting/stream-relay.ts';
 import { consumerOf } from '../../actors/machines/index.ts';
+import { listPlainRecords } from '../../actors/runtime/index.ts';
 import { pageId } from '../../actors/runtime/store/request-pages.ts';
 import { saveContext } from '../../daemon/context.ts';
 import {
@@ -457,6 +458,8 @@ test('a kind consumes the stream that --stream names, and no other stream or con
     'all are acknowledged',
     async () => (await store.jetStream!.position(ref)).pending === 0 || undefined,
   );
+  const [position] = await listPlainRecords(await store.bucket('troupe_spec'), 'streampositions');
+  expect(position!.object.spec).toMatchObject({ sequence: 4 });
   const { server: servers, creds, ca } = JSON.parse(readFileSync(granted.contextFile, 'utf8'));
   const own = await connectNats({ ...link.world, servers, creds, ca, name: 'spec' });
   const relayed = relayedConsumers(new ClusterLink({ ...link.world, ...own }, 'spec', granted.id));

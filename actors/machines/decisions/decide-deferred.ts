@@ -10,6 +10,7 @@ import type { ActorRecord, Decision, DeferredEvent } from '../../runtime/index.t
 import { isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { messageOf, withFields } from '../record/stored-machine.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
+import { causeOf } from '../xstate/causes.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import type { Step } from '../xstate/step.ts';
 import {
@@ -40,9 +41,14 @@ export function decideDeferral(
 ): Decision {
   const { id, from, event, options } = message;
   if (options?.mustHandle && options.wants !== 'nothing') throw deferral;
-  const deferred = [...(before.actor.deferred ?? []), { id, from, event }];
+  const given = causeOf(message);
+  const cause = given.type && (given.id === id ? { type: given.type } : given);
+  const deferred = [...(before.actor.deferred ?? []), { id, from, cause, event }];
   const { events, bytes } = DEFERRAL_LIMITS;
-  if (deferred.length > events || (deferred.length > 1 && bytesOf(deferred) > bytes)) {
+  if (
+    deferred.length > events ||
+    (deferred.length > 1 && bytesOf(deferred.map(({ cause: _, ...sent }) => sent)) > bytes)
+  ) {
     const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
     throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
   }
@@ -57,7 +63,8 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
     const { type } = entry.event;
     if (stillDeferred.has(type)) continue;
     try {
-      const step = stepOn(turn, record, definition.decodeEvent(entry.event));
+      const cause = { id: entry.id, ...entry.cause };
+      const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;
       return { entry, error: new TroupeError('CONFLICT', text) };

@@ -74,11 +74,18 @@ function withSends(
   decision: Decision,
   before: StoredOutbox | undefined,
   headroom: number,
-  { message, actor, nowMs }: DurableTurn,
+  { message, actor, host, nowMs }: DurableTurn,
   traceparent?: string,
 ): Decision {
-  const sent = messagesIn(decision, actor.id).map((one) => ('to' in one ? { ...one, traceparent } : one));
   const record = decision.record!;
+  const { epoch } = host.view;
+  const sent = messagesIn(decision, actor.id).map((one, index) => {
+    if ('to' in one) return { ...one, traceparent };
+    if (epoch === 0) return one;
+    // The numbers have gone back with the store, and a stream would drop a message with the ID of a lost one.
+    const id = `${record.object.metadata.uid}-${epoch + (before?.sequence ?? 0) + index + 1}`;
+    return { ...one, headers: { 'Nats-Msg-Id': id, ...one.headers } };
+  });
   const effects = withSlots(decision.effects.filter(({ type }) => type !== SEND));
   const slots = slotsAfter(before?.slots, effects, message.id);
   if (sent.length === 0 && !before && !slots) return decision;

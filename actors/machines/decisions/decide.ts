@@ -74,8 +74,9 @@ export function decodedEvent({ message: { event }, definition }: Turn): AnyEvent
     : definition.decodeEvent(event);
 }
 
-export function stepOn({ rules, nowMs }: Turn, record: ActorRecord, event: AnyEventObject): Step {
-  return rules.stepper.step(rules.layout.stateOf(record), event, nowMs);
+export function stepOn(turn: Turn, record: ActorRecord, event: AnyEventObject): Step {
+  const { rules, nowMs } = turn;
+  return rules.stepper.step(rules.layout.stateOf(record), event, nowMs, turn);
 }
 
 export function decideWrite(turn: Turn, { object, event, headers }: ObjectWrite): Decision {
@@ -98,10 +99,11 @@ function deleteQuarantined(object: KubeObject, { actor }: ActorRecord): Decision
   return { ...storing({ object, actor }), remove, object, fact: remove ? 'deleted' : 'deleting' };
 }
 
-function creationStep({ rules: { stepper, layout }, nowMs }: Turn, object: KubeObject): Step {
-  const first = stepper.start(layout.inputOf(object), nowMs, idOf(object));
+function creationStep(turn: Turn, object: KubeObject): Step {
+  const { stepper, layout } = turn.rules;
+  const first = stepper.start(layout.inputOf(object), turn.nowMs, idOf(object), turn);
   const second = stepper.handles('object.created')
-    ? stepper.step(first, { type: 'object.created' }, nowMs)
+    ? stepper.step(first, { type: 'object.created' }, turn.nowMs, turn)
     : undefined;
   return second?.changed ? mergeSteps(first, second) : first;
 }

@@ -9,6 +9,7 @@ import type {
   ActorRecord,
   ActorState,
   Behavior,
+  Cause,
   Decider,
   Decision,
   LoadedRecord,
@@ -34,6 +35,8 @@ export interface Turn {
   readonly before: ActorRecord | undefined;
   /** The result of admission, for a write verb. */
   readonly write: ObjectWrite | undefined;
+  /** Set if the step follows from something other than the message. */
+  readonly cause?: Cause;
   readonly nowMs: number;
   readonly host: MachineHost;
   readonly actor: ActorHandle;

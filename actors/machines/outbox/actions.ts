@@ -16,7 +16,8 @@ import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Publication } from '../../runtime/index.ts';
 import { deferralError } from '../record/stored-deferred.ts';
-import { PUBLISH, targetOf } from './targets.ts';
+import { PUBLISH } from '../xstate/protocol.ts';
+import { targetOf } from './targets.ts';
 
 /** A target for xstate's `sendTo`. It is only an address, and has none of the methods of a running xstate actor. */
 export type ActorTarget<Event> = ActorRef<Snapshot<unknown>, Extract<Event, EventObject>>;

@@ -21,9 +21,7 @@ import { labelErrors } from '../../../schemas/names.ts';
 import { checkDefinition, checkedLater, fields, mandatory, ofType } from '../../../schemas/options.ts';
 import type { EventMessage, NewMessage, Publication } from '../../runtime/index.ts';
 import type { Target } from '../definition/outbox-protocol.ts';
-
-/** The type of the event by which `publish` passes its message to `sendTo`. */
-export const PUBLISH = 'troupe.publish';
+import { PUBLISH } from '../xstate/protocol.ts';
 
 /** A subject that is built from a user's text must not reach the cluster's own API, its store or an inbox. */
 const RESERVED_SUBJECTS = new RegExp(`^(\\$|_INBOX|${PREFIX}\\.)`);
@@ -58,8 +56,10 @@ export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId)
 
 /** The message that the parameters of a `sendTo` describe. Throws if they are invalid. */
 export function outboxMessageOf(params: unknown, sender: ActorId): NewMessage {
-  const { to, event } = params as { to: Target; event: AnyEventObject };
-  return event?.type === PUBLISH ? publication(event.publication) : eventMessage(to, event, sender);
+  const { to, event, cause } = params as { to: Target; event: AnyEventObject; cause?: string };
+  return event?.type === PUBLISH
+    ? publication(event.publication)
+    : { ...eventMessage(to, event, sender), cause };
 }
 
 export const PUBLISH_OPTIONS = fields<Publication>({

@@ -18,8 +18,10 @@ import {
   type Sender,
   storedRefusal,
 } from '../../runtime/index.ts';
+import { digestOfCause } from '../xstate/causes.ts';
 import { missingKind, unfitStream } from './destinations.ts';
 import { bodyOf, publishOnce } from './publisher.ts';
+import { invocationOfRun } from './runs.ts';
 
 /** Returns the object of a user's actor. */
 export const READ = 'actor.read';
@@ -69,7 +71,7 @@ export class Transport {
       const how = {
         ...this.numbered(uid, message.sequence, since),
         id,
-        options: deliveryOptions(message, isDeleted),
+        options: { ...deliveryOptions(message, isDeleted), cause: causeOfMessage(message, uid) },
       };
       const { to, event, traceparent } = message;
       const { value } = await this.host.router.ask(idOfKey(to), event, { ...how, traceparent });
@@ -141,6 +143,13 @@ export class Transport {
       shouldContinue: () => host.owns(sender.id),
     };
   }
+}
+
+/** The receiver derives its idempotency keys from this. A message's number can be issued again, but not a ref. */
+function causeOfMessage({ cause, call, sequence }: EventMessage & OutboxMessage, uid: string): string {
+  if (!call) return digestOfCause(uid, cause ?? sequence);
+  const { run, name, index } = call;
+  return digestOfCause(uid, run, name, index, invocationOfRun(run) === undefined && sequence);
 }
 
 /** The options of a message from an outbox. */

@@ -9,6 +9,9 @@ const MAX_OUTBOX_BYTES = 256 * 1024;
 export const OUTBOX_LIMITS = `${MAX_MESSAGES} messages and ${MAX_OUTBOX_BYTES} bytes`;
 /** Events from actors are refused at this multiple, so that actors that answer each other can still drain. */
 export const ACTOR_HEADROOM = 2;
+export const CAUSE_LENGTH = 14;
+/** The cause of a message does not count towards the limit. */
+const CAUSE_BYTES = ',"cause":""'.length + CAUSE_LENGTH;
 
 /** Messages of one lane are delivered in order: those to one actor, to one stream, or to core NATS subjects. */
 export function laneOf(message: NewMessage): string {
@@ -36,7 +39,9 @@ export function bytesOf(value: unknown): number {
 /** True if the outbox is within this multiple of its limits. */
 export function fits({ messages = [], unreleased = {} }: StoredOutbox, multiple: number): boolean {
   const count = messages.length + Object.keys(unreleased).length;
-  return count <= multiple * MAX_MESSAGES && bytesOf([messages, unreleased]) <= multiple * MAX_OUTBOX_BYTES;
+  let bytes = bytesOf([messages, unreleased]);
+  for (const message of messages) if ('to' in message && message.cause) bytes -= CAUSE_BYTES;
+  return count <= multiple * MAX_MESSAGES && bytes <= multiple * MAX_OUTBOX_BYTES;
 }
 
 /** Errors: `TOO_LARGE` if the messages would not fit in an empty outbox. */

@@ -6,8 +6,11 @@ import type { State } from '../record/stored-machine.ts';
 import type { Charts } from './charts.ts';
 import type { Effect, Steps } from './step.ts';
 
-/** The effect of a `sendTo` whose target is an actor of another object. Its parameters are `{ to, event }`. */
+/** The effect of a `sendTo` whose target is an actor of another object. Its parameters are `{ to, event, cause }`. */
 export const SEND = 'troupe.send';
+
+/** The type of the event by which `publish` passes its message to `sendTo`. */
+export const PUBLISH = 'troupe.publish';
 
 /** An effect whose parameter is a function of the {@link StepRuntime}. */
 export const LOCAL = 'troupe.local';

@@ -43,12 +43,16 @@ export class SnapshotWriter {
 
   /** Call it last, since it includes the children that the encoded values refer to. */
   descendants(): Record<Ref, StoredChild> {
-    const actors: Record<Ref, StoredChild> = {};
+    const stored = new Map<Ref, StoredChild>();
     // The set grows during the iteration.
     for (const ref of this.needed) {
       const member = this.members.get(ref);
-      if (member && ref !== ROOT) actors[ref] = this.child(member);
+      if (member && ref !== ROOT) stored.set(ref, this.child(member));
     }
+    // In the order of creation, so that a parent precedes its children.
+    const actors: Record<Ref, StoredChild> = {};
+    if (stored.size > 0)
+      for (const ref of this.members.keys()) if (stored.has(ref)) actors[ref] = stored.get(ref)!;
     return actors;
   }
 

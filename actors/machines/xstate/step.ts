@@ -15,7 +15,7 @@ import {
   type MachineContext,
   type StateValue,
 } from 'xstate';
-import type { ActorEffect } from '../../runtime/index.ts';
+import type { ActorEffect, ActorMessage, ActorRecord, Cause } from '../../runtime/index.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { ActionInternals } from './internals.ts';
 
@@ -56,10 +56,18 @@ export interface TimerParams {
   readonly sendId?: string;
 }
 
+/** What has led to a step. */
+export interface StepOrigin {
+  readonly message: ActorMessage;
+  readonly before: ActorRecord | undefined;
+  /** Default: that of the message. */
+  readonly cause?: Cause;
+}
+
 /** The steps of one kind's machine. `nowMs` becomes the `at` of the event. */
 export interface Steps {
-  start(input: unknown, nowMs?: number, id?: string): Step;
-  step(state: State, event: AnyEventObject, nowMs?: number): Step;
+  start(input: unknown, nowMs?: number, id?: string, origin?: StepOrigin): Step;
+  step(state: State, event: AnyEventObject, nowMs?: number, origin?: StepOrigin): Step;
   handles(type: string): boolean;
   resume(state: State): Step;
 }

@@ -4,6 +4,7 @@ import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
 import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import { compact, invocationsOf, messageOf, ROOT, type State } from '../record/stored-machine.ts';
+import { StepNames } from './causes.ts';
 import { type Charts, nameOf } from './charts.ts';
 import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';
@@ -12,7 +13,7 @@ import { LiveSystems } from './live-systems.ts';
 import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
-import { type Effect, entryActions, type Step, type TimerParams } from './step.ts';
+import { type Effect, entryActions, type Step, type StepOrigin, type TimerParams } from './step.ts';
 import { System, type SystemOptions, stateKey } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */
@@ -32,16 +33,18 @@ export class MachineStepper implements MachineSteps {
     return this.options.charts;
   }
 
-  start(input: unknown, nowMs?: number, id?: string): Step {
+  start(input: unknown, nowMs?: number, id?: string, origin?: StepOrigin): Step {
     const system = new System(this.options, undefined, nowMs);
+    system.createNames = origin && (() => new StepNames(origin, undefined, undefined, nowMs));
     system.start(input, id);
     return { ...this.finish(system, undefined, true), changed: true };
   }
 
-  step(state: State, event: ReportEvent, nowMs?: number): Step {
+  step(state: State, event: ReportEvent, nowMs?: number, origin?: StepOrigin): Step {
     const kept = this.live.take(state);
     kept?.reopen(state, nowMs);
     const system = kept ?? this.restore(state, nowMs);
+    system.createNames = origin && (() => new StepNames(origin, state.machine, event, nowMs));
     const before = system.root.actor.getSnapshot();
     const report = event[REPORT];
     const isIgnored = report
@@ -153,7 +156,8 @@ export class MachineStepper implements MachineSteps {
       Object.assign(writer.snapshot(root), {
         status: status === 'error' || status === 'stopped' ? status : undefined,
         output: writer.encode(output, 'output'),
-        sequence: system.sequence || undefined,
+        sequence: system.sequence + system.sequenceBase || undefined,
+        causes: system.names?.stored ?? before?.causes,
         lastReport: before?.lastReport,
         timers: scheduler.store((event, path) => writer.encode(event, path)),
         restarts: before?.restarts && ofActive(before.restarts, members),

@@ -22,6 +22,7 @@ import {
   type StoredTimer,
 } from '../../runtime/index.ts';
 import { compact, ROOT, type State } from '../record/stored-machine.ts';
+import { REF_BASE, type StepNames } from './causes.ts';
 import type { Charts, Marker } from './charts.ts';
 import { effect, isEffect } from './declared-effects.ts';
 import {
@@ -33,7 +34,7 @@ import {
   type XSystem,
 } from './internals.ts';
 import { copyJson, fromJson, REF, refOf } from './json.ts';
-import { localEffect, REPORT, type ReportEvent, SEND, type StepRuntime } from './protocol.ts';
+import { localEffect, PUBLISH, REPORT, type ReportEvent, SEND, type StepRuntime } from './protocol.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
 import type { Effect } from './step.ts';
 
@@ -53,6 +54,15 @@ export class System {
   /** The root's state value after each of its transitions. */
   microsteps: unknown[] = [];
   sequence = 0;
+  /**
+   * Is added to the stored sequence and to counted refs, once a ref was derived. An object lists small integer keys
+   * first, which would put such a child before its parent.
+   */
+  sequenceBase = 0;
+  /** Undefined for an upgrade, which counts its refs. */
+  createNames: (() => StepNames) | undefined;
+  /** Set once the step has started a child or sent a message. */
+  names: StepNames | undefined;
   /** True once any action has been requested. */
   hasActed = false;
   /** True once any machine has taken a transition with a target. */
@@ -79,7 +89,9 @@ export class System {
     this.hasActed = this.hasMoved = false;
     this.events = 0;
     this.nowMs = nowMs;
-    this.sequence = stored?.sequence ?? 0;
+    this.sequence = (stored?.sequence ?? 0) % REF_BASE;
+    this.sequenceBase = (stored?.sequence ?? 0) - this.sequence;
+    this.names = undefined;
     this.actions = new Actions(charts.effects, charts.isStrict);
     const nextNumber = () => ++this.sequence;
     this.scheduler = new Scheduler({ stored: stored?.timers, hasObject, nextNumber, actorOf: this.actorOf });
@@ -107,8 +119,7 @@ export class System {
     const children = Object.entries(machine.actors ?? {}).map(
       ([ref, child]) => [Number(ref), child] as const,
     );
-    // A parent has a lower ref than its children.
-    for (const [ref, child] of children) this.restoreChild(ref, child);
+    for (const [ref] of children) this.restoreChild(ref, machine.actors!);
     this.restoring = undefined;
     const fill = (ref: Ref, stored: Parameters<typeof restoreSnapshot>[0], decoded: unknown) => {
       const { actor, chart } = this.members.get(ref)!;
@@ -154,7 +165,12 @@ export class System {
         this.fail(
           new Error(`Infinite loop detected: machines sent more than ${MAX_EVENTS} events in one step`),
         );
-      else if (to === undefined) this.actions.send(target, event);
+      else if (to === undefined)
+        this.actions.send(
+          target,
+          event,
+          event?.type === PUBLISH ? undefined : this.named()?.message(target, event?.type),
+        );
       else if (actor && !isStopped(actor)) actor._send(to === ROOT ? this.stamped(event) : event);
     }
   }
@@ -162,6 +178,8 @@ export class System {
   /** Ends the step. Throws if the root machine has thrown, or if a child cannot be stored. */
   seal(): void {
     this.phase = 'sealed';
+    // A system that is kept must not keep the message.
+    this.createNames = undefined;
     if (this.fault) throw this.fault.error;
   }
 
@@ -195,7 +213,10 @@ export class System {
     return root;
   }
 
-  private restoreChild(ref: Ref, { id, src, parent, systemId, syncSnapshot, status }: StoredChild): void {
+  private restoreChild(ref: Ref, stored: Readonly<Record<Ref, StoredChild>>): void {
+    if (this.members.has(ref)) return;
+    const { id, src, parent, systemId, syncSnapshot, status } = stored[ref]!;
+    this.restoreChild(parent, stored);
     const { actor, chart } = this.members.get(parent)!;
     const logic = chart?.sources.get(src);
     if (!logic && !status)
@@ -237,12 +258,14 @@ export class System {
   /** Registers a new actor, and redirects its logic and its actions. */
   private adopt(actor: XActor): void {
     const parent = this.members.get(refOf(actor._parent) ?? -1);
-    const ref = parent ? (this.restoring?.ref ?? this.sequence) : ROOT;
     const logic = actor.logic === MISSING ? undefined : actor.logic;
     const { charts } = this.options;
     const chart = !parent ? charts.root : isMachine(logic) ? charts.of(logic) : undefined;
     const src = parent ? this.sourceName(actor, parent) : '';
+    const ref = parent ? (this.restoring?.ref ?? this.newRef(src)) : ROOT;
     if (!parent) Object.assign(actor, { id: this.id ?? 'x:0', sessionId: 'x:0' });
+    // A child without an ID has got its session ID as one.
+    else actor.sessionId = /^x:\d+$/.test(actor.id) ? actor.id : `x:${ref}`;
     actor[REF] = ref;
     this.members.set(ref, { ref, actor, parent, src, logic, chart });
     actor.logic = this.logicFor(ref, chart?.machine ?? actor.logic);
@@ -256,6 +279,18 @@ export class System {
     scope.logger = (...values) => this.actions.local((runtime) => runtime.log(values));
     // As under `createActor`, the events that children emit do not reach the root's listeners.
     if (!parent) scope.emit = (event) => this.actions.emit(event, ++this.sequence);
+  }
+
+  private named(): StepNames | undefined {
+    this.names ??= this.createNames?.();
+    return this.names;
+  }
+
+  private newRef(src: string): Ref {
+    const ref = this.named()?.ref(src);
+    if (ref === undefined) return this.sequenceBase + this.sequence;
+    this.sequenceBase = REF_BASE;
+    return this.members.has(ref) ? this.newRef(src) : ref;
   }
 
   private sourceName({ src, logic }: XActor, { chart }: Member): string {
@@ -378,8 +413,8 @@ export class Actions {
     this.effects.push({ type: ANNOUNCE, params });
   }
 
-  send(to: unknown, event: AnyEventObject): void {
-    this.effects.push({ type: SEND, params: { to, event } });
+  send(to: unknown, event: AnyEventObject, cause: string | undefined): void {
+    this.effects.push({ type: SEND, params: { to, event, cause } });
   }
 }
 

@@ -2,16 +2,15 @@
 //
 //   merge and decode → mutating plugins → schema validation → validating plugins → decide → reserve
 import { asTroupeError } from '../../../messaging/envelope.ts';
-import type { ActorId } from '../../../messaging/identity.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
-import type { UserInfo } from '../../../schemas/access/user.ts';
 import { Deferral } from '../../../schemas/custom/costly.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, converted, inVersion, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { tenantOf } from '../../flow-control/flow-control.ts';
-import type { ObjectWrite } from '../../machines/index.ts';
+import { type ObjectWrite, uidFrom } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type CommitListener,
@@ -53,7 +52,7 @@ export async function admit(
   const stored = definition.kind;
   const oldObject = before && asServed(kind.convertAll ? await converted(before, kind) : before, kind);
   const current = loaded && { object: oldObject!, revision: loaded.revision, actor: loaded.record.actor };
-  const advance = startVerb(actor, { verb, body, options }, kind, current, host, message.user);
+  const advance = startVerb(actor, { verb, body, options }, kind, current, host, message);
   const warnings: string[] = [];
   const afterCommit: CommitListener[] = [];
   const request: PendingRequest = {
@@ -124,8 +123,8 @@ function startVerb(
   write: Parameters<typeof performVerb>[0],
   kind: Kind,
   current: Parameters<typeof performVerb>[1]['current'],
-  { world }: PipelineHost,
-  user: UserInfo | undefined,
+  { world, cluster }: PipelineHost,
+  message: ActorMessage,
 ) {
   const stored = definition.kind;
   const nowMs = world.clock.now();
@@ -136,7 +135,7 @@ function startVerb(
     current,
     now: timestamp(nowMs),
     nowMs,
-    uid: current ? '' : world.random.uuid(),
+    uid: current ? '' : (uidFrom(message, cluster, keyOf(id)) ?? world.random.uuid()),
   };
   let steps = performVerb(write, context);
   // Users write the schemas and rules of these kinds, so validating them can be expensive.
@@ -153,7 +152,7 @@ function startVerb(
       }
       return resume<T>(steps, value);
     };
-    return paced(world, stored, validate, user && tenantOf(user));
+    return paced(world, stored, validate, message.user && tenantOf(message.user));
   };
 }
 

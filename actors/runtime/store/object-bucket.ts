@@ -383,7 +383,7 @@ export class ObjectBucket implements Bucket {
 
   /** An empty store would look like an empty cluster, whose nodes would stop every pod. */
   private emptyError(state: string): TroupeError {
-    const fix = 'restore it from a backup, or start a host or replica again to continue with an empty store';
+    const fix = 'stop all hosts and replicas, then restore a backup or start them with an empty store';
     const error = new TroupeError('UNAVAILABLE', `bucket "${this.name}" ${state}: ${fix}`);
     if (!this.isEmptyReported) this.owner.world.trace.log('error', error.message);
     this.isEmptyReported = true;

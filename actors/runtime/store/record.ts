@@ -153,7 +153,27 @@ export interface StoredSnapshot {
   readonly error?: unknown;
 }
 
+/** What a step follows from, which decides the idempotency keys of the work that it starts. */
+export interface Cause {
+  /**
+   * `once`: the actor applies a message with this ID only once. `reusable`: the ID can also name later work, as a
+   * request ID does after it has expired. Without a type, a repetition cannot be recognised.
+   */
+  readonly type?: 'once' | 'reusable';
+  readonly id: string;
+}
+
+/** Tells apart the uses of a `reusable` cause (machines/xstate/causes.ts). */
+export interface StoredCauses {
+  /** The actor's counters when this was first stored. Earlier releases drop it, and rounds then start again. */
+  readonly since: string;
+  readonly round?: number;
+  /** The digests of the causes of this round. */
+  readonly seen?: string;
+}
+
 export interface StoredMachine extends StoredSnapshot {
+  readonly causes?: StoredCauses;
   /** The last number that was given to a child, a timer or an emitted event. */
   readonly sequence?: number;
   /** All descendants, by ref. */
@@ -226,6 +246,8 @@ export interface EventMessage {
   // biome-ignore lint/suspicious/noExplicitAny: a kind's `upgrades` may read any field of the event.
   readonly event: { type: string; [field: string]: any };
   readonly call?: Call;
+  /** For `sendTo`: the same if its step is repeated, and otherwise unique to the sender. */
+  readonly cause?: string;
   readonly traceparent?: string;
   /** What the caller waits for. */
   readonly wants?: 'object' | 'reply';
@@ -264,6 +286,8 @@ export interface DeferredEvent {
   /** The ID of its message. */
   readonly id: string;
   readonly from?: string;
+  /** Omitted if it has no type. Its default ID is that of the message. */
+  readonly cause?: Partial<Cause>;
   /** As it was sent, before the kind's schema decoded it. */
   readonly event: ActorEvent;
 }

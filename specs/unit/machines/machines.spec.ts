@@ -183,7 +183,7 @@ test('spawned logic must be known to the machine, and finished children without 
   const { host, send } = await MachineHost.of(machine.provide({ actors: { child } }));
   for (const _ of 'abc') await send({ type: 'go' });
   const [entry] = host.service.hosts[0]!.view.all('things_actors_troupe_dev');
-  expect(entry!.record.actor.machine).toEqual({ sequence: 3 });
+  expect(Object.keys(entry!.record.actor.machine!)).toEqual(['sequence', 'causes']);
 });
 
 test('machines that answer each other forever fail the event', async () => {

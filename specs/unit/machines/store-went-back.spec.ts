@@ -87,6 +87,25 @@ test.each([
   expect(replays.map(({ fields }) => fields)).toEqual([{ kind: 'Journal', stream: 'ITEMS', from: 2, to: 5 }]);
 });
 
+test('a store without a position, as earlier releases wrote it, continues after the newest applied message', async () => {
+  const { world, clock, publish, itemsOf, remove } = await fixture();
+  await publish('deleted', 1);
+  await publish('a', 1);
+  await remove('deleted');
+  const objects = objectsOf(world);
+  const goBack = objects.mark();
+  await publish('a', 2, 3, 4, 5);
+  goBack();
+  for (const key of [
+    objects.snapshot('streampositions.>', 0)[0]!.key,
+    `${Journal.kind.plural}.default.deleted`,
+  ])
+    objects.trim(key, objects.append(key, new Uint8Array(), 'delete', clock.now()), 0);
+  world.network.restart();
+  await clock.advance(8_000);
+  expect(['a', 'deleted'].map(itemsOf)).toEqual([[1, 2, 3, 4, 5], undefined]);
+});
+
 test('a loss is found after other writers have passed the lost revision, and a compacted write is none', async () => {
   const { world, clock, host, service } = await fixture();
   await clock.until(service.stop().then(() => host.stop()));

@@ -1,0 +1,103 @@
+// Derives the refs of a step's new children from the cause of that step. An idempotency key is the actor's uid and a
+// ref, so work that is repeated after the store went back gets its former key, and other work gets a new one. A counter
+// would go back with the store, and nothing need have seen that happen (docs/decisions/0081-keys-from-causes.md). Pure.
+import { sha256 } from '../../../messaging/system/digest.ts';
+import type {
+  ActorMessage,
+  ActorRecord,
+  Cause,
+  Ref,
+  StoredCauses,
+  StoredMachine,
+} from '../../runtime/index.ts';
+import { outboxOf } from '../record/stored-machine.ts';
+import { CAUSE_LENGTH } from '../record/stored-outbox.ts';
+import { ATTEMPT } from './invoke-identity.ts';
+import { REPORT, type ReportEvent } from './protocol.ts';
+import type { StepOrigin } from './step.ts';
+
+/** Counted refs are below this, or between it and its double. Derived refs are above. */
+export const REF_BASE = 2 ** 44;
+/** A round remembers this many request IDs and timers. */
+const ROUND_SIZE = 32;
+const SEEN_LENGTH = 5;
+
+export function causeOf({ origin, id, from, options }: ActorMessage, before?: ActorRecord): Cause {
+  const { type, identity } = origin;
+  if (type === 'stream') return { type: 'once', id };
+  if (type === 'outbox' && typeof options?.cause === 'string')
+    return { type: 'once', id: digestOfCause(from, options.cause) };
+  if (type === 'timer') return { type: 'reusable', id: `${before?.actor.deadlines[origin.deadline]}` };
+  const hasKey = identity === 'key' || (typeof identity === 'object' && identity.hasKey);
+  return hasKey ? { type: 'reusable', id } : { id };
+}
+
+export function digestOfCause(...parts: readonly unknown[]): string {
+  return Buffer.from(sha256(JSON.stringify(parts)), 'hex')
+    .toString('base64url')
+    .slice(0, CAUSE_LENGTH);
+}
+
+/** The uid of an actor that this message creates, if that is the same whenever the message is repeated. */
+export function uidFrom(message: ActorMessage, cluster: string, key: string): string | undefined {
+  const { type, id } = causeOf(message);
+  if (type !== 'once') return undefined;
+  return sha256(`${cluster} ${key} ${id}`).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5');
+}
+
+/** Names what one step starts and sends. */
+export class StepNames {
+  /** The next value of {@link StoredMachine.causes}. */
+  readonly stored: StoredCauses;
+  private readonly seed: string;
+  private readonly counts = new Map<string, number>();
+
+  /** `event` is undefined for the initial step. */
+  constructor(origin: StepOrigin, machine: StoredMachine | undefined, event?: ReportEvent, nowMs?: number) {
+    const { type, id } =
+      causeOfResult(event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before);
+    const counters = `${(machine?.sequence ?? 0) % REF_BASE}.${outboxOf(origin.before)?.sequence ?? 0}`;
+    this.stored = machine?.causes ?? { since: counters };
+    // One message can take several steps, as when it creates its actor, and two timers can be due at once.
+    const name = [type, id, event?.[REPORT] ? undefined : event?.type];
+    if (type === 'reusable') this.stored = withSeen(this.stored, digestOfCause(name).slice(0, SEEN_LENGTH));
+    const { since, round } = this.stored;
+    this.seed = JSON.stringify([name, type === 'once' ? [] : type ? [since, round] : [counters, nowMs]]);
+  }
+
+  /** The ref of the next child that runs this logic. */
+  ref(src: string): Ref {
+    return 2 * REF_BASE + Number.parseInt(sha256(this.next(src)).slice(0, 13), 16);
+  }
+
+  /** The cause of the next message of this type to this actor. */
+  message(to: unknown, type: string): string {
+    return digestOfCause(this.next(JSON.stringify([(to as { address?: unknown })?.address, type])));
+  }
+
+  private next(name: string): string {
+    const count = this.counts.get(name) ?? 0;
+    this.counts.set(name, count + 1);
+    return `${this.seed} ${count} ${name}`;
+  }
+}
+
+/** An invocation ends once. The success of `withRetry` is the same cause, however many attempts it took. */
+function causeOfResult(
+  event: ReportEvent | undefined,
+  machine: StoredMachine | undefined,
+): Cause | undefined {
+  const report = event?.[REPORT];
+  if (report?.type !== 'done' && report?.type !== 'error') return undefined;
+  const child = machine?.actors?.[report.from];
+  const ref =
+    report.type === 'done' && child?.id === ATTEMPT && child.src === ATTEMPT ? child.parent : report.from;
+  return { type: 'once', id: `${report.type} ${ref}` };
+}
+
+/** No ID occurs twice in one round, so the two together are unique, whatever the order within the round. */
+function withSeen({ since, round, seen = '' }: StoredCauses, digest: string): StoredCauses {
+  const isOver = seen.includes(digest) || seen.length >= ROUND_SIZE * SEEN_LENGTH;
+  if (isOver) return { since, round: (round ?? 0) + 1, seen: digest };
+  return { since, ...(round && { round }), seen: seen + digest };
+}
