@@ -92,6 +92,9 @@ export class NatsBucket implements Bucket {
     if (options?.confirmed && (this.#quorum.isReplicated || this.#hasGrown)) await this.lastRevision();
     const entry = await this.#newest(key);
     if (!entry || !(await this.#removalList()).has(entry)) return entry;
+    // The cached list may be from before the stream was restored, and would then name a current value.
+    this.#input.removals!.expire();
+    if (!(await this.#removalList()).has(entry)) return entry;
     await this.#removeRevived(key);
     return undefined;
   }

@@ -148,13 +148,31 @@ describe.each([
     await spec.withStore(({ store }) => store.destroy('troupe_dev'));
     await until('the report', () => spec.lines.find((line) => line.includes('restore a backup')));
     await spec.withStore(({ store }) => store.bucket('troupe_dev'));
-    await expect(app.actor(Journal, 'b').send(add(1), { withinMs: 1_000 })).rejects.toThrow(
-      'has lost its cluster record',
+    const sent = app.actor(Journal, 'b').send(add(1));
+    const response = await app.handler({ authorize: () => true })(
+      new Request('http://spec/actors/journals/a'),
     );
+    expect(response.status).toBe(503);
     await spec.start();
+    await sent;
     await publish(app, 3);
     expect(await itemsOf(app)).toEqual([1, 2, 3]);
     expect(await pay(app)).not.toBe(key);
+  });
+
+  test('a restored value is not taken for one that was removed after the backup', async () => {
+    await using spec = await fixture();
+    await spec.withStore(async ({ store }) => {
+      const bucket = await store.bucket('troupe_dev');
+      const revision = await bucket.put('a', Buffer.from('kept'));
+      const goBack = await spec.ways['a stream restore']();
+      await bucket.put('a', Buffer.from('lost'));
+      await bucket.trim('a', revision);
+      await bucket.recordRemovals(revision, new Set());
+      await bucket.get('a');
+      await goBack();
+      expect(await bucket.get('a')).toMatchObject({ revision });
+    });
   });
 
   test('a follower over HTTP gets the restored state, and none before it', async () => {

@@ -4,6 +4,8 @@
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import { exponential, retry } from '../../../messaging/retry.ts';
+import { isUnanswered } from '../../../messaging/start-up.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -101,6 +103,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       hosts.unshift(host);
       if (definition.subscribes) startSubscriptions(host, consumers(), definition);
       followRollbacks(host, definition);
+      publishInEachEpoch(host, definition);
       if (service) wakeLateArrivals(host);
     };
     await whileHosting(kinds, () => allFinished(definitions.map(start)));
@@ -149,6 +152,26 @@ function wakeLateArrivals(host: Host): void {
     [host.hostedKind!],
   );
   host.stopped.addEventListener('abort', unsubscribe);
+}
+
+/** A store that went back may lack the kind, or have an earlier release of it. */
+function publishInEachEpoch(host: Host, definition: ActorDefinition): void {
+  const { world, cluster, view, limits, stopped } = host;
+  const policy = {
+    clock: world.clock,
+    delayMs: exponential(100, 5_000),
+    maxAttempts: 20,
+    retryIf: isUnanswered,
+  };
+  const publishAgain = async () =>
+    publish(await checkRelease(definition, { world, cluster, view }), host, limits.shards);
+  const unsubscribe = view.onEpoch(() => {
+    retry(policy, stopped, publishAgain).catch((error: unknown) => {
+      const fields = { kind: definition.kind.kind, message: String(error) };
+      if (!stopped.aborted) world.trace.log('error', 'cannot define the kind in the restored store', fields);
+    });
+  });
+  stopped.addEventListener('abort', unsubscribe);
 }
 
 /** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */

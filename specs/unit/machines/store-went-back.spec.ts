@@ -33,8 +33,10 @@ async function fixture() {
     return entry?.operation === 'put' ? decodeRecord(entry.value, entry.key).actor.context.items : undefined;
   };
   const remove = (id: string) => clock.until(world.client().actor(Journal, id).delete());
-  const [host, service] = [await startHost(), await startService()];
-  return { world, clock, host, service, startHost, startService, publish, itemsOf, remove };
+  const host = await startHost();
+  const forgetService = objectsOf(world).mark();
+  const service = await startService();
+  return { world, clock, host, service, startHost, startService, publish, itemsOf, remove, forgetService };
 }
 
 test.each(['with a restart of NATS', 'in silence'])(
@@ -104,6 +106,15 @@ test('a store without a position, as earlier releases wrote it, continues after 
   world.network.restart();
   await clock.advance(8_000);
   expect(['a', 'deleted'].map(itemsOf)).toEqual([[1, 2, 3, 4, 5], undefined]);
+});
+
+test('a service defines its kind again in a store that lacks it', async () => {
+  const { world, clock, publish, forgetService } = await fixture();
+  await publish('a', 1, 2);
+  forgetService();
+  world.network.restart();
+  await clock.advance(15_000);
+  expect((await clock.until(world.client().actor(Journal, 'a').get())).status.context.items).toEqual([1, 2]);
 });
 
 test('a loss is found after other writers have passed the lost revision, and a compacted write is none', async () => {
