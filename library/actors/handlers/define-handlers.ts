@@ -18,7 +18,15 @@ import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { checkDefinition, checkedLater, fields, mandatory, must, ofType } from '../../../schemas/options.ts';
+import {
+  checkDefinition,
+  checkedLater,
+  fields,
+  mandatory,
+  must,
+  ofType,
+  type Rule,
+} from '../../../schemas/options.ts';
 import {
   type CallEvent,
   type CallResult,
@@ -28,8 +36,9 @@ import {
   RETURNED,
 } from './machine.ts';
 
-const { kind, group, plural, requestIds, concurrency, crashLimit, expireAfter } = KIND_OPTIONS.fields;
-const SHARED = { kind, group, plural, requestIds, concurrency, crashLimit, expireAfter };
+/** The options that are passed on to `defineKind`. */
+const SHARED = ['kind', 'group', 'plural', 'requestIds', 'concurrency', 'crashLimit', 'expireAfter'] as const;
+type Shared = (typeof SHARED)[number];
 
 export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   state: mandatory(must('a plain object', isPlainObject)),
@@ -38,10 +47,10 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   ),
   retry: checkedLater('the options of withRetry'),
   publicState: ofType('function'),
-  ...SHARED,
+  ...(Object.fromEntries(SHARED.map((name) => [name, KIND_OPTIONS.fields[name]])) as Record<Shared, Rule>),
 });
 
-type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, unknown, unknown>, keyof typeof SHARED>;
+type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, unknown, unknown>, Shared>;
 
 export interface HandlersOptions<State, Handlers, Public = object> extends KindOptions {
   /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
