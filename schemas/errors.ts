@@ -209,3 +209,17 @@ function codeOfReason(reason: string | undefined): ErrorCode {
   const found = Object.entries(ERRORS).find(([, row]) => row.reason === reason);
   return found ? (found[0] as ErrorCode) : 'INTERNAL';
 }
+
+/** The result of `read`, or `fallback` if it throws. */
+export function orElse<T>(fallback: T, read: () => T): T {
+  try {
+    return read();
+  } catch {
+    return fallback;
+  }
+}
+
+/** `TOO_MANY_REQUESTS` for a table or a queue that is full now, and is likely to have room in a second. */
+export function busyError(text: string, details?: TroupeError['details']): TroupeError {
+  return new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1, ...details } });
+}

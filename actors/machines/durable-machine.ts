@@ -59,7 +59,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     repeatReply: (request, record) => replyTo(definition, request, record),
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
     effectsToResume: (record) => stepper.resume(layout.stateOf(record)).effects,
-    dueBefore: (message, actor, clock) => eventsDueBefore(message, actor, definition, clock),
+    dueBefore: (message, actor) => eventsDueBefore(message, { actor, definition, host }),
     needsActivation: (record) => wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined,
     groupCommit: {
       accepts: mayJoinGroup,
@@ -125,7 +125,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   get stuck(): StuckTracker {
-    this.tracker ??= new StuckTracker(this.definition, this.host, this.actor);
+    this.tracker ??= new StuckTracker(this);
     return this.tracker;
   }
 
@@ -143,17 +143,8 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   turnOf(message: ActorMessage, before: ActorRecord | undefined, write?: ObjectWrite): DurableTurn {
     const { host, actor, definition, rules } = this;
-    return {
-      message,
-      before,
-      write,
-      nowMs: host.world.clock.now(),
-      host,
-      actor,
-      definition,
-      rules,
-      memory: this,
-    };
+    const nowMs = host.world.clock.now();
+    return { message, before, write, nowMs, host, actor, definition, rules, memory: this };
   }
 
   fail(message: ActorMessage, error: TroupeError): void {
@@ -191,21 +182,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor {
-    const newId = () => this.host.world.random.uuid();
-    const { rules } = this.definition.stepper.charts;
-    return callsOf(
-      this.actor.id,
-      rules,
-      this.outbox ?? this.openOutbox(),
-      record,
-      effect,
-      newId,
-      traceparent,
-    );
-  }
-
-  failureOf({ params }: Effect): object {
-    return { params };
+    return callsOf(this, this.outbox ?? this.openOutbox(), record, effect, traceparent);
   }
 
   get isRunning(): boolean {

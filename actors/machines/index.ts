@@ -13,7 +13,6 @@ export {
 export { isUserEvent } from './decisions/decide-durable.ts';
 export { isQuery, replyTo } from './decisions/replies.ts';
 export {
-  type MachineBehavior,
   type MachineDecider,
   type ObjectWrite,
   runStages,
@@ -23,6 +22,7 @@ export {
 export {
   asDurable,
   type DurableDefinition,
+  type DurableOwner,
   type EffectScope,
   type EventDetails,
   isDurable,
@@ -60,6 +60,7 @@ export {
   withFields,
 } from './record/stored-machine.ts';
 export { bytesOf } from './record/stored-outbox.ts';
+export { withCondition } from './record/stored-stuck.ts';
 export { followRollbacks, withMoves } from './releases/rollback.ts';
 export { checkSubscriptions, isCatchingUp, startSubscriptions } from './subscriptions/subscriber.ts';
 export { ambiguousInvokes } from './upgrades/match-invokes.ts';

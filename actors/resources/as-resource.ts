@@ -20,6 +20,7 @@ import {
   runStages,
   type Stage,
   type Turn,
+  withCondition,
 } from '../machines/index.ts';
 import {
   type ActorHandle,
@@ -77,12 +78,12 @@ export function asResource(definition: ActorDefinition, host: AsResourceHost): B
       inner.repeatReply(request, record) ?? presentRecord(record, revision),
     present: withResourceVersion,
     mayPresumeAbsent: ({ event, options }) => event.type === CREATE && !options?.dryRun && !allocates,
-    markQuarantined,
+    markQuarantined: (object, { since, event, message }) =>
+      withCondition(object, 'Quarantined', { since, reason: 'StepFailed', message: `${event}: ${message}` }),
     // A paused actor is not upgraded, and starts no effects.
     dueBefore:
       dueBefore &&
-      ((message, actor, clock) =>
-        actor.current?.record.actor.isPaused ? [] : dueBefore(message, actor, clock)),
+      ((message, actor) => (actor.current?.record.actor.isPaused ? [] : dueBefore(message, actor))),
     effectsToResume: effectsToResume && ((record) => (record.actor.isPaused ? [] : effectsToResume(record))),
   };
 }
@@ -115,8 +116,9 @@ class ResourceActor implements Decider {
   }
 
   private openControl(): void {
+    const { definition, host, actor } = this;
     const { work } = this.inner;
-    this.control ??= work && new ActorControl(asDurable(this.definition), this.host, this.actor, work);
+    this.control ??= work && new ActorControl({ definition: asDurable(definition), host, actor }, work);
   }
 
   prepare(message: ActorMessage): ActorMessage {
@@ -213,17 +215,4 @@ class ResourceActor implements Decider {
 function withObjectRevision(decision: Decision, { actor }: Turn): Decision {
   const record = decision.record && actor.versioned(decision.record);
   return record === decision.record ? decision : { ...decision, record };
-}
-
-function markQuarantined(object: KubeObject, { since, event, message }: Quarantine): KubeObject {
-  const status = (object.status ?? {}) as { conditions?: { type: string }[] };
-  const condition = {
-    type: 'Quarantined',
-    status: 'True',
-    reason: 'StepFailed',
-    message: `${event}: ${message}`,
-    lastTransitionTime: since,
-  };
-  const conditions = [...(status.conditions ?? []).filter(({ type }) => type !== 'Quarantined'), condition];
-  return { ...object, status: { ...status, conditions } };
 }

@@ -5,8 +5,9 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { digestIfIdle, type EventDetails, type MachineHost } from '../machines/index.ts';
 import { Runtime } from '../runtime/index.ts';
 import { ApiService } from './api/api-service.ts';
-import { NodeRequestHandler } from './api/node-request-handler.ts';
+import { serveNodeRequests } from './api/node-request-handler.ts';
 import { asResource } from './as-resource.ts';
+import type { NodeRules } from './definition/node-rules.ts';
 import type { SharedRule } from './definition/observation.ts';
 import { bucketEventSink, EventRecorder } from './events/event-recorder.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './host-buckets.ts';
@@ -17,15 +18,15 @@ import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
 
 export class Host extends Runtime implements MachineHost {
+  declare protected nodeAuthorizer: NodeRules | undefined;
   declare readonly limits: KernelLimits;
   readonly registry: Registry;
   readonly recorder: EventRecorder;
   readonly sharedRule: SharedRule | undefined;
   readonly inspector: Inspector;
-  readonly api: ApiService | undefined;
-  private readonly options: Pick<HostOptions, 'prepare' | 'nodeEpoch'>;
+  declare readonly api: ApiService | undefined;
+  private readonly options: Pick<HostOptions, 'prepare' | 'nodeEpoch' | 'networks'>;
   private readonly dispatcher: Dispatcher;
-  private readonly nodeRequests: NodeRequestHandler | undefined;
 
   /** Resolves when the host holds its shards and serves. Pass `opened` if the caller has already opened the buckets. */
   static async start(options: HostOptions, opened?: OpenBuckets): Promise<Host> {
@@ -49,8 +50,8 @@ export class Host extends Runtime implements MachineHost {
       secretPlural: SECRET_PLURAL,
       digestIfIdle,
     });
-    const { cluster, name, limits, subjects, view, bucket } = this;
-    const { clock, bus, trace } = this.world;
+    const { name, limits, view, bucket } = this;
+    const { clock, trace } = this.world;
     this.options = options;
     const source = { component: 'troupe-host', instance: name, inFlight: limits.maxEventWrites };
     this.recorder = new EventRecorder({ ...source, sink: bucketEventSink(buckets.events), clock, trace });
@@ -58,12 +59,10 @@ export class Host extends Runtime implements MachineHost {
     this.registry = new Registry(options.definitions);
     for (const { kind } of this.registry.all) this.registerKind(kind.plural);
     this.registry.onChange((plural) => this.registerKind(plural));
-    this.inspector = new Inspector(this, this.catalog, options.isAllowed);
+    this.inspector = new Inspector(this, options.isAllowed);
     this.dispatcher = new Dispatcher(this);
     const rules = options.nodeRules?.({ view, bucket });
     this.nodeAuthorizer = rules;
-    const shape = { cluster, shards: limits.shards, networks: options.networks };
-    this.nodeRequests = rules && new NodeRequestHandler({ bus, trace, subjects, rules, shape });
     const parts = { host: this, events: buckets.events, inspector: this.inspector };
     const apiOptions = { ...parts, nodeRules: rules, observe: options.observeRequest };
     this.api = (options.serveApi ?? options.door) === false ? undefined : new ApiService(apiOptions);
@@ -110,21 +109,13 @@ export class Host extends Runtime implements MachineHost {
   }
 
   protected override openRequests(): Promise<void> | undefined {
-    this.nodeRequests?.start();
+    const shape = { cluster: this.cluster, shards: this.limits.shards, networks: this.options.networks };
+    if (this.nodeAuthorizer) serveNodeRequests(this, this.nodeAuthorizer, shape);
     return this.api?.open();
-  }
-
-  protected override drainRequests(): Promise<void> | undefined {
-    return this.api?.drain();
-  }
-
-  protected override closeRequests(): void {
-    this.api?.close();
   }
 
   protected override close(): void {
     this.dispatcher.stop();
-    this.nodeRequests?.stop();
     super.close();
   }
 }

@@ -2,7 +2,7 @@
 // behavior decides. Only `name`, `attach` and `repeatReply` are required.
 
 import type { ActorId } from '../../messaging/identity.ts';
-import type { Clock, Headers } from '../../messaging/ports.ts';
+import type { Headers } from '../../messaging/ports.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { KeyRetention } from './ledger/receipts.ts';
@@ -66,7 +66,7 @@ export interface Behavior {
   /** The effects to repeat for an unsettled record, whose former host may have crashed before it finished them. */
   effectsToResume?(record: ActorRecord): readonly ActorEffect[];
   /** The events that must be committed before this message. Each sees the record that the one before left. */
-  dueBefore?(message: ActorMessage, actor: ActorHandle, clock: Clock): Iterable<ActorEvent>;
+  dueBefore?(message: ActorMessage, actor: ActorHandle): Iterable<ActorEvent>;
   /** True if the record has running work, so its actor must be in memory. */
   needsActivation?(record: ActorRecord | undefined): boolean;
   readonly groupCommit?: GroupCommit;

@@ -46,11 +46,9 @@ export {
   WAKE,
 } from './message.ts';
 export { Runtime } from './runtime.ts';
-export type { ActorResponse } from './sharding/actor-requester.ts';
-export { HostMembership } from './sharding/host-membership.ts';
 export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { preferredHost } from './sharding/owners.ts';
-export { Router, type Sender } from './sharding/router.ts';
+export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';

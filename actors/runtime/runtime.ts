@@ -13,13 +13,13 @@ import type { Behavior } from './behavior.ts';
 import { FactPublisher } from './facts/facts.ts';
 import type { RuntimeLimits } from './limits.ts';
 import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from './message.ts';
-import { ActorRequester, type ActorResponse } from './sharding/actor-requester.ts';
+import { ActorRequester } from './sharding/actor-requester.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
 import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
 import { MixedReleases } from './sharding/mixed-releases.ts';
 import { NewerRecords } from './sharding/newer-records.ts';
-import { type LocalState, Router, type Sender } from './sharding/router.ts';
+import { type ActorResponse, type LocalState, Router, type Sender } from './sharding/router.ts';
 import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
 import { ShardOwnership } from './sharding/shard-ownership.ts';
 import { Shards } from './sharding/shards.ts';
@@ -68,6 +68,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   protected readonly hosts: HostMembership;
   /** Without it, messages from nodes are not served. */
   protected nodeAuthorizer: NodeAuthorizer | undefined;
+  /** The service that {@link openRequests} starts. It ends before the shards are handed over. */
+  protected api: { drain(): Promise<void>; close(): void } | undefined;
   private readonly ownsView: boolean;
   private readonly incarnation: string;
   private readonly leases: Leases;
@@ -107,8 +109,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       leaseChanges: () => this.leases.changes,
     };
     this.router = new Router({ ...world, subjects, limits, newId, hasShardGroup, view, local });
-    this.catalog = new Catalog(this, clock);
-    this.requester = new ActorRequester(this, this.catalog);
+    this.catalog = new Catalog(this);
+    this.requester = new ActorRequester(this);
     this.deadlines = new Deadlines(clock, this);
     this.facts = new FactPublisher(world, subjects, `troupe/${cluster}/${name}`);
     const onChange = () => this.shards?.scheduleBalance();
@@ -209,8 +211,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   async stop(): Promise<void> {
     if (this.replaced.aborted) return;
     this.hosts.leave();
-    await this.ownership.withHandoverTimeout(this.drainRequests());
-    this.closeRequests();
+    await this.ownership.withHandoverTimeout(this.api?.drain());
+    this.api?.close();
     try {
       await this.shards.stop();
     } finally {
@@ -223,7 +225,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
 
   /** Stops immediately without a handover, like a crash. */
   crash(): void {
-    this.closeRequests();
+    this.api?.close();
     this.stopping.abort();
     this.leases.stop();
     this.hosts.abandon();
@@ -242,16 +244,10 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   /** Called for each stored actor of a newly acquired shard. */
   protected onAcquired(_key: string): void {}
 
-  /** These three start and end the requests that a subclass serves besides the mailboxes. */
+  /** Starts the requests that a subclass serves besides the mailboxes. */
   protected openRequests(): Promise<void> | undefined {
     return undefined;
   }
-
-  protected drainRequests(): Promise<void> | undefined {
-    return undefined;
-  }
-
-  protected closeRequests(): void {}
 
   protected close(): void {
     this.ownership.close();

@@ -5,7 +5,7 @@
 
 import type { AnyStateMachine } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { busyError, TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, Decision, DeferredEvent } from '../../runtime/index.ts';
 import { isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { messageOf, withFields } from '../record/stored-machine.ts';
@@ -50,7 +50,7 @@ export function decideDeferral(
     (deferred.length > 1 && bytesOf(deferred.map(({ cause: _, ...sent }) => sent)) > bytes)
   ) {
     const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
-    throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
+    throw busyError(text);
   }
   const record = withFields(recommitted(before, nowMs), { deferred });
   return { ...storing(record), object: record.object, headers: { [HEADER.result]: 'configured' } };

@@ -2,14 +2,12 @@
 
 import type { AnyEventObject } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
-import type { Clock } from '../../../messaging/ports.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { withDeletionTimestamp } from '../../../schemas/deletion.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import {
   type ActorEvent,
-  type ActorHandle,
   type ActorMessage,
   type ActorRecord,
   DEADLINE,
@@ -18,7 +16,7 @@ import {
   isClockAhead,
   UPGRADE,
 } from '../../runtime/index.ts';
-import type { DurableDefinition } from '../definition/definition.ts';
+import type { DurableOwner } from '../definition/definition.ts';
 import { dueExpiry, isExpiry, isKernelTimer, scheduledEvent } from '../lifecycle/kernel-timers.ts';
 import { hasOption, IS_OLDEST, RECALL } from '../record/stored-deferred.ts';
 import { checkUnhandled } from '../releases/mixed-steps.ts';
@@ -122,9 +120,7 @@ export function firstOfSameTime(message: ActorMessage, { actor: { deadlines } }:
 /** See {@link Behavior.dueBefore}. */
 export function* eventsDueBefore(
   message: ActorMessage,
-  actor: ActorHandle,
-  definition: DurableDefinition,
-  clock: Clock,
+  { actor, definition, host }: DurableOwner,
 ): Iterable<ActorEvent> {
   if (actor.current && isOutdated(actor.current.record, definition)) yield { type: UPGRADE };
   if (!actor.current || Object.keys(actor.current.record.actor.deadlines).length === 0) return;
@@ -140,6 +136,6 @@ export function* eventsDueBefore(
   if (!actor.current) return;
   // A message must not reach an actor that is about to be deleted, since its result would be lost.
   const isWrite = isUserEvent(message) || /^object\.(?!delete)/.test(message.event.type);
-  const deadline = isWrite && dueExpiry(actor.current.record, clock.now());
+  const deadline = isWrite && dueExpiry(actor.current.record, host.world.clock.now());
   if (deadline) yield { type: DEADLINE, deadline };
 }

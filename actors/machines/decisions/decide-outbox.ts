@@ -3,7 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, fromToken, idOfKey } from '../../../messaging/identity.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
-import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
+import { busyError, fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
@@ -90,7 +90,8 @@ function withSends(
   const slots = slotsAfter(before?.slots, effects, message.id);
   if (sent.length === 0 && !before && !slots) return decision;
   const added = { sequence: 0, ...(sent.length > 0 ? withMessages(before, sent) : before), slots };
-  if (sent.length > 0) checkRoom(added, headroom);
+  if (sent.length > 0 && !fits(added, headroom))
+    throw busyError(`the actor's outbox is full (${OUTBOX_LIMITS}); try again later`);
   const outbox = withCallsOf(added, (run) => isRunActive(withOutbox(record, added), run));
   const stored = { ...decision, effects, record: withOutbox(record, outbox) };
   if (!decision.remove && !outbox.isDeleted) return stored;
@@ -109,17 +110,6 @@ function messagesIn({ effects }: Decision, sender: ActorId): NewMessage[] {
   } catch (cause) {
     throw new Error((cause as Error).message, { cause });
   }
-}
-
-function checkRoom(outbox: StoredOutbox, headroom: number): void {
-  if (fits(outbox, headroom)) return;
-  throw new TroupeError(
-    'TOO_MANY_REQUESTS',
-    `the actor's outbox is full (${OUTBOX_LIMITS}); try again later`,
-    {
-      details: { retryAfterSeconds: 1 },
-    },
-  );
 }
 
 /** Keeps a deleted object, without timers, as a finalizer would. */

@@ -10,6 +10,7 @@ import type { ActorMessage, ActorRecord, Decision } from '../../runtime/index.ts
 import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
+import { describes } from '../xstate/charts.ts';
 import type { DurableTurn } from './turn.ts';
 
 /** A reply to another actor is stored in the records of both. */
@@ -25,9 +26,9 @@ export function withReply(decision: Decision, { definition, message, before }: D
 
 /** True for an event that has a reply and no transition in any state. */
 export function isQuery(definition: MachineDefinition, event: AnyEventObject): boolean {
-  const matches = (known: string) =>
-    known === event.type || (/(^|\.)\*$/.test(known) && event.type.startsWith(known.slice(0, -1)));
-  return declaresReply(definition, event) && !definition.machine.events.some(matches);
+  return (
+    declaresReply(definition, event) && !definition.machine.events.some((one) => describes(one, event.type))
+  );
 }
 
 function declaresReply({ replies }: MachineDefinition, { type }: AnyEventObject): boolean {

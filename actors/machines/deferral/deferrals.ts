@@ -2,26 +2,20 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/index.ts';
+import type { ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/index.ts';
 import { nextRecalled } from '../decisions/decide-deferred.ts';
 import type { Turn } from '../decisions/turn.ts';
-import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
+import type { DurableOwner } from '../definition/definition.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
 import { HeldAsks } from './held-asks.ts';
 
-interface Owner {
-  readonly host: MachineHost;
-  readonly definition: DurableDefinition;
-  readonly actor: ActorHandle;
-}
-
 export class Deferrals {
   readonly asks: HeldAsks;
-  private readonly owner: Owner;
+  private readonly owner: DurableOwner;
 
-  constructor(owner: Owner) {
+  constructor(owner: DurableOwner) {
     this.owner = owner;
     this.asks = new HeldAsks(owner.actor, owner.host.world.clock);
   }

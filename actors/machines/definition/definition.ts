@@ -6,7 +6,15 @@ import type { StartedRelease } from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActorLimits, ActorRecord, RecordCodec, Runtime, Sender, View } from '../../runtime/index.ts';
+import type {
+  ActorHandle,
+  ActorLimits,
+  ActorRecord,
+  RecordCodec,
+  Runtime,
+  Sender,
+  View,
+} from '../../runtime/index.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
@@ -149,4 +157,11 @@ export interface MachineHost extends Runtime {
   recordEvent(object: KubeObject, details: EventDetails): void;
   /** The epoch that requests to the node carry. */
   nodeEpoch(node: string): number | undefined;
+}
+
+/** What each part of the activation of a user's actor is given. */
+export interface DurableOwner {
+  readonly definition: DurableDefinition;
+  readonly host: MachineHost;
+  readonly actor: ActorHandle;
 }

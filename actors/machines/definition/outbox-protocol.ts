@@ -33,13 +33,6 @@ export interface NewCall {
   readonly isResumed: boolean;
 }
 
-export interface ActorOutbox {
-  /** After a reload, an effect can start again while it still runs. Both starts then count as resumed. */
-  startRun(run: Run): Run;
-  /** Resolves to the receiver's response. */
-  call(uid: string, call: NewCall): Promise<unknown>;
-}
-
 /** A message of `sendTo` or `publish` was refused or is undeliverable. */
 export interface OutboxFailed {
   readonly type: 'outbox.failed';

@@ -24,8 +24,6 @@ export interface EffectHooks {
   /** Returns a function for the signal that decides whether the result of an entry effect counts. */
   started(effect: Effect, signal: AbortSignal): () => AbortSignal;
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor;
-  /** Further fields of the event `effect.failed`. */
-  failureOf(effect: Effect): object;
 }
 
 export class EffectRunner {
@@ -75,7 +73,7 @@ export class EffectRunner {
       span?.fail(error);
       const { code, message } = asTroupeError(error);
       const failure = { effect: effect.type, code, message };
-      event = { type: EFFECT_FAILED, ...failure, ...this.hooks?.failureOf(effect) };
+      event = { type: EFFECT_FAILED, ...failure, ...(this.hooks && { params: effect.params }) };
       if (!origin.signal?.aborted)
         host.world.trace.log('warn', 'effect failed', { key: actor.key, ...failure });
     }

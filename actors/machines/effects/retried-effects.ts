@@ -4,8 +4,8 @@
 // it has been requested again with the same parameters, then the new run is a retry of the same work. A result of the
 // earlier run then counts as one of the new run.
 
-import { taggedText } from '../../../schemas/custom/tagged-values.ts';
 import type { Decision } from '../../runtime/index.ts';
+import { textIfJson } from '../xstate/json.ts';
 import type { KindRules } from '../xstate/kind-rules.ts';
 import { localEffect } from '../xstate/protocol.ts';
 import type { Effect } from '../xstate/step.ts';
@@ -53,20 +53,11 @@ export class RetriedEffects {
     const effects = this.states.get(state!) ?? new Map<string, Attempts>();
     this.states.set(state!, effects);
     if (this.states.size > MAX_STATES) this.states.delete(this.states.keys().next().value!);
-    const params = this.ignoresParams ? '' : textOf(given);
+    const params = this.ignoresParams ? '' : textIfJson([given]);
     const earlier = effects.get(slot);
     const isRetry = isByTimer && params !== undefined && earlier?.params === params;
     const attempts = isRetry ? Object.assign(earlier, { signal }) : { params, signal };
     effects.set(slot, attempts);
     return (): AbortSignal => attempts.signal;
-  }
-}
-
-/** Undefined for parameters that cannot be compared. */
-function textOf(params: unknown): string | undefined {
-  try {
-    return taggedText([params]);
-  } catch {
-    return undefined;
   }
 }

@@ -7,11 +7,11 @@ import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
 import { wasApplied } from '../../../messaging/outcome.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
-import { taggedText } from '../../../schemas/custom/tagged-values.ts';
 import { type DeadLetterSpec, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, CREATE, type Publication, type Runtime } from '../../runtime/index.ts';
 import { ROOT } from '../record/stored-machine.ts';
+import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 
 /** Any message of an outbox fits. */
@@ -98,7 +98,7 @@ function create(
 
 function specOf(failed: FailedMessage, maxContentBytes: number): DeadLetterSpec {
   const { owner, origin, sender, to, error, streamMessage } = failed;
-  const [event, publication] = [failed.event, failed.publication].map(textOf);
+  const [event, publication] = [failed.event, failed.publication].map(textIfJson);
   const [keptEvent, keptPublication, data] = [event, publication, streamMessage?.data].map((text) =>
     text !== undefined && Buffer.byteLength(text) <= maxContentBytes ? text : undefined,
   );
@@ -117,15 +117,6 @@ function specOf(failed: FailedMessage, maxContentBytes: number): DeadLetterSpec 
     streamMessage: streamMessage && { ...streamMessage, data },
     truncated: isWhole ? undefined : true,
   };
-}
-
-/** The event of an invocation need not be JSON. */
-function textOf(value: object | undefined): string | undefined {
-  try {
-    return taggedText(value);
-  } catch {
-    return undefined;
-  }
 }
 
 function logUnstored({ world }: DeadLetterHost, { owner, event }: FailedMessage, cause: unknown): void {

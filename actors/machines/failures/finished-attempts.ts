@@ -1,9 +1,7 @@
 // Keeps the `timeoutMs` of `withRetry` from failing an attempt that has finished, while its result is not stored yet.
 
 import type { ActorRecord, Ref } from '../../runtime/index.ts';
-
-/** The event of the timer that `withRetry` sets for an attempt. */
-const ATTEMPT_TIMEOUT = 'xstate.after.timeout.troupe.retry.running';
+import { ATTEMPT_TIMEOUT } from '../invocations/retry.ts';
 
 /**
  * True if the timer must wait for the result of an attempt. `invocations` knows the results that wait

@@ -8,7 +8,6 @@ import { type ErrorCode, hasCode, TroupeError } from '../../../schemas/errors.ts
 import { sameJson } from '../../../schemas/json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import {
-  type ActorHandle,
   type ActorMessage,
   type ActorRecord,
   type Decision,
@@ -19,7 +18,7 @@ import {
   type StuckSource,
   upgradeRecord,
 } from '../../runtime/index.ts';
-import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
+import type { DurableOwner } from '../definition/definition.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { messageOf, outboxOf, ROOT, withFields } from '../record/stored-machine.ts';
 import { withStuck } from '../record/stored-stuck.ts';
@@ -46,29 +45,25 @@ export function isMark({ event }: ActorMessage): boolean {
 }
 
 export class StuckTracker {
-  private readonly definition: DurableDefinition;
-  private readonly host: MachineHost;
-  private readonly actor: ActorHandle;
+  private readonly owner: DurableOwner;
   /** True if the result of an effect has failed in this activation, which then repeats it. */
   private repeatsResult = false;
 
-  constructor(definition: DurableDefinition, host: MachineHost, actor: ActorHandle) {
-    this.definition = definition;
-    this.host = host;
-    this.actor = actor;
+  constructor(owner: DurableOwner) {
+    this.owner = owner;
   }
 
   /** Marks the actor if the failure of this message keeps it from proceeding. */
   onFailed(message: ActorMessage, error: TroupeError): void {
     if (isMark(message)) return;
     if (error.code === 'INTERNAL') {
-      if (this.definition.upgrades) this.markUnloadable().catch((fault) => this.warn(fault));
+      if (this.owner.definition.upgrades) this.markUnloadable().catch((fault) => this.warn(fault));
       return;
     }
     if (!PERMANENT.includes(error.code)) return;
-    const record = this.actor.current?.record;
+    const record = this.owner.actor.current?.record;
     const unreadable = record && error.code === 'STEP_FAILED' && this.readError(record);
-    const source = sourceOf(message, this.host.world.clock.now());
+    const source = sourceOf(message, this.owner.host.world.clock.now());
     if (unreadable) this.mark({ type: 'record' }, 'Unreadable', messageOf(unreadable), unreadable);
     else if (source) {
       this.repeatsResult ||= message.origin.type === 'result';
@@ -82,11 +77,11 @@ export class StuckTracker {
   /** The source fails again later, so a mark that cannot be stored now is not repeated here. */
   mark(source: StuckSource, reason: StuckCause['reason'], text: string, thrown?: unknown): void {
     const cause = this.causeOf(source, reason, text, thrown);
-    const stored = this.actor.current?.record.actor.stuck;
+    const stored = this.owner.actor.current?.record.actor.stuck;
     if (stored && withCause(stored, cause) === stored) return;
     const event = { type: MARK, [CAUSE]: cause };
-    this.actor.deliver(
-      hostMessage(this.host.nextId(), event, (reply) => {
+    this.owner.actor.deliver(
+      hostMessage(this.owner.host.nextId(), event, (reply) => {
         if (reply.ok || !hasCode(reply.error, 'TOO_LARGE')) return;
         if (cause.stack) this.mark(source, reason, text);
         else this.warn(reply.error);
@@ -135,9 +130,9 @@ export class StuckTracker {
 
   /** The exception with which this release fails to restore the machine, if any. */
   private readError(record: ActorRecord): unknown {
-    const { definition } = this;
+    const { definition } = this.owner;
     try {
-      if (isOutdated(record, definition)) upgradeStep(record, definition, this.host.world.clock.now());
+      if (isOutdated(record, definition)) upgradeStep(record, definition, this.owner.host.world.clock.now());
       else definition.stepper.read(definition.layout.stateOf(record)).snapshotOf(ROOT);
       return undefined;
     } catch (error) {
@@ -147,22 +142,22 @@ export class StuckTracker {
 
   /** An activation cannot load a record whose `up` throws, so this writes the record in its stored version. */
   private async markUnloadable(): Promise<void> {
-    const { key } = this.actor;
-    const entry = await this.host.bucket.get(key);
+    const { key } = this.owner.actor;
+    const entry = await this.owner.host.bucket.get(key);
     if (entry?.operation !== 'put') return;
     const { object, actor } = decodeRecord(entry.value, key);
     try {
-      upgradeRecord(decodeRecord(entry.value, key), this.definition, key);
+      upgradeRecord(decodeRecord(entry.value, key), this.owner.definition, key);
     } catch (error) {
       // A newer version is left to the replicas that can read it.
       if (error instanceof TroupeError) return;
       const cause = this.causeOf({ type: 'record' }, 'Unreadable', `upgrades: ${messageOf(error)}`, error);
       const causes = withCause(actor.stuck ?? [], cause);
-      if (causes === actor.stuck || !this.host.owns(this.actor.id)) return;
-      const message = hostMessage(this.host.nextId(), { type: MARK });
+      if (causes === actor.stuck || !this.owner.host.owns(this.owner.actor.id)) return;
+      const message = hostMessage(this.owner.host.nextId(), { type: MARK });
       const event = { id: message.id, type: MARK };
       const marked = withStuck({ object, actor: { ...actor, event, objectRevision: undefined } }, causes);
-      await new OutsideWriter(this.host, key, entry, message).store(marked);
+      await new OutsideWriter(this.owner.host, key, entry, message).store(marked);
     }
   }
 
@@ -175,7 +170,7 @@ export class StuckTracker {
     const stack = (thrown as { stack?: unknown } | null | undefined)?.stack;
     return {
       source,
-      since: timestamp(this.host.world.clock.now()),
+      since: timestamp(this.owner.host.world.clock.now()),
       reason,
       message: text.slice(0, MAX_MESSAGE_LENGTH),
       ...(typeof stack === 'string' && { stack: framesOf(stack) }),
@@ -183,8 +178,8 @@ export class StuckTracker {
   }
 
   private warn(error: unknown): void {
-    const fields = { key: this.actor.key, message: messageOf(error) };
-    this.host.world.trace.log('warn', 'failed to store the Stuck condition', fields);
+    const fields = { key: this.owner.actor.key, message: messageOf(error) };
+    this.owner.host.world.trace.log('warn', 'failed to store the Stuck condition', fields);
   }
 }
 

@@ -5,9 +5,9 @@
 
 import type { AnyEventObject } from 'xstate';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, LoadedRecord, Ref } from '../../runtime/index.ts';
-import type { DurableDefinition, EffectScope, MachineHost } from '../definition/definition.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
+import type { LoadedRecord, Ref } from '../../runtime/index.ts';
+import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
@@ -32,10 +32,7 @@ interface Run {
 }
 
 /** What the invocations use of their activation. */
-export interface InvocationOwner {
-  readonly actor: ActorHandle;
-  readonly host: MachineHost;
-  readonly definition: DurableDefinition;
+export interface InvocationOwner extends DurableOwner {
   readonly effects: EffectRunner;
 }
 
@@ -158,11 +155,7 @@ export class Invocations implements StepRuntime {
 
   /** False also if the machine no longer has the logic, which the invocation's start reports. */
   private isAsk(ref: Ref): boolean {
-    try {
-      return ASKING_LOGIC.has(this.read().logicOf(ref));
-    } catch {
-      return false;
-    }
+    return orElse(false, () => ASKING_LOGIC.has(this.read().logicOf(ref)));
   }
 
   /** Tries the step without committing it. If it throws, so does the real step, which reports that. */

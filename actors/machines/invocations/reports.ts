@@ -3,9 +3,9 @@
 
 import type { Clock } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
-import { taggedText } from '../../../schemas/custom/tagged-values.ts';
 import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
 import type { ActorReply } from '../../runtime/index.ts';
+import { textIfJson } from '../xstate/json.ts';
 import { REPORT, type Report, type ReportEvent } from '../xstate/protocol.ts';
 
 /** The limits of the queue. They do not apply to results, since each invocation has only one. */
@@ -49,7 +49,7 @@ export class Reports {
 
   /** `type` names the message in logs and history. Returns false if the queue is full. */
   push(type: string, report: Report): boolean {
-    const bytes = isResult(report) ? 0 : sizeOf(report);
+    const bytes = isResult(report) ? 0 : (textIfJson(report)?.length ?? 1);
     if (bytes > 0 && (this.queue.length >= MAX_REPORTS || this.bytes + bytes > MAX_BYTES)) return false;
     this.enqueue({ event: { type, [REPORT]: { ...report, id: this.options.nextId() } }, bytes, failures: 0 });
     return true;
@@ -92,15 +92,6 @@ export class Reports {
       if (isResult(report)) clock.after(delayMs, () => this.enqueue(pending));
       return;
     }
-  }
-}
-
-/** An estimate, because an event need not be JSON. */
-function sizeOf(report: Report): number {
-  try {
-    return taggedText(report).length;
-  } catch {
-    return 1;
   }
 }
 

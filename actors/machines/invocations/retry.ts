@@ -24,7 +24,7 @@ import { ATTEMPT, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 export const QUEUED = 'troupe.queued';
 export const STARTED = 'troupe.started';
 
-const TIMEOUT = `xstate.after.timeout.${RETRY_MACHINE}.running`;
+export const ATTEMPT_TIMEOUT = `xstate.after.timeout.${RETRY_MACHINE}.running`;
 
 export interface RetryPolicy {
   /** The maximum number of attempts, including the first. May be `Infinity`. Default: 3. */
@@ -148,11 +148,11 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
 }
 
 const WHILE_QUEUED = {
-  [QUEUED]: { actions: [cancel(TIMEOUT), assign({ isQueued: true })] },
+  [QUEUED]: { actions: [cancel(ATTEMPT_TIMEOUT), assign({ isQueued: true })] },
   [STARTED]: {
     actions: [
-      cancel(TIMEOUT),
-      raise({ type: TIMEOUT }, { id: TIMEOUT, delay: 'timeout' as never }),
+      cancel(ATTEMPT_TIMEOUT),
+      raise({ type: ATTEMPT_TIMEOUT }, { id: ATTEMPT_TIMEOUT, delay: 'timeout' as never }),
       assign({ isQueued: false }),
     ],
   },

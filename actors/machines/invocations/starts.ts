@@ -6,8 +6,8 @@
 // The crashes may have had another cause, so if that would stop its machine, it starts again after a back-off instead.
 
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
-import type { DurableDefinition, MachineHost } from '../definition/definition.ts';
+import type { Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
+import type { DurableOwner, MachineHost } from '../definition/definition.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import type { Report } from '../xstate/protocol.ts';
 import { Permits } from './permits.ts';
@@ -25,10 +25,7 @@ const permitsByHost = new WeakMap<MachineHost, Permits>();
 /** The hosts of all kinds in one process share their view. */
 const suspectsByView = new WeakMap<object, Suspects>();
 
-export interface StartsOptions {
-  readonly actor: ActorHandle;
-  readonly host: MachineHost;
-  readonly definition: DurableDefinition;
+export interface StartsOptions extends DurableOwner {
   stored(): StoredMachine | undefined;
   report(report: Report): void;
   stopsMachine(report: Report): boolean;

@@ -1,13 +1,13 @@
 // The calls that one effect or invocation makes to other actors through its actor's outbox.
 
 import { isReply } from '../../../messaging/envelope.ts';
-import type { ActorId } from '../../../messaging/identity.ts';
 import type { ActorRecord, EventMessage } from '../../runtime/index.ts';
-import type { ActorOutbox, CallActor } from '../definition/outbox-protocol.ts';
+import type { DurableOwner } from '../definition/definition.ts';
+import type { CallActor } from '../definition/outbox-protocol.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';
-import type { KindRules } from '../xstate/kind-rules.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
+import type { Outbox } from './outbox.ts';
 import { runOfEffect } from './runs.ts';
 import { eventMessage } from './targets.ts';
 
@@ -16,21 +16,19 @@ export function callName({ to, event }: EventMessage): string {
   return digestOf(`${to} ${event.type}`);
 }
 
-/** `newId` names a run that is never repeated. */
 export function callsOf(
-  id: ActorId,
-  rules: KindRules,
-  outbox: ActorOutbox,
+  { actor: { id }, host, definition }: DurableOwner,
+  outbox: Outbox,
   record: ActorRecord,
   effect: Effect | undefined,
-  newId: () => string,
   traceparent?: string,
 ): CallActor {
+  const { rules } = definition.stepper.charts;
   const stored = runOfEffect(record, effect?.slot);
   let run = stored && outbox.startRun(stored);
   const counts = new Map<string, number>();
   return async (to, event, wants, invocation) => {
-    run ??= { id: invocation ?? newId(), isResumed: invocation !== undefined };
+    run ??= { id: invocation ?? host.world.random.uuid(), isResumed: invocation !== undefined };
     const given = eventMessage(to, event, id);
     const name = callName(given);
     const index = counts.get(name) ?? 0;

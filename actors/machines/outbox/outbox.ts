@@ -5,7 +5,6 @@
 import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { staleStampRevision } from '../../../messaging/outcome.ts';
-import type { Bucket } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus } from '../../../schemas/errors.ts';
 import {
@@ -15,21 +14,16 @@ import {
   isPending,
   type OutboxMessage,
   type Publication,
+  type Runtime,
   type StoredOutbox,
 } from '../../runtime/index.ts';
-import type { ActorOutbox, NewCall, Run } from '../definition/outbox-protocol.ts';
+import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callOf, laneOf } from '../record/stored-outbox.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
-import { type Receipt, Transport, type TransportHost } from './transport.ts';
-
-export interface OutboxHost extends TransportHost {
-  readonly bucket: Bucket;
-  readonly view: { readonly revision: number };
-  nextId(): string;
-}
+import { type Receipt, Transport } from './transport.ts';
 
 /** How long an empty lane waits before it asks to be forgotten, so that a stream of messages asks only once. */
 const FORGET_DELAY_MS = 500;
@@ -53,9 +47,9 @@ interface Lane {
   idle?: AbortController;
 }
 
-export class Outbox implements ActorOutbox {
+export class Outbox {
   private readonly actor: ActorHandle;
-  private readonly host: OutboxHost;
+  private readonly host: Runtime;
   private readonly onBlocked: OnBlocked;
   private readonly transport: Transport;
   private readonly writer: ProgressWriter;
@@ -66,7 +60,7 @@ export class Outbox implements ActorOutbox {
   private uid = '';
   private revision = 0;
 
-  constructor(actor: ActorHandle, host: OutboxHost, onBlocked: OnBlocked) {
+  constructor(actor: ActorHandle, host: Runtime, onBlocked: OnBlocked) {
     this.onBlocked = onBlocked;
     this.actor = actor;
     this.host = host;
@@ -88,6 +82,7 @@ export class Outbox implements ActorOutbox {
     }
   }
 
+  /** After a reload, an effect can start again while it still runs. Both starts then count as resumed. */
   startRun(run: Run): Run {
     const earlier = this.runs.get(run.id);
     if (earlier) earlier.isResumed = true;

@@ -2,7 +2,6 @@
 // outcome of a call.
 
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
-import type { World } from '../../../messaging/ports.ts';
 import { exponential, onCodes, retry } from '../../../messaging/retry.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus, hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -13,6 +12,7 @@ import {
   type Call,
   hostMessage,
   PROGRESS,
+  type Runtime,
   type StoredOutbox,
 } from '../../runtime/index.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
@@ -37,14 +37,9 @@ interface Caller extends NewCall {
   receipt?: Receipt;
 }
 
-interface WriterHost {
-  readonly world: World;
-  nextId(): string;
-}
-
 export class ProgressWriter {
   private readonly actor: ActorHandle;
-  private readonly host: WriterHost;
+  private readonly host: Runtime;
   private readonly transport: Transport;
   private readonly outbox: () => StoredOutbox | undefined;
   private readonly updates: PendingUpdate[] = [];
@@ -55,7 +50,7 @@ export class ProgressWriter {
 
   constructor(
     actor: ActorHandle,
-    host: WriterHost,
+    host: Runtime,
     transport: Transport,
     outbox: () => StoredOutbox | undefined,
   ) {

@@ -109,13 +109,13 @@ function withResult(
   result: DeliveryResult | undefined,
 ): StoredOutbox {
   const log = call && result && callLogOf(outbox, call);
-  if (!log || bytesOf(outbox.calls) > 2 * MAX_CALL_BYTES) {
-    // Without room, keep only whether the call was refused.
-    const refusal = log && result.refusal && { ...result.refusal, message: 'the event was refused' };
-    if (!refusal) return outbox;
-    return withCallLog(outbox, call!, { ...log, results: { ...log.results, [call!.index]: { refusal } } });
-  }
-  return withCallLog(outbox, call, { ...log, results: { ...log.results, [call.index]: result } });
+  if (!log) return outbox;
+  // Without room, keep only whether the call was refused.
+  const refused = result.refusal && { refusal: { ...result.refusal, message: 'the event was refused' } };
+  const kept = bytesOf(outbox.calls) > 2 * MAX_CALL_BYTES ? refused : result;
+  return kept
+    ? withCallLog(outbox, call, { ...log, results: { ...log.results, [call.index]: kept } })
+    : outbox;
 }
 
 /** Undefined if the outbox is full. `room` returns the number of bytes that the record has for it. */

@@ -1,15 +1,12 @@
 // Publishes one copy of a message to its NATS subject, and classifies the response of its stream.
 import { decode, encode, statusOf } from '../../../messaging/envelope.ts';
 import { type ApiError, JS_ERROR } from '../../../messaging/nats/jetstream-errors.ts';
-import type { Message, World } from '../../../messaging/ports.ts';
-import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
-import type { Publication, RuntimeLimits } from '../../runtime/index.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import { hasCode, orElse, type Status, TroupeError } from '../../../schemas/errors.ts';
+import type { Publication, Runtime } from '../../runtime/index.ts';
 import { publication } from './targets.ts';
 
-interface PublisherHost {
-  readonly world: World;
-  readonly limits: RuntimeLimits;
-}
+type PublisherHost = Pick<Runtime, 'world' | 'limits'>;
 
 interface StreamResponse {
   readonly error?: ApiError;
@@ -60,11 +57,7 @@ export function republish(host: PublisherHost, given: object, id: string): Promi
 
 /** A core subscriber of the subject may respond with anything before the stream does. */
 function responseIn(data: Uint8Array): StreamResponse {
-  try {
-    return decode(data) ?? {};
-  } catch {
-    return {};
-  }
+  return orElse({}, () => decode(data) ?? {});
 }
 
 /** A stream that is full or has no leader answers 503, and gets the message again. A forbidden rollup is a 500. */

@@ -28,12 +28,8 @@ export function slotsAfter(
  * Follows an upgrade, after which `active` are the entry effects. An effect whose state was renamed continues its run,
  * so that it does not repeat its calls.
  */
-export function withMovedSlots(
-  outbox: StoredOutbox | undefined,
-  active: readonly Effect[],
-): StoredOutbox | undefined {
-  if (!outbox?.slots) return outbox;
-  const { slots, calls, messages } = outbox;
+export function withMovedSlots(outbox: StoredOutbox, active: readonly Effect[]): StoredOutbox {
+  const { slots = {}, calls, messages } = outbox;
   const current = active.flatMap(({ slot }) => slot ?? []);
   const free = current.filter((slot) => !Object.hasOwn(slots, slot));
   const effectOf = (slot: string) => slot.slice(slot.indexOf('.'));

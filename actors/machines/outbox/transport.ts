@@ -3,8 +3,6 @@ import { Attempts } from '../../../messaging/attempts.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { withoutFinal } from '../../../messaging/outcome.ts';
-import type { World } from '../../../messaging/ports.ts';
-import type { Subjects } from '../../../messaging/subjects.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
@@ -13,8 +11,7 @@ import {
   FORGET,
   type NewMessage,
   type OutboxMessage,
-  type Router,
-  type RuntimeLimits,
+  type Runtime,
   type Sender,
   storedRefusal,
 } from '../../runtime/index.ts';
@@ -26,13 +23,7 @@ import { invocationOfRun } from './runs.ts';
 /** Returns the object of a user's actor. */
 export const READ = 'actor.read';
 
-export interface TransportHost {
-  readonly world: World;
-  readonly limits: RuntimeLimits;
-  readonly subjects: Subjects;
-  readonly router: Router;
-  owns(id: ActorId): boolean;
-}
+export type TransportHost = Pick<Runtime, 'world' | 'limits' | 'subjects' | 'router' | 'owns'>;
 
 /** The definite outcome of a message. */
 export interface Receipt {

@@ -9,7 +9,7 @@ import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { type Releases, releasesOf, type StartedRelease } from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Runtime, View } from '../../runtime/index.ts';
-import type { DurableDefinition } from '../definition/definition.ts';
+import type { DurableDefinition, DurableOwner } from '../definition/definition.ts';
 import { handlerOf } from '../xstate/handlers.ts';
 
 /** How long messages wait for a release that has no replica, which may be starting or restarting. */
@@ -51,16 +51,11 @@ export function passOnEvent(host: ReleasesHost, definition: DurableDefinition, u
 }
 
 /** Throws `UNAVAILABLE` if the release that stored the actor, which this one cannot continue, may still do so. */
-export function passOnActor(
-  host: ReleasesHost,
-  definition: DurableDefinition,
-  actor: ActorId,
-  digest: string | undefined,
-): void {
+export function passOnActor({ host, definition, actor }: DurableOwner, digest: string | undefined): void {
   const { started } = releasesIn(host.view, definition);
   const candidates = started.filter((one) => one.digest === digest);
   const unlisted = host.releases.running.filter((one) => !started.some((known) => known.id === one));
-  passOn(host, actor, 'its state', candidates, { unlisted, canWait: true });
+  passOn(host, actor.id, 'its state', candidates, { unlisted, canWait: true });
 }
 
 function passOn(

@@ -255,7 +255,7 @@ function isRetry({ status, value, context }: StoredChild): boolean {
   return !status && hasFields && (value === 'running' || value === 'waiting');
 }
 
-function hasState(logic: AnyActorLogic, value: unknown): boolean {
+export function hasState(logic: AnyActorLogic, value: unknown): boolean {
   try {
     if (isMachine(logic)) activeNodes(logic.root, value);
     return true;

@@ -2,8 +2,9 @@
 
 import type { AnyStateMachine } from 'xstate';
 import { taggedText } from '../../../schemas/custom/tagged-values.ts';
+import { orElse } from '../../../schemas/errors.ts';
 import { messageOf } from '../record/stored-machine.ts';
-import { evaluate, tryEvaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
+import { evaluate, UNKNOWN, UNKNOWN_TEXT } from '../xstate/context-probe.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
 
 const FIX = 'append { up(record), down(record) } to `upgrades` that sets it';
@@ -43,7 +44,9 @@ export function newChildFields(
   src: string,
   self: unknown,
 ): object {
-  const [probed, empty] = [tryEvaluate(machine, UNKNOWN, self), tryEvaluate(machine, {}, self)];
+  const [probed, empty] = [UNKNOWN, {}].map((input) =>
+    orElse(undefined, () => evaluate(machine, input, self)),
+  );
   const missing = missingFrom(context, probed ?? empty ?? {});
   for (const [field, value] of missing) {
     const text = taggedText(value);

@@ -8,7 +8,6 @@ import { messageOf, ROOT, type State } from '../record/stored-machine.ts';
 import {
   type ActiveMachine,
   activeMachines,
-  activeNodes,
   invokeKey,
   timerKey,
   UpgradeNeeded,
@@ -19,7 +18,7 @@ import { isActive, type Member } from '../xstate/snapshots.ts';
 import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import type { System } from '../xstate/system.ts';
-import { continueChildren, type FormerRelease, type Replaced } from './continue-children.ts';
+import { continueChildren, type FormerRelease, hasState, type Replaced } from './continue-children.ts';
 import { newChildFields, newRootFields } from './initial-context.ts';
 
 const AFTER = 'xstate.after.';
@@ -60,12 +59,7 @@ function withoutLostStates(
     const logic = child.status && chartOf.get(child.parent)?.sources.get(child.src);
     if (!isMachine(logic)) return [ref, child];
     chartOf.set(Number(ref), charts.of(logic));
-    try {
-      activeNodes(logic.root, child.value);
-      return [ref, child];
-    } catch {
-      return [ref, { ...child, value: undefined }];
-    }
+    return [ref, hasState(logic, child.value) ? child : { ...child, value: undefined }];
   });
   return { ...state, machine: { ...state.machine, actors: Object.fromEntries(actors) } };
 }

@@ -119,3 +119,8 @@ function sourcesOf(machine: AnyStateMachine): Map<string, AnyActorLogic> {
   for (const [name, action] of Object.entries(actions)) addSpawned(name, [action]);
   return sources;
 }
+
+/** True if an event descriptor, which may be `*` or end with `.*`, matches the type. */
+export function describes(descriptor: string, type: string): boolean {
+  return descriptor === type || (/(^|\.)\*$/.test(descriptor) && type.startsWith(descriptor.slice(0, -1)));
+}

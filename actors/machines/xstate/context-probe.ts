@@ -1,5 +1,6 @@
 // Evaluates a machine's initial context without a real input, to learn its fields. Pure.
 import type { AnyStateMachine } from 'xstate';
+import { orElse } from '../../../schemas/errors.ts';
 
 export const UNKNOWN_TEXT = '<unknown to an upgrade>';
 
@@ -24,20 +25,8 @@ export function evaluate(
   );
 }
 
-export function tryEvaluate(
-  machine: AnyStateMachine,
-  input: unknown,
-  self: unknown,
-): Record<string, unknown> | undefined {
-  try {
-    return evaluate(machine, input, self);
-  } catch {
-    return undefined;
-  }
-}
-
 /** The fields that the context has whatever the input is. Undefined if they cannot be found without an input. */
 export function contextFields(machine: AnyStateMachine): string[] | undefined {
-  const context = tryEvaluate(machine, UNKNOWN, UNKNOWN);
+  const context = orElse(undefined, () => evaluate(machine, UNKNOWN, UNKNOWN));
   return context && Object.keys(context);
 }

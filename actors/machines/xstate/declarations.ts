@@ -28,7 +28,7 @@ export interface ActiveMachine {
 export const timerKey = (ref: Ref, eventType: string): string => `${ref}/${eventType}`;
 export const invokeKey = (ref: Ref, id: string): string => `${ref}/invoke/${id}`;
 
-export function declarationsOf(machines: readonly ActiveMachine[]): string[] {
+function declarationsOf(machines: readonly ActiveMachine[]): string[] {
   const keys = machines.flatMap(({ ref, nodes }) =>
     nodes.flatMap(({ after, invoke }) => [
       ...after.map(({ eventType }) => timerKey(ref, eventType)),

@@ -2,7 +2,7 @@
 
 import type { AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
-import { type Charts, nodesOf } from './charts.ts';
+import { type Charts, describes, nodesOf } from './charts.ts';
 
 /** These stand for the writes of the object, and for the functions that turn stream messages into events. */
 export const WRITES = 'troupe.writes';
@@ -30,10 +30,8 @@ export function handlersOf(charts: Charts, others: Readonly<Record<string, unkno
 /** The hashes of all descriptors that match the type. Empty if the release does not know the event. */
 export function handlerOf(handlers: Handlers, type: string): string {
   const isKernel = type === WRITES || type === STREAMS;
-  const matches = (known: string) =>
-    known === type || (!isKernel && /(^|\.)\*$/.test(known) && type.startsWith(known.slice(0, -1)));
   return Object.entries(handlers)
-    .flatMap(([known, hash]) => (matches(known) ? hash : []))
+    .flatMap(([known, hash]) => ((isKernel ? known === type : describes(known, type)) ? hash : []))
     .sort()
     .join();
 }

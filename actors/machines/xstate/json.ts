@@ -2,8 +2,8 @@
 // tagged-values.ts are stored as objects with a `$troupe` tag. Any other value that JSON would change is refused with
 // its path.
 
-import { mapTagged, TAG, tagged, untagged } from '../../../schemas/custom/tagged-values.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { mapTagged, TAG, tagged, taggedText, untagged } from '../../../schemas/custom/tagged-values.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import type { Ref } from '../../runtime/index.ts';
 
@@ -78,6 +78,11 @@ export function toJsonIfPossible(value: unknown, onRef: (ref: Ref) => void): unk
     if (error instanceof NotJsonError) return undefined;
     throw error;
   }
+}
+
+/** Undefined for a value that is not JSON, as an invocation's event or an intermediate context may be. */
+export function textIfJson(value: unknown): string | undefined {
+  return orElse(undefined, () => taggedText(value));
 }
 
 export function fromJson(value: unknown, actorOf: (ref: Ref) => unknown): unknown {
@@ -171,13 +176,7 @@ class Encoder {
   /** Errors of libraries often hold sockets and requests, so fields that cannot be stored are omitted. */
   private encodeError(error: Error): Fields {
     const { name, message, cause } = error;
-    const fields = mapFields({ ...error, cause }, (inner) => {
-      try {
-        return this.encode(inner, '');
-      } catch {
-        return undefined;
-      }
-    });
+    const fields = mapFields({ ...error, cause }, (inner) => orElse(undefined, () => this.encode(inner, '')));
     const defined = Object.entries(fields).filter(([, inner]) => inner !== undefined);
     return { ...Object.fromEntries(defined), [TAG]: 'error', name, message };
   }

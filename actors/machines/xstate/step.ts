@@ -213,7 +213,7 @@ export function entryActions(
       } else if (action.type === 'xstate.raise' && action.delay !== undefined) {
         requested.push({
           type: 'xstate.raise',
-          params: { id: action.id, event: action.event, delay: delayOf(snapshot, action.delay) },
+          params: { id: action.id, event: action.event, delay: delayOf(snapshot, action.delay, input) },
         });
       }
     }
@@ -221,8 +221,7 @@ export function entryActions(
   return requested;
 }
 
-function delayOf(snapshot: AnyMachineSnapshot, delay: unknown): number {
+function delayOf(snapshot: AnyMachineSnapshot, delay: unknown, input: object): number {
   const named: unknown = typeof delay === 'string' ? snapshot.machine.implementations.delays[delay] : delay;
-  const input = { context: snapshot.context, event: { type: 'record.loaded' } };
   return typeof named === 'function' ? named(input, undefined) : Number(named);
 }

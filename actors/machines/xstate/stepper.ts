@@ -5,7 +5,7 @@ import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import { compact, invocationsOf, messageOf, ROOT, type State } from '../record/stored-machine.ts';
 import { StepNames } from './causes.ts';
-import { type Charts, nameOf } from './charts.ts';
+import { type Charts, describes, nameOf } from './charts.ts';
 import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';
 import { copyJson } from './json.ts';
@@ -90,9 +90,7 @@ export class MachineStepper implements MachineSteps {
 
   handles(type: string): boolean {
     const { charts, hasObject } = this.options;
-    const matches = (known: string) =>
-      known === '*' || (known.endsWith('.*') && type.startsWith(known.slice(0, -1)));
-    return charts.root.machine.events.some((known) => known === type || (hasObject && matches(known)));
+    return charts.root.machine.events.some((known) => (hasObject ? describes(known, type) : known === type));
   }
 
   resume(state: State): Step {

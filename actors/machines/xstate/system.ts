@@ -13,7 +13,6 @@ import {
   type ExecutableActionObject,
 } from 'xstate';
 import { toToken } from '../../../messaging/identity.ts';
-import { taggedText } from '../../../schemas/custom/tagged-values.ts';
 import {
   ANNOUNCE,
   type Ref,
@@ -33,7 +32,7 @@ import {
   type XInspection,
   type XSystem,
 } from './internals.ts';
-import { copyJson, fromJson, REF, refOf } from './json.ts';
+import { copyJson, fromJson, REF, refOf, textIfJson } from './json.ts';
 import { localEffect, PUBLISH, REPORT, type ReportEvent, SEND, type StepRuntime } from './protocol.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
 import type { Effect } from './step.ts';
@@ -420,19 +419,10 @@ export class Actions {
 
 /** Throws if the action modifies the context, which has been stored by then. */
 function runUnchanged(context: unknown, action: () => unknown): unknown {
-  const before = serialized(context);
+  const before = textIfJson(context);
   const result = action();
-  if (serialized(context) === before) return result;
+  if (textIfJson(context) === before) return result;
   throw new Error('it modified the context after the commit, so the change is lost; use assign()');
-}
-
-/** The context of an intermediate transition need not be JSON. */
-function serialized(context: unknown): string | undefined {
-  try {
-    return taggedText(context);
-  } catch {
-    return undefined;
-  }
 }
 
 const PREFIX = 'xstate.timer.';

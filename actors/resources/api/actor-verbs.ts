@@ -3,10 +3,8 @@
 import { OPERATIONS, type Operation } from '../../../messaging/actor-operations.ts';
 import { decode, HEADER, isReply } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Message } from '../../../messaging/ports.ts';
 import { checkedWait } from '../../../messaging/state-wait.ts';
 import { isMutation } from '../../../messaging/verb-options.ts';
-import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -17,19 +15,11 @@ import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkDepth } from '../verbs/verbs.ts';
 import type { ApiReply } from './reads.ts';
-import { type Options, writeIdentityOf } from './requests.ts';
+import { type AddressedRequest, checkNotStalled, writeIdentityOf } from './requests.ts';
 
 export const ACTOR_VERBS: readonly string[] = ['wait', ...OPERATIONS];
 
-interface ActorRequest {
-  readonly kind: Kind;
-  readonly address: ActorId & { readonly verb: string };
-  readonly message: Message;
-  readonly options: Options;
-  readonly user: UserInfo | undefined;
-}
-
-export function handleActorVerb(host: ResourceHost, request: ActorRequest): Promise<ApiReply> {
+export function handleActorVerb(host: ResourceHost, request: AddressedRequest): Promise<ApiReply> {
   const { kind, message, options, user } = request;
   const { verb, plural, namespace, name } = request.address;
   if (!host.registry.get(plural)?.isHosted)
@@ -38,9 +28,7 @@ export function handleActorVerb(host: ResourceHost, request: ActorRequest): Prom
   checkDepth(body);
   const id = { plural, namespace, name };
   if (verb === 'wait') return wait(host, kind, id, body);
-  // A request that has waited in a stalled host may have been repeated elsewhere, and undone since.
-  if (!host.hasRecentHeartbeat)
-    throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
+  checkNotStalled(host);
   const identity = isMutation(verb, body, options) ? writeIdentityOf(message.headers) : undefined;
   return operate(host, {
     operation: verb as Operation,

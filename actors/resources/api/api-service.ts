@@ -9,12 +9,10 @@ import { sharedAbortController } from '../../../messaging/shared-abort.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { checkedOptions, isMutation } from '../../../messaging/verb-options.ts';
-import type { UserInfo } from '../../../schemas/access/user.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
-import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
 import { messageIdOf, parseNumberHeader, VERBS } from '../../runtime/index.ts';
@@ -36,9 +34,16 @@ import { batchedRequests, handleNodeEvent } from './node-events.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
 import { type ApiReply, ReadHandler, withDeprecationWarning } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { type GatedRequest, RequestGate, STREAM_VERBS } from './request-gate.ts';
+import { type GatedRequest, RequestGate } from './request-gate.ts';
 import type { RequestObserver } from './request-observer.ts';
-import { apiOptionsOf, isStreamed, type Options, streamErrorHeaders, writeIdentityOf } from './requests.ts';
+import {
+  type AddressedRequest,
+  apiOptionsOf,
+  isStreamed,
+  STREAM_VERBS,
+  streamErrorHeaders,
+  writeIdentityOf,
+} from './requests.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
 
@@ -187,9 +192,10 @@ export class ApiService {
     const address = { ...given, plural: kind.plural };
     const options = apiOptionsOf(address.verb, message);
     const [{ node }, { user }] = [address, gated];
+    const request = { kind, address, message, options, user, traceparent, events, isObserved };
     const isPast = isPastRead(address.verb, options);
     if (node !== undefined) {
-      const reply = await this.admitNodeRequest(node, address, options, message);
+      const reply = await this.admitNodeRequest(node, request);
       if (reply) return reply;
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
@@ -199,7 +205,7 @@ export class ApiService {
       case 'get': {
         const reply = isPast
           ? { value: await this.pastReads.get(kind, address, options) }
-          : await this.get(kind, address, options);
+          : await this.get(request);
         const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
         return withDeprecationWarning({ ...reply, value }, kind);
       }
@@ -210,7 +216,7 @@ export class ApiService {
       case 'inspect':
         return { value: await this.options.inspector.inspect(address, user) };
       case 'list':
-        return this.list(kind, address, options, gated, message.headers[HEADER.batch] !== undefined);
+        return this.list(request, gated);
       case 'watch': {
         const criteria = parseListCriteria(kind, address.namespace, options, address.name);
         const origin = { message, signal: this.closing.signal, output: gated.watchOutput() };
@@ -222,16 +228,14 @@ export class ApiService {
       case 'attach':
       case 'portforward':
       case 'import':
-        await this.stream(address, message, user);
+        await this.stream(request);
         return undefined;
       case 'usage':
-        return this.usage(kind, address, options);
+        return this.usage(request);
       default:
-        if (ACTOR_VERBS.includes(address.verb))
-          return handleActorVerb(host, { kind, address, message, options, user });
-        if (this.kindVerbs.has(address.verb))
-          return this.performKindVerb(address, message, options, user, traceparent);
-        await handleWrite(host, { kind, address, message, options, user, traceparent, events, isObserved });
+        if (ACTOR_VERBS.includes(address.verb)) return handleActorVerb(host, request);
+        if (this.kindVerbs.has(address.verb)) return this.performKindVerb(request);
+        await handleWrite(host, request);
         return undefined;
     }
   }
@@ -239,9 +243,7 @@ export class ApiService {
   /** Authorizes a node's request, and returns the reply if it is about Events. */
   private async admitNodeRequest(
     node: string,
-    address: ApiAddress,
-    options: Options,
-    message: Message,
+    { address, options, message }: AddressedRequest,
   ): Promise<ApiReply | undefined> {
     // The node authorization rules interpret every patch as a merge patch.
     if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
@@ -260,13 +262,11 @@ export class ApiService {
   }
 
   private async list(
-    kind: Kind,
-    { namespace, name }: ApiAddress,
-    options: Options,
+    { kind, address, message, options }: AddressedRequest,
     gated: GatedRequest,
-    acceptsBatch: boolean,
   ): Promise<ApiReply> {
-    const criteria = parseListCriteria(kind, namespace, options, name);
+    const acceptsBatch = message.headers[HEADER.batch] !== undefined;
+    const criteria = parseListCriteria(kind, address.namespace, options, address.name);
     const reply = isPastRead('list', options)
       ? { value: await this.pastReads.list(kind, criteria, options) }
       : await this.reads.list(kind, criteria, options, acceptsBatch, gated);
@@ -279,7 +279,7 @@ export class ApiService {
   }
 
   /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
-  private async get(kind: Kind, address: ApiAddress, options: Options): Promise<ApiReply> {
+  private async get({ kind, address, options }: AddressedRequest): Promise<ApiReply> {
     try {
       const reply = await this.reads.get(address, options);
       return { ...reply, value: asServed(reply.value as KubeObject, kind) };
@@ -293,13 +293,9 @@ export class ApiService {
   }
 
   /** Performs a kind-specific verb, which the kind's definition must declare. */
-  private async performKindVerb(
-    { verb, ...id }: ApiAddress,
-    message: Message,
-    options: Options,
-    user?: UserInfo,
-    traceparent?: string,
-  ): Promise<ApiReply> {
+  private async performKindVerb(given: AddressedRequest): Promise<ApiReply> {
+    const { message, options, user, traceparent } = given;
+    const { verb, ...id } = given.address;
     const { host } = this.options;
     const definition = host.registry.get(id.plural);
     const perform = definition && verbsOf(definition).get(verb);
@@ -323,7 +319,7 @@ export class ApiService {
     return { value, headers: resultHeaders({ warnings }) };
   }
 
-  private usage(kind: Kind, address: ApiAddress, options: Options): Promise<ApiReply> {
+  private usage({ kind, address, options }: AddressedRequest): Promise<ApiReply> {
     const { host } = this.options;
     const usage = host.registry.get(kind.plural)?.usage;
     if (!usage) throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
@@ -331,7 +327,7 @@ export class ApiService {
   }
 
   /** Forwards a stream request to the object's node, which streams directly to the client. */
-  private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
+  private async stream({ address, message, user }: AddressedRequest): Promise<void> {
     const { host } = this.options;
     const { verb, plural } = address;
     const streamTarget = host.registry.get(plural)?.streamTargets?.[verb];

@@ -11,6 +11,7 @@ import { objectAttributes, VERBS } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { servedKind } from '../registry/discovery.ts';
 import type { Registry } from '../registry/registry.ts';
+import { STREAM_VERBS } from './requests.ts';
 
 const WRITES: ReadonlySet<string> = new Set([
   ...VERBS,
@@ -21,7 +22,7 @@ const WRITES: ReadonlySet<string> = new Set([
   'ask',
   ...OPERATIONS,
 ]);
-const STREAMS: ReadonlySet<string> = new Set(['watch', 'logs', 'exec', 'attach', 'portforward', 'import']);
+const STREAMS: ReadonlySet<string> = new Set(['watch', ...STREAM_VERBS]);
 
 type ApiHost = Pick<VerbHost, 'world'> & { readonly registry: Registry };
 

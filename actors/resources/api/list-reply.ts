@@ -1,5 +1,5 @@
 // Encodes a page of a list. A batch is the form that a gateway forwards without decoding it.
-import { encode, HEADER } from '../../../messaging/envelope.ts';
+import { encode, encodeText, HEADER } from '../../../messaging/envelope.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import { withImpliedManager } from '../verbs/ownership/update.ts';
 import type { PageItem } from './list-items.ts';
@@ -37,8 +37,4 @@ function joined(start: Uint8Array, items: readonly PageItem[], end: Uint8Array):
   }
   parts.push(end);
   return Buffer.concat(parts);
-}
-
-function encodeText(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
 }

@@ -70,12 +70,9 @@ async function writeNodeEvent(bucket: Bucket, node: string, request: NodeApiRequ
   if (request.verb === 'create')
     throw new TroupeError('ALREADY_EXISTS', `events "${request.name}" already exists`);
   const revision = entry?.operation === 'put' ? entry.revision : 0;
-  if (entry && revision > 0) {
-    const stored = decodeRecord(entry.value, key).object as { source?: { host?: unknown } };
-    if (stored.source?.host !== node) {
-      const why = `node "${node}" is not allowed to change Events of another source`;
-      throw new TroupeError('FORBIDDEN', `events "${request.name}" is forbidden: ${why}`);
-    }
+  if (entry && revision > 0 && (decodeRecord(entry.value, key).object as Event).source?.host !== node) {
+    const why = `node "${node}" is not allowed to change Events of another source`;
+    throw new TroupeError('FORBIDDEN', `events "${request.name}" is forbidden: ${why}`);
   }
   return withResourceVersion(object, await bucket.update(key, value, revision));
 }

@@ -1,9 +1,10 @@
 // Handles the node messages that are neither actor messages nor API requests. It authorizes and forwards facts about a
 // node's pods, and answers requests for the cluster's configuration. Any host serves any node.
 import { asTroupeError, encode, respondError } from '../../../messaging/envelope.ts';
-import type { Bus, Message, Subscription, Trace } from '../../../messaging/ports.ts';
-import { parseNodeFact, parseNodeRequestSubject, type Subjects } from '../../../messaging/subjects.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import { parseNodeFact, parseNodeRequestSubject } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Runtime } from '../../runtime/index.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
 
 /** The queue group that spreads these messages over the hosts. */
@@ -27,55 +28,35 @@ export interface ClusterShape {
   readonly networks?: ClusterNetworks;
 }
 
-export interface NodeRequestHandlerOptions {
-  readonly bus: Bus;
-  readonly trace: Trace;
-  readonly subjects: Subjects;
-  readonly rules: NodeRules;
-  readonly shape: ClusterShape;
+/** Serves until the host stops. */
+export function serveNodeRequests(host: Runtime, rules: NodeRules, shape: ClusterShape): void {
+  const { bus } = host.world;
+  const { facts, cluster } = host.subjects.fromNodes;
+  const subscriptions = [
+    bus.subscribe(facts, (message) => void forwardFact(host, rules, message), { queue: QUEUE_GROUP }),
+    bus.subscribe(cluster, (message) => answer(shape, message), { queue: QUEUE_GROUP }),
+  ];
+  for (const one of subscriptions) host.stopped.addEventListener('abort', () => one.unsubscribe());
 }
 
-export class NodeRequestHandler {
-  private readonly options: NodeRequestHandlerOptions;
-  private subscriptions: Subscription[] = [];
-
-  constructor(options: NodeRequestHandlerOptions) {
-    this.options = options;
+/** Drops a fact about another node's pod without an error reply, since facts have no reply subject. */
+async function forwardFact({ world, subjects }: Runtime, rules: NodeRules, message: Message): Promise<void> {
+  const { bus, trace } = world;
+  try {
+    const { node, id, fact } = parseNodeFact(message.subject);
+    await rules.authorizeFact(node, id, fact);
+    bus.publish(subjects.fact(id, fact), message.data);
+  } catch (error) {
+    trace.log('warn', 'failed to forward a fact from a node', { message: asTroupeError(error).message });
   }
+}
 
-  start(): void {
-    const { bus, subjects } = this.options;
-    const { facts, cluster } = subjects.fromNodes;
-    this.subscriptions = [
-      bus.subscribe(facts, (message) => void this.forwardFact(message), { queue: QUEUE_GROUP }),
-      bus.subscribe(cluster, (message) => this.answer(message), { queue: QUEUE_GROUP }),
-    ];
-  }
-
-  stop(): void {
-    for (const subscription of this.subscriptions) subscription.unsubscribe();
-    this.subscriptions = [];
-  }
-
-  /** Drops a fact about another node's pod without an error reply, since facts have no reply subject. */
-  private async forwardFact(message: Message): Promise<void> {
-    const { bus, rules, subjects, trace } = this.options;
-    try {
-      const { node, id, fact } = parseNodeFact(message.subject);
-      await rules.authorizeFact(node, id, fact);
-      bus.publish(subjects.fact(id, fact), message.data);
-    } catch (error) {
-      trace.log('warn', 'failed to forward a fact from a node', { message: asTroupeError(error).message });
-    }
-  }
-
-  private answer(message: Message): void {
-    try {
-      const { verb } = parseNodeRequestSubject(message.subject);
-      if (verb !== 'shape') throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
-      message.respond(encode(this.options.shape));
-    } catch (error) {
-      respondError(message, asTroupeError(error));
-    }
+function answer(shape: ClusterShape, message: Message): void {
+  try {
+    const { verb } = parseNodeRequestSubject(message.subject);
+    if (verb !== 'shape') throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
+    message.respond(encode(shape));
+  } catch (error) {
+    respondError(message, asTroupeError(error));
   }
 }

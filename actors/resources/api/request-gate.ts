@@ -8,7 +8,7 @@ import type { Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { userOf } from '../../../messaging/user-header.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../../../schemas/access/user.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { busyError, TroupeError } from '../../../schemas/errors.ts';
 import type { Flow } from '../../../schemas/flow-control/classifier.ts';
 import { type FairQueue, tooMany } from '../../flow-control/fair-queue.ts';
 import { FlowControl, tenantOf } from '../../flow-control/flow-control.ts';
@@ -16,10 +16,8 @@ import type { Pace } from '../../flow-control/pacer.ts';
 import { Ticket } from '../../flow-control/ticket.ts';
 import { parseNumberHeader } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
-import { READ_VERBS } from './requests.ts';
+import { READ_VERBS, STREAM_VERBS } from './requests.ts';
 import { WatchOutput } from './watch-output.ts';
-
-export const STREAM_VERBS = ['logs', 'exec', 'attach', 'portforward', 'import'] as const;
 
 /** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
 const SMALL_REQUEST_BYTES = 16 * 1024;
@@ -131,7 +129,7 @@ export class RequestGate {
     if (this.requestBytes + bytes <= limit) return;
     this.control.countRejection('request_bytes');
     const text = `the host is working on ${this.requestBytes} bytes of requests; try again later`;
-    throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
+    throw busyError(text);
   }
 
   /** Even a small request reads or rewrites the whole object. */

@@ -1,15 +1,8 @@
 // The hook through which the audit log sees the requests and responses of the NATS API.
-import type { Message, World } from '../../../messaging/ports.ts';
-import type { Subjects } from '../../../messaging/subjects.ts';
-import type { View } from '../../runtime/index.ts';
-import type { Registry } from '../registry/registry.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import type { ResourceHost } from '../registry/registry.ts';
 
-export interface RequestObserverHost {
-  readonly world: World;
-  readonly subjects: Subjects;
-  readonly registry: Registry;
-  readonly view: View;
-}
+export type RequestObserverHost = Pick<ResourceHost, 'world' | 'subjects' | 'registry' | 'view'>;
 
 export interface ObservedRequest {
   /** Served in place of the original message. */

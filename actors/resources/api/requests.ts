@@ -1,20 +1,41 @@
-// Parses the options and the identity of an API request, which are untrusted input. All errors are BAD_REQUEST.
+// Parses the options and the identity of an API request, which are untrusted input.
 
 import { decode, errorHeaders, HEADER, statusOf } from '../../../messaging/envelope.ts';
-import type { Headers, Message } from '../../../messaging/ports.ts';
+import type { Bucket, Headers, Message } from '../../../messaging/ports.ts';
 import type { Identity } from '../../../messaging/session.ts';
+import type { ApiAddress } from '../../../messaging/subjects.ts';
 import {
   checkedOptions,
   HEADER_OPTIONS,
   joinOptions,
   type Options,
 } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import { parseOptionsHeader, requestIdentityOf } from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
 
 export const READ_VERBS = new Set(['get', 'list', 'watch', 'history', 'inspect', 'usage', 'why', 'measure']);
 
+export const STREAM_VERBS = ['logs', 'exec', 'attach', 'portforward', 'import'] as const;
+
 export type { Options };
+
+/** A request whose kind, options and user are known. */
+export interface AddressedRequest {
+  /** In the version that the subject addresses. */
+  readonly kind: Kind;
+  readonly address: ApiAddress;
+  readonly message: Message;
+  /** The bucket of Events. */
+  readonly events: Bucket;
+  readonly options: Options;
+  readonly user: UserInfo | undefined;
+  readonly traceparent: string | undefined;
+  /** The host must see every request, such as for the audit log. */
+  readonly isObserved?: boolean;
+}
 
 // COMPAT(0.2.0): an older host forwards a write with its ID alone.
 /** The identity of a client's write. With `mayLoseSessions`, its outcome is also stored under its ID. */
@@ -38,4 +59,10 @@ export function isStreamed(subject: string): boolean {
 /** The headers that close a stream with an error. */
 export function streamErrorHeaders(error: TroupeError): Headers {
   return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
+}
+
+/** A request that has waited in a stalled host may have been repeated elsewhere, and undone since. */
+export function checkNotStalled({ name, hasRecentHeartbeat }: VerbHost): void {
+  if (!hasRecentHeartbeat)
+    throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
 }

@@ -15,6 +15,7 @@ import type { KindVerb } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import { finalizeRefusal } from './refusals.ts';
+import { checkNotStalled } from './requests.ts';
 
 interface ScaleBody {
   readonly kind?: string;
@@ -26,12 +27,8 @@ interface ScaleBody {
  * A request without a body reads the scale. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT` when the object has changed
  * since it was read.
  */
-export const scale: KindVerb = async (
-  id,
-  body,
-  { name, hasRecentHeartbeat, bucket, router, registry, world, subjects },
-  request,
-) => {
+export const scale: KindVerb = async (id, body, host, request) => {
+  const { bucket, router, registry, world, subjects } = host;
   const definition = registry.get(id.plural);
   const paths = definition?.kind.scale ?? REPLICAS;
   if (body === undefined || body === null || Object.keys(body).length === 0) {
@@ -39,23 +36,13 @@ export const scale: KindVerb = async (
     if (entry?.operation !== 'put') throw notFound(id);
     return scaleOf(presentRecord(decodeRecord(entry.value, entry.key), entry.revision), paths);
   }
-  // A request that arrived while this host was paused or disconnected was also sent to other hosts, and may have been
-  // superseded since.
-  if (!hasRecentHeartbeat)
-    throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
+  checkNotStalled(host);
   const { metadata = {}, spec } = validateScale(id, body as ScaleBody);
   const { uid, resourceVersion } = metadata;
   const change = replicasPatch(paths, spec!.replicas);
   const patch = { ...(uid && { metadata: { uid } }), ...change };
   const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
-  const sender = {
-    from: 'api',
-    options,
-    id: request.id,
-    identity: request.identity,
-    user: request.user,
-    traceparent: request.traceparent,
-  };
+  const sender = { ...request, from: 'api', options };
   if (definition?.isHosted)
     await checkHosted(world.bus, subjects, definition.kind).catch((error: unknown) =>
       finalizeRefusal(router, id, 'object.patch', request, error),

@@ -3,11 +3,9 @@
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, decode, HEADER, isReply, MINIMAL_REPLY } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
-import type { Bucket, Message } from '../../../messaging/ports.ts';
-import type { ApiAddress } from '../../../messaging/subjects.ts';
+import type { Message } from '../../../messaging/ports.ts';
 import { RESERVED_EVENT, routeHeader } from '../../../messaging/user-event.ts';
 import { deleteOptionsOf, isMutation } from '../../../messaging/verb-options.ts';
-import type { UserInfo } from '../../../schemas/access/user.ts';
 import { isStatus, TroupeError } from '../../../schemas/errors.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
@@ -22,36 +20,20 @@ import { checkDepth } from '../verbs/verbs.ts';
 import { eventDefinition, writeEvent } from './event-writes.ts';
 import { resolveName } from './naming.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { type Options, writeIdentityOf } from './requests.ts';
+import { type AddressedRequest, checkNotStalled, writeIdentityOf } from './requests.ts';
 
 /** Verbs that carry an event to the actor of a user's kind. `ask` fails when the current state does not handle it. */
 export const EVENT_VERBS: readonly string[] = ['send', 'ask'];
 
-interface WriteRequest {
-  /** In the version that the subject addresses. */
-  readonly kind: Kind;
-  readonly address: ApiAddress;
-  readonly message: Message;
-  /** The bucket of Events. */
-  readonly events: Bucket;
-  readonly options: Options;
-  readonly user: UserInfo | undefined;
-  readonly traceparent: string | undefined;
-  /** The host must see every request, such as for the audit log. */
-  readonly isObserved?: boolean;
-}
-
 export async function handleWrite(
   host: ResourceHost,
-  { events, kind: addressed, address, message, options, user, traceparent, isObserved }: WriteRequest,
+  { events, kind: addressed, address, message, options, user, traceparent, isObserved }: AddressedRequest,
 ): Promise<void> {
   const definition = address.plural === 'events' ? eventDefinition : host.registry.get(address.plural);
   if (!definition) {
     throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
   }
-  // This host was paused or disconnected, so a queued request may have been retried on another host and reverted.
-  if (!host.hasRecentHeartbeat)
-    throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
+  checkNotStalled(host);
   const { verb, plural, namespace } = address;
   checkKindSize(definition.kind, address, message.data.length);
   const given = decode(message.data);

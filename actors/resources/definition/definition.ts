@@ -3,13 +3,21 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Bucket, Headers, World } from '../../../messaging/ports.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject, UntypedObject } from '../../../schemas/object.ts';
 import type { MachineDefinition } from '../../machines/index.ts';
-import type { ActorRecord, KeyRetention, Router, Sender, View, ViewEntry } from '../../runtime/index.ts';
+import type {
+  ActorRecord,
+  ActorResponse,
+  KeyRetention,
+  Router,
+  Sender,
+  View,
+  ViewEntry,
+} from '../../runtime/index.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { Admission } from './admission.ts';
 import type {
@@ -50,7 +58,7 @@ export interface VerbHost {
     id: ActorId,
     event: AnyEventObject,
     sender: Sender,
-    onDone: (done: { value: unknown; headers: Headers }) => void,
+    onDone: (done: ActorResponse) => void,
   ): Promise<void>;
 }
 
@@ -116,11 +124,7 @@ export interface ActorDefinition<Own = KubeObject> extends MachineDefinition<Own
   /** By name. `status` and `scale` follow from the schema. */
   readonly subresources?: Readonly<Record<string, Subresource<Own>>> | DeprecatedSubresources;
   /** @internal Serves the verb `usage`. An empty name selects what a list with these options would return. */
-  readonly usage?: (
-    host: VerbHost,
-    id: ActorId,
-    options: Record<string, unknown>,
-  ) => Promise<{ value: unknown; headers: Headers }>;
+  readonly usage?: (host: VerbHost, id: ActorId, options: Record<string, unknown>) => Promise<ActorResponse>;
   /** @internal By stream verb, such as `logs`: selects the node that serves it. Errors: `BAD_REQUEST`. */
   readonly streamTargets?: Readonly<
     Record<string, (verb: string, object: Own, request: unknown) => { node: string; body: object }>

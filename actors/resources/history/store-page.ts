@@ -2,9 +2,10 @@
 // request, so any host can read the next one.
 //
 // The log also holds replaced values. Each candidate is therefore compared with the newest entry of its key.
-import type { Bucket, Clock, Entry } from '../../../messaging/ports.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { throwNoLeader, type View } from '../../runtime/index.ts';
+import { throwNoLeader } from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
 
 /** A page ends after this many entries of the log or this much time, even if it is empty. */
 const MAX_EXAMINED = 10_000;
@@ -29,11 +30,7 @@ export interface StorePage {
   readonly end: number;
 }
 
-interface PageHost {
-  readonly bucket: Bucket;
-  readonly view: View;
-  readonly world: { readonly clock: Clock };
-}
+type PageHost = Pick<VerbHost, 'bucket' | 'view' | 'world'>;
 
 /** Omits the keys that were written after `upTo`, unless that happened during the call. Errors: `UNAVAILABLE`. */
 export async function readStorePage(host: PageHost, request: StorePageRequest): Promise<StorePage> {

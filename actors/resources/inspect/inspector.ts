@@ -18,6 +18,7 @@ import {
   hasHost,
   inNewestVersion,
   MessageLog,
+  type Runtime,
   recordIn,
   type View,
 } from '../../runtime/index.ts';
@@ -26,31 +27,21 @@ import { statechartOf } from './statechart.ts';
 
 type Owner = NonNullable<ActorInspection['owner']>;
 
-export interface InspectorHost extends VerbHost {
-  readonly stopped: AbortSignal;
-  messageLog: MessageLog | undefined;
-  hasLease(id: ActorId): boolean;
-}
+type InspectorHost = Runtime & VerbHost;
 
 /** Decides which other actors `inspect` and `history` reveal to a limited user. */
 export type IsAllowed = (view: View, user: UserInfo, attributes: Attributes) => unknown;
-
-interface Activations {
-  find(key: string): { readonly workload: Owner['activation'] } | undefined;
-}
 
 const OWNER_MS = 2_000;
 const ACTOR_KEY = /^[^./]+\.[^.]+\.[^.]+$/;
 
 export class Inspector {
   private readonly host: InspectorHost;
-  private readonly activations: Activations;
   private readonly isAllowed: IsAllowed | undefined;
   private expiry: Timer | undefined;
 
-  constructor(host: InspectorHost, activations: Activations, isAllowed: IsAllowed | undefined) {
+  constructor(host: InspectorHost, isAllowed: IsAllowed | undefined) {
     this.host = host;
-    this.activations = activations;
     this.isAllowed = isAllowed;
   }
 
@@ -140,7 +131,7 @@ export class Inspector {
       intensity,
       periodMs,
       mailboxLimit: mailbox,
-      activation: this.activations.find(key)?.workload,
+      activation: this.host.catalog.find(key)?.workload,
       ...this.host.messageLog.of(key),
     };
     message.respond(encode(owner));

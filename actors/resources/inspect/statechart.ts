@@ -1,16 +1,13 @@
 // Describes a machine's states and transitions as data, for the dashboard and the reference.
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type { ChartState, ChartTransition, Statechart } from '../../../messaging/inspection.ts';
+import { nodesOf } from '../../machines/index.ts';
 
 const idOf = ({ path }: AnyStateNode): string => path.join('.');
 
 export function statechartOf({ root }: AnyStateMachine): Statechart {
-  const nodes = descendantsOf(root);
+  const nodes = nodesOf(root).slice(1);
   return { states: nodes.map(stateOf), transitions: [...nodes, root].flatMap(transitionsOf) };
-}
-
-function descendantsOf({ states }: AnyStateNode): AnyStateNode[] {
-  return Object.values(states).flatMap((node) => [node, ...descendantsOf(node)]);
 }
 
 function stateOf(node: AnyStateNode): ChartState {

@@ -4,7 +4,6 @@
 // a release with a newer record version may have run beside it.
 
 import { keyOf } from '../../../messaging/identity.ts';
-import type { World } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { CHECKED_RELEASE, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { type CheckedRelease, type Releases, releasesOf } from '../../../schemas/custom/releases.ts';
@@ -21,8 +20,8 @@ import {
   upgradeStep,
   withMoves,
 } from '../../machines/index.ts';
-import { hasHost, newestVersion, upgradeRecord, type View, versionOf } from '../../runtime/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import { hasHost, newestVersion, upgradeRecord, versionOf } from '../../runtime/index.ts';
+import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
 import { publishedRelease } from './published-release.ts';
 
 /** The check yields to the event loop after this many records. */
@@ -30,11 +29,7 @@ const BATCH = 1_000;
 /** The maximum number of different problems in the error. */
 const MAX_PROBLEMS = 5;
 
-interface CheckHost {
-  readonly world: World;
-  readonly cluster: string;
-  readonly view: View;
-}
+type CheckHost = Pick<VerbHost, 'world' | 'cluster' | 'view'>;
 
 /** Returns the CustomResourceDefinition to publish. Errors: `INVALID`, with the upgrades to write. */
 export async function checkRelease(given: ActorDefinition, host: CheckHost): Promise<KubeObject> {

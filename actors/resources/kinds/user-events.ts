@@ -4,7 +4,7 @@ import type { Mixed } from 'io-ts';
 import type { AnyEventObject } from 'xstate';
 import { isStandardSchema, parseOrThrow } from '../../../schemas/custom/standard-schema.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import type { KindRules } from '../../machines/index.ts';
@@ -61,11 +61,7 @@ function declaresTime(event: AnyEventObject, decode: Decode): boolean {
 }
 
 function tryDecode(value: unknown, decode: Decode): AnyEventObject | undefined {
-  try {
-    return decode(value);
-  } catch {
-    return undefined;
-  }
+  return orElse(undefined, () => decode(value));
 }
 
 /** The step gives its own time to an event without `at`. */

@@ -8,9 +8,8 @@
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
-  type DurableDefinition,
+  type DurableOwner,
   EDITED,
-  type MachineHost,
   messageOf,
   noChange,
   READ,
@@ -20,7 +19,6 @@ import {
   withFields,
 } from '../../machines/index.ts';
 import {
-  type ActorHandle,
   type ActorMessage,
   type ActorRecord,
   actorMovedError,
@@ -54,9 +52,7 @@ const YIELD_MS = 500;
 const MAX_HELD = 10_000;
 
 export class ActorControl implements RunningWork {
-  private readonly definition: DurableDefinition;
-  private readonly host: MachineHost;
-  private readonly actor: ActorHandle;
+  private readonly owner: DurableOwner;
   private readonly inner: RunningWork;
   private readonly waiters: Waiters;
   /** Each with the function that ends its time as an effect in flight. */
@@ -65,13 +61,11 @@ export class ActorControl implements RunningWork {
   /** The work has not been told of a commit that may have left any state. */
   private hasMissedCommit = false;
 
-  constructor(definition: DurableDefinition, host: MachineHost, actor: ActorHandle, inner: RunningWork) {
-    this.definition = definition;
-    this.host = host;
-    this.actor = actor;
+  constructor(owner: DurableOwner, inner: RunningWork) {
+    this.owner = owner;
     this.inner = inner;
-    this.waiters = new Waiters(definition, host, actor);
-    this.isPaused = actor.current?.record.actor.isPaused === true;
+    this.waiters = new Waiters(owner);
+    this.isPaused = owner.actor.current?.record.actor.isPaused === true;
   }
 
   /** A message that is held gives up its turn without a reply, and `YIELD` is answered before its turn. */
@@ -80,7 +74,7 @@ export class ActorControl implements RunningWork {
     if (type === WAIT) return { ...message, answer: () => this.waiters.add(message) };
     if (type === YIELD) message.answer({ ok: true, value: {} });
     else if (this.mustHold(message))
-      this.held.set(message, message.origin.type === 'result' ? this.actor.begin() : undefined);
+      this.held.set(message, message.origin.type === 'result' ? this.owner.actor.begin() : undefined);
     else return message;
     return { ...message, answer: () => {} };
   }
@@ -89,20 +83,22 @@ export class ActorControl implements RunningWork {
   decide(message: ActorMessage): Decision | Promise<Decision> | undefined {
     const { event } = message;
     if (event.type === WAIT) return noChange();
-    if (event.type === YIELD) return this.host.world.clock.sleep(YIELD_MS).then(() => noChange());
+    if (event.type === YIELD) return this.owner.host.world.clock.sleep(YIELD_MS).then(() => noChange());
     if (event.type === CHECK_EDIT) return this.checkEdit(event.edit as ActorEdit);
     if (!this.isPaused || WHILE_PAUSED.has(event.type)) return undefined;
     if (event.type === UPGRADE) return this.storeAgain(message);
     // The resume changes the object, which causes another reconcile.
     if (event.type === WAKE || event.type === RECONCILE || isOwn(message)) return noChange();
-    const name = `${this.definition.kind.kind} "${this.actor.id.name}"`;
+    const name = `${this.owner.definition.kind.kind} "${this.owner.actor.id.name}"`;
     throw new TroupeError('UNAVAILABLE', `${name} is paused; "troupe actor resume" continues it`);
   }
 
   /** A rollback needs the record in an earlier version, and any commit stores that. */
   private storeAgain({ id }: ActorMessage): Decision {
     return storing(
-      this.actor.versioned(withFields(this.actor.current!.record, { event: { id, type: UPGRADE } })),
+      this.owner.actor.versioned(
+        withFields(this.owner.actor.current!.record, { event: { id, type: UPGRADE } }),
+      ),
     );
   }
 
@@ -112,13 +108,13 @@ export class ActorControl implements RunningWork {
     if (this.held.size < MAX_HELD) return true;
     throw new TroupeError(
       'TOO_MANY_REQUESTS',
-      `"${this.actor.key}" is paused, and holds ${MAX_HELD} messages`,
+      `"${this.owner.actor.key}" is paused, and holds ${MAX_HELD} messages`,
     );
   }
 
   /** An edit applies to the record as it is stored, which can be in an older version than the loaded one. */
   private async checkEdit(edit: ActorEdit): Promise<Decision> {
-    const { definition, host, actor } = this;
+    const { definition, host, actor } = this.owner;
     const entry = await host.bucket.get(actor.key);
     const stored = entry && recordIn(entry);
     if (!stored) return noChange({});
@@ -151,7 +147,7 @@ export class ActorControl implements RunningWork {
     this.waiters.observe(record && { record, revision });
     if (this.isPaused) return;
     this.inner.observe(record, revision);
-    this.release((message) => this.actor.deliver(message));
+    this.release((message) => this.owner.actor.deliver(message));
   }
 
   loaded(current: LoadedRecord | undefined, isChanged: boolean): boolean {
@@ -167,7 +163,7 @@ export class ActorControl implements RunningWork {
   close(): void {
     this.waiters.close();
     this.inner.close();
-    this.release((message) => message.answer({ ok: false, error: actorMovedError(this.actor.key) }));
+    this.release((message) => message.answer({ ok: false, error: actorMovedError(this.owner.actor.key) }));
   }
 
   private release(pass: (message: ActorMessage) => void): void {

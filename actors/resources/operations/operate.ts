@@ -7,7 +7,7 @@
 import { type ActorEdit, checkedEdit, type Operation } from '../../../messaging/actor-operations.ts';
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import type { Entry, Headers } from '../../../messaging/ports.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { onCodes, retry } from '../../../messaging/retry.ts';
 import { mayHaveDuplicates } from '../../../messaging/session.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
@@ -20,6 +20,7 @@ import { outboxOf, Transport } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorRecord,
+  type ActorResponse,
   commitFailedError,
   type LoadedRecord,
   OutsideWriter,
@@ -46,13 +47,8 @@ export interface OperationRequest {
   readonly message: Omit<ActorMessage, 'answer'>;
 }
 
-interface Outcome {
-  readonly value: unknown;
-  readonly headers: Headers;
-}
-
 /** Errors: `BAD_REQUEST`, `NOT_FOUND`, `CONFLICT`, `INVALID`, and those of the store. */
-export async function operate(host: ResourceHost, request: OperationRequest): Promise<Outcome> {
+export async function operate(host: ResourceHost, request: OperationRequest): Promise<ActorResponse> {
   const { operation, id, body } = request;
   const edit = operation === 'edit' ? checkedEdit(body) : checkedOptions(operation, body);
   const warnings = (edit.state ?? edit.context) === undefined ? [] : await checkEdit(host, request, edit);
@@ -97,7 +93,7 @@ async function update(
   entry: Entry | undefined,
   edit: ActorEdit,
   warnings: readonly string[],
-): Promise<Outcome> {
+): Promise<ActorResponse> {
   const { operation, id, message } = request;
   const writer = new OutsideWriter(host, keyOf(id), entry, message);
   const before = entry && recordIn(entry);
@@ -137,7 +133,7 @@ async function remove(
   host: ResourceHost,
   request: OperationRequest,
   entry: Entry | undefined,
-): Promise<Outcome> {
+): Promise<ActorResponse> {
   const { id, kind, message } = request;
   const writer = new OutsideWriter(host, keyOf(id), entry, message);
   const value = { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success' };

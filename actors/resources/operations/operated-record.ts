@@ -3,9 +3,8 @@
 import type { ActorEdit } from '../../../messaging/actor-operations.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
-import { EDITED, outboxOf } from '../../machines/index.ts';
+import { EDITED, outboxOf, withCondition } from '../../machines/index.ts';
 import type { ActorRecord, LoadedRecord } from '../../runtime/index.ts';
 
 const PAUSED = 'Paused';
@@ -14,30 +13,19 @@ const PAUSED = 'Paused';
 export function paused(record: ActorRecord, since: string, user: string | undefined): ActorRecord {
   const { object, actor } = record;
   if (actor.isPaused) return record;
-  const condition = {
-    type: PAUSED,
-    status: 'True',
-    reason: 'PausedByOperator',
-    message: `paused${user ? ` by ${user}` : ''}; "troupe actor resume" continues it`,
-    lastTransitionTime: since,
-  };
-  return { object: withCondition(object, condition), actor: { ...actor, isPaused: true } };
+  const message = `paused${user ? ` by ${user}` : ''}; "troupe actor resume" continues it`;
+  // A resume does not compute the status again, so it could not restore a `conditions` that is no list.
+  const { conditions = [] } = object.status ?? {};
+  const cause = Array.isArray(conditions) ? { since, reason: 'PausedByOperator', message } : undefined;
+  return { object: withCondition(object, PAUSED, cause), actor: { ...actor, isPaused: true } };
 }
 
 /** Returns the same record if it is not paused. */
 export function resumed(record: ActorRecord): ActorRecord {
   const { object, actor } = record;
   return actor.isPaused
-    ? { object: withCondition(object), actor: { ...actor, isPaused: undefined } }
+    ? { object: withCondition(object, PAUSED), actor: { ...actor, isPaused: undefined } }
     : record;
-}
-
-/** The status of a user's kind has no schema, so a `conditions` that is no list is left alone. */
-function withCondition(object: KubeObject, condition?: object): KubeObject {
-  const { conditions: given = [], ...status } = object.status ?? {};
-  if (!Array.isArray(given)) return object;
-  const conditions = [...given.filter((one) => one?.type !== PAUSED), ...(condition ? [condition] : [])];
-  return { ...object, status: conditions.length > 0 ? { ...status, conditions } : status };
 }
 
 /**

@@ -7,16 +7,14 @@ import { HOLD_MS, PENDING, type WaitRequest } from '../../../messaging/state-wai
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
   checkUntil,
-  type DurableDefinition,
+  type DurableOwner,
   isOutdated,
-  type MachineHost,
   messageOf,
   reachableStates,
   reachedIn,
   replyTo,
 } from '../../machines/index.ts';
 import {
-  type ActorHandle,
   type ActorMessage,
   type ActorReply,
   actorMovedError,
@@ -34,9 +32,7 @@ const MAX_BYTES = 16 * 1024 * 1024;
 type Waiter = ActorMessage & { readonly event: { readonly wait: WaitRequest } };
 
 export class Waiters {
-  private readonly definition: DurableDefinition;
-  private readonly host: MachineHost;
-  private readonly actor: ActorHandle;
+  private readonly owner: DurableOwner;
   private readonly held = new Map<Waiter, Timer>();
   private bytes = 0;
   private current: LoadedRecord | undefined;
@@ -45,21 +41,19 @@ export class Waiters {
   private reachable: ReadonlySet<string> | undefined;
   private versions: Promise<LoadedRecord[]> | undefined;
 
-  constructor(definition: DurableDefinition, host: MachineHost, actor: ActorHandle) {
-    this.definition = definition;
-    this.host = host;
-    this.actor = actor;
-    this.observe(actor.current);
+  constructor(owner: DurableOwner) {
+    this.owner = owner;
+    this.observe(owner.actor.current);
   }
 
   add(message: ActorMessage): void {
     const waiter = message as Waiter;
     if (this.held.size >= MAX_WAITERS || this.bytes >= MAX_BYTES) {
-      const text = `${this.held.size} callers wait for "${this.actor.key}" already`;
+      const text = `${this.held.size} callers wait for "${this.owner.actor.key}" already`;
       waiter.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', text) });
       return;
     }
-    const timer = this.host.world.clock.after(HOLD_MS, () => this.answer(waiter, () => this.pending()));
+    const timer = this.owner.host.world.clock.after(HOLD_MS, () => this.answer(waiter, () => this.pending()));
     this.held.set(waiter, timer);
     this.bytes += waiter.sizeBytes ?? 0;
     this.check(waiter);
@@ -82,7 +76,7 @@ export class Waiters {
 
   close(): void {
     for (const waiter of this.held.keys())
-      this.answer(waiter, () => ({ ok: false, error: actorMovedError(this.actor.key) }));
+      this.answer(waiter, () => ({ ok: false, error: actorMovedError(this.owner.actor.key) }));
   }
 
   private check(waiter: Waiter): void {
@@ -103,7 +97,7 @@ export class Waiters {
       const error = machine?.status === 'error' ? `has failed (${messageOf(machine.error)})` : 'is';
       this.answer(waiter, () => {
         // A deploy may have renamed the state, so the actor can still be on its way.
-        checkUntil(this.definition, { until }, false);
+        checkUntil(this.owner.definition, { until }, false);
         return this.unreachable(wait, `it ${error} in ${JSON.stringify(value)}`, value);
       });
     }
@@ -120,27 +114,30 @@ export class Waiters {
 
   /** Only the release that stored the record knows what can follow it. */
   private mayReach({ record }: LoadedRecord, { ticket }: WaitRequest): boolean {
-    if (isOutdated(record, this.definition)) return true;
-    this.reachable ??= reachableStates(this.definition, record);
+    if (isOutdated(record, this.owner.definition)) return true;
+    this.reachable ??= reachableStates(this.owner.definition, record);
     return Object.keys(ticket.visits).some((path) => this.reachable!.has(path));
   }
 
   private async versionAt(revision: number): Promise<LoadedRecord | undefined> {
-    const entry = await this.host.bucket.getRevision(this.actor.key, revision);
+    const entry = await this.owner.host.bucket.getRevision(this.owner.actor.key, revision);
     return entry && this.versionIn(entry);
   }
 
   private versionIn(entry: Entry): LoadedRecord | undefined {
     const record = recordIn(entry);
     return (
-      record && { record: inNewestVersion(record, this.definition, this.actor.key), revision: entry.revision }
+      record && {
+        record: inNewestVersion(record, this.owner.definition, this.owner.actor.key),
+        revision: entry.revision,
+      }
     );
   }
 
   /** The oldest retained version in which the wait had ended. */
   private async visit({ ticket }: WaitRequest): Promise<LoadedRecord | undefined> {
-    const { key } = this.actor;
-    this.versions ??= this.host.bucket
+    const { key } = this.owner.actor;
+    this.versions ??= this.owner.host.bucket
       .history(key)
       .then((entries) => entries.flatMap((entry) => this.versionIn(entry) ?? []));
     const { versions } = this;
@@ -153,15 +150,15 @@ export class Waiters {
 
   /** A former owner may have missed the creation of the actor, so a quorum must confirm that it is gone. */
   private async afterDeletion(wait: WaitRequest): Promise<ActorReply> {
-    const entry = await this.host.bucket.get(this.actor.key, { confirmed: true });
+    const entry = await this.owner.host.bucket.get(this.owner.actor.key, { confirmed: true });
     if (entry && recordIn(entry)?.object.metadata.uid === wait.ticket.uid)
-      throw actorMovedError(this.actor.key);
+      throw actorMovedError(this.owner.actor.key);
     const visit = await this.visit(wait);
     return visit ? this.replyAt(visit, wait) : this.unreachable(wait, 'it was deleted');
   }
 
   private replyAt({ record, revision }: LoadedRecord, { event }: WaitRequest): ActorReply {
-    const reply = replyTo(this.definition, { event, options: { mustHandle: true } }, record);
+    const reply = replyTo(this.owner.definition, { event, options: { mustHandle: true } }, record);
     return { ok: true, value: reply ?? presentRecord(record, revision) };
   }
 
@@ -172,7 +169,7 @@ export class Waiters {
 
   private unreachable({ ticket, event }: WaitRequest, why: string, state?: unknown): ActorReply {
     const states = Object.keys(ticket.visits).map((path) => JSON.stringify(path));
-    const name = `${this.definition.kind.kind} "${this.actor.id.name}"`;
+    const name = `${this.owner.definition.kind.kind} "${this.owner.actor.id.name}"`;
     const text = `"${event.type}" was applied, but ${name} can no longer reach ${states.join(' or ')}: ${why}`;
     return { ok: false, error: new TroupeError('UNREACHABLE', text, { details: { applied: true, state } }) };
   }

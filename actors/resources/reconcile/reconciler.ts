@@ -1,6 +1,6 @@
 // The actor's side of a reconcile message: runs the kind's `observe` and builds the message that the machine receives.
 
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { keyOf } from '../../../messaging/identity.ts';
 import { type Effect, stateOf } from '../../machines/index.ts';
 import {
   type ActorMessage,
@@ -11,7 +11,7 @@ import {
   type ViewEntry,
   verbOf,
 } from '../../runtime/index.ts';
-import type { ActorDefinition } from '../definition/definition.ts';
+import type { AdmittedActor } from '../admission/pipeline.ts';
 import type { ObserveScope, SharedRule } from '../definition/observation.ts';
 import { type ReferenceWatch, type SelectorWatch, schemaOf } from '../definition/watch.ts';
 import { controlledEntries, referencedKey, selectedEntries } from './relations.ts';
@@ -22,25 +22,23 @@ export const POSTPONE_MS = 250;
 /** Writes that had no effect are repeated after this time. */
 const REWRITE_MS = 1_000;
 
-interface Actor {
-  readonly id: ActorId;
-  readonly definition: ActorDefinition;
-}
-
 interface Reply {
   requeueMs?: number;
   read: number;
 }
 
 export class Reconciler {
-  private readonly actor: Actor;
+  private readonly actor: AdmittedActor;
   private readonly view: View;
   private readonly sharedRule: SharedRule | undefined;
   /** Effects that must finish before the next reconcile. */
   private readonly running = new Set<Promise<void>>();
   private reply: Reply = { read: 0 };
 
-  constructor(actor: Actor, { view, sharedRule }: { view: View; sharedRule: SharedRule | undefined }) {
+  constructor(
+    actor: AdmittedActor,
+    { view, sharedRule }: { view: View; sharedRule: SharedRule | undefined },
+  ) {
     this.sharedRule = sharedRule;
     this.actor = actor;
     this.view = view;

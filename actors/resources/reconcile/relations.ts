@@ -1,6 +1,8 @@
 // Resolves `owns` and `watches` by index, in both directions: from a changed object to the affected actors, and from an
-// actor to the objects that it depends on.
+// actor to the objects that it depends on. A callback that throws for one actor must not break an index, and throws
+// again when that actor reconciles.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { orElse } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
@@ -145,13 +147,4 @@ function requiredLabels({ requirements }: Selector): string[] {
 
 function labelTerms(scope: string, entry: ViewEntry): string[] {
   return [`${scope}/`, ...Object.entries(labelsIn(entry)).map(([key, value]) => `${scope}/${key}=${value}`)];
-}
-
-/** A callback that throws for one actor must not break the index. It throws again when that actor reconciles. */
-function orElse<T>(fallback: T, read: () => T): T {
-  try {
-    return read();
-  } catch {
-    return fallback;
-  }
 }

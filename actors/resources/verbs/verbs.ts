@@ -91,15 +91,11 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admiss
   if (isApply) return yield* applyServerSide(document, request, context);
   if (verb === 'create' || (verb === 'apply' && !context.current))
     return yield* create(verb, document, request, context);
-  if (verb === 'replace') {
-    const current = existing(context);
-    checkUid(document.metadata.uid, current.object);
-    checkRevision(document.metadata.resourceVersion, context);
-    return yield* update({ ...document, status: statusAfter(document, context) }, request, context);
-  }
   const current = existing(context);
   checkUid(document.metadata.uid, current.object);
   checkRevision(document.metadata.resourceVersion, context);
+  if (verb === 'replace')
+    return yield* update({ ...document, status: statusAfter(document, context) }, request, context);
   const own = stripServerMetadata(document);
   return yield* update(applyDocument(current.object, own, lastAppliedFor(own, context)), request, context);
 }

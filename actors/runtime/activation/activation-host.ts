@@ -2,10 +2,9 @@
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
-import type { ActorHandle, Behavior, Decider } from '../behavior.ts';
+import type { Behavior } from '../behavior.ts';
 import type { FactPublisher } from '../facts/facts.ts';
 import type { ActorLimits, RuntimeLimits } from '../limits.ts';
-import type { ActorRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
@@ -45,14 +44,4 @@ export interface ActivationHost {
   /** Errors: `UNAVAILABLE` if the store has left the epoch of the view, in which a write was decided. */
   checkEpoch(): void;
   nextId(): string;
-}
-
-/** An activation, as its deduplicator and its handling of faults use it. */
-export interface ActiveActor extends ActorHandle {
-  readonly kind: ActorKind;
-  readonly decider: Decider;
-  /** Sends a write. Invalidates the cached record if the write fails, since it may then be stale. */
-  write<T>(send: () => Promise<T>): Promise<T>;
-  /** Caches what a commit has stored, and passes it on to the deadline index and the running work. */
-  stored(record: ActorRecord | undefined, revision: number): void;
 }

@@ -49,8 +49,8 @@ import {
 } from '../message.ts';
 import type { ActorRecord, CommittedFact, LoadedRecord } from '../store/record.ts';
 import { commitAttributes, messageSpan } from '../telemetry/actor-spans.ts';
-import type { ActivationHost, ActiveActor, ActorKind } from './activation-host.ts';
-import { CachedRecord } from './cached-record.ts';
+import type { ActivationHost, ActorKind } from './activation-host.ts';
+import { type ActiveActor, CachedRecord } from './cached-record.ts';
 import { FailedSteps, redactError } from './failed-steps.ts';
 import { Fences } from './fences.ts';
 import { Mailbox } from './mailbox.ts';
@@ -95,10 +95,10 @@ export class Activation implements ActiveActor {
   /** The number of effects in flight. */
   private pendingEffects = 0;
   private readonly behavior: Behavior;
-  private readonly host: ActivationHost;
+  readonly host: ActivationHost;
   private readonly mailbox: Mailbox;
   private readonly failedSteps: FailedSteps;
-  private readonly cache: CachedRecord;
+  readonly cache: CachedRecord;
   private readonly requests: RequestDeduplicator;
   private fences: Fences | undefined;
   private isProcessing = false;
@@ -111,9 +111,9 @@ export class Activation implements ActiveActor {
     this.behavior = kind.behavior;
     this.host = host;
     this.cache = new CachedRecord(id, this.key, kind.behavior.codec ?? {}, host);
-    this.requests = new RequestDeduplicator(this, this.cache, host);
+    this.requests = new RequestDeduplicator(this);
     this.mailbox = new Mailbox(kind.limits.mailbox);
-    this.failedSteps = new FailedSteps(this, this.cache, host);
+    this.failedSteps = new FailedSteps(this);
     this.decider = kind.behavior.attach(this);
     this.usedAt = host.world.clock.monotonic();
   }
@@ -307,7 +307,7 @@ export class Activation implements ActiveActor {
   }
 
   private dueBefore(message: ActorMessage): Iterable<ActorEvent> {
-    return this.behavior.dueBefore?.(message, this, this.host.world.clock) ?? [];
+    return this.behavior.dueBefore?.(message, this) ?? [];
   }
 
   /** Commits the events that are due before a message. Returns false if the record must be loaded again. */

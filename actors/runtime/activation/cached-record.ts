@@ -5,6 +5,7 @@ import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/json.ts';
+import type { ActorHandle, Decider } from '../behavior.ts';
 import {
   type CurrentRequest,
   fromRequestIds,
@@ -33,7 +34,7 @@ import {
   upgradeRecord,
   versionOf,
 } from '../store/versions.ts';
-import type { ActivationHost } from './activation-host.ts';
+import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { commit } from './commit.ts';
 
 /** The pause before a stale read is repeated. It doubles each time. */
@@ -292,4 +293,16 @@ export function outcomesIn(
   const { requests, outcomes } = record?.actor ?? { requests: undefined, ...decodeTombstone(value) };
   // COMPAT(0.2.0): reads records that have `requests` instead of `outcomes`.
   return requests ? fromRequestIds(requests, revision, createdAt) : outcomesAtRevision(outcomes, revision);
+}
+
+/** An activation, as its deduplicator and its handling of faults use it. */
+export interface ActiveActor extends ActorHandle {
+  readonly kind: ActorKind;
+  readonly host: ActivationHost;
+  readonly cache: CachedRecord;
+  readonly decider: Decider;
+  /** Sends a write. Invalidates the cached record if the write fails, since it may then be stale. */
+  write<T>(send: () => Promise<T>): Promise<T>;
+  /** Caches what a commit has stored, and passes it on to the deadline index and the running work. */
+  stored(record: ActorRecord | undefined, revision: number): void;
 }

@@ -3,7 +3,7 @@
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { type ActorId, isCustomPlural, keyOf, shardOf } from '../../../messaging/identity.ts';
-import type { Clock, Timer } from '../../../messaging/ports.ts';
+import type { Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior } from '../behavior.ts';
 import { DEFAULT_LIMITS } from '../limits.ts';
@@ -19,7 +19,6 @@ const MAX_IDLE_ACTIVATIONS = 1_000;
 
 export class Catalog {
   private readonly host: ActivationHost;
-  private readonly clock: Clock;
   private readonly kinds = new Map<string, ActorKind>();
   private readonly activations = new Map<string, Activation>();
   /** The activations by shard, so that giving up all shards visits each activation once. */
@@ -29,9 +28,8 @@ export class Catalog {
   private sweeper: Timer | undefined;
   private trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
 
-  constructor(host: ActivationHost, clock: Clock) {
+  constructor(host: ActivationHost) {
     this.host = host;
-    this.clock = clock;
   }
 
   /**
@@ -88,7 +86,7 @@ export class Catalog {
     const activation = new Activation(id, kind, this.host);
     this.activations.set(key, activation);
     this.activationsInShardOf(activation).add(activation);
-    this.sweeper ??= backgroundOf(this.clock).after(SWEEP_MS, () => this.sweep());
+    this.sweeper ??= backgroundOf(this.host.world.clock).after(SWEEP_MS, () => this.sweep());
     return activation;
   }
 
@@ -115,7 +113,7 @@ export class Catalog {
     if (this.isIdle(shard)) return;
     const wait = new AbortController();
     this.idleWaiters.set(shard, () => this.isIdle(shard) && wait.abort());
-    await this.clock.sleep(withinMs, wait.signal);
+    await this.host.world.clock.sleep(withinMs, wait.signal);
     this.idleWaiters.delete(shard);
   }
 
@@ -132,12 +130,8 @@ export class Catalog {
 
   private activationsInShardOf({ id }: Activation): Set<Activation> {
     const shard = shardOf(id, this.host.limits.shards);
-    let activations = this.byShard.get(shard);
-    if (!activations) {
-      activations = new Set();
-      this.byShard.set(shard, activations);
-    }
-    return activations;
+    if (!this.byShard.has(shard)) this.byShard.set(shard, new Set());
+    return this.byShard.get(shard)!;
   }
 
   stop(): void {
@@ -158,13 +152,13 @@ export class Catalog {
   private sweep(): void {
     this.trimAtSize = 2 * MAX_IDLE_ACTIVATIONS;
     this.sweeper = undefined;
-    const now = this.clock.monotonic();
+    const now = this.host.world.clock.monotonic();
     for (const activation of this.activations.values()) {
       const { idleMs } = this.kinds.get(activation.id.plural)!.limits;
       if (!activation.idle || !activation.settled || now - activation.usedAt < idleMs) continue;
       this.deactivate(activation);
     }
     if (this.activations.size > 0)
-      this.sweeper = backgroundOf(this.clock).after(SWEEP_MS, () => this.sweep());
+      this.sweeper = backgroundOf(this.host.world.clock).after(SWEEP_MS, () => this.sweep());
   }
 }

@@ -10,8 +10,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { Behavior } from '../behavior.ts';
 import type { ActorMessage } from '../message.ts';
-import type { ActivationHost, ActiveActor } from './activation-host.ts';
-import type { CachedRecord } from './cached-record.ts';
+import type { ActiveActor } from './cached-record.ts';
 import { stamped } from './stamp.ts';
 import { Supervision } from './supervision.ts';
 
@@ -22,22 +21,18 @@ const MAX_RETRIED_RESULTS = 16;
 
 export class FailedSteps {
   private readonly actor: ActiveActor;
-  private readonly cache: CachedRecord;
-  private readonly host: ActivationHost;
   private readonly supervision: Supervision;
   private readonly retries = new Set<Timer>();
   private readonly failures = new WeakMap<ActorMessage, number>();
 
-  constructor(actor: ActiveActor, cache: CachedRecord, host: ActivationHost) {
+  constructor(actor: ActiveActor) {
     this.actor = actor;
-    this.cache = cache;
-    this.host = host;
     this.supervision = new Supervision(actor.kind.limits);
   }
 
   /** The number of failures that count towards a quarantine. */
   get recent(): number {
-    return this.supervision.recentFailures(this.host.world.clock.monotonic());
+    return this.supervision.recentFailures(this.actor.host.world.clock.monotonic());
   }
 
   /** Returns the error for the sender, or undefined if the message is to be decided again. */
@@ -54,7 +49,8 @@ export class FailedSteps {
   }
 
   private async fail(message: ActorMessage, cause: Error): Promise<TroupeError | undefined> {
-    const { actor, cache, host } = this;
+    const { actor } = this;
+    const { cache, host } = actor;
     // The exception may come from a stale record, or the kind's code may have changed it in place.
     const { revision } = cache;
     cache.invalidate();
@@ -86,7 +82,7 @@ export class FailedSteps {
     const failures = this.failures.get(result) ?? 0;
     this.failures.set(result, failures + 1);
     const end = this.actor.begin();
-    const timer = this.host.world.clock.after(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), () => {
+    const timer = this.actor.host.world.clock.after(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), () => {
       this.retries.delete(timer);
       this.actor.deliver(result);
       end();
@@ -96,7 +92,7 @@ export class FailedSteps {
   }
 
   private async supervise(message: ActorMessage, error: Error): Promise<TroupeError | undefined> {
-    const { world } = this.host;
+    const { world } = this.actor.host;
     const verdict = this.supervision.recordFailure(world.clock.monotonic());
     const event = message.event.type;
     const fields = {
@@ -109,19 +105,20 @@ export class FailedSteps {
     world.trace.log('error', 'step failed', fields);
     if (verdict.type === 'retry') {
       await world.clock.sleep(verdict.delayMs);
-      this.cache.invalidate();
+      this.actor.cache.invalidate();
       return undefined;
     }
     this.supervision.reset();
     const fault = new TroupeError('QUARANTINED', `${event}: ${error.message}`, { cause: error });
-    if (this.cache.current) await this.quarantine(message, error);
+    if (this.actor.cache.current) await this.quarantine(message, error);
     this.actor.deadLetter(this.actor.id, message, fault);
     return fault;
   }
 
   /** Keeps the state, drops the deadlines and stores the reason. */
   private async quarantine(failed: ActorMessage, { message }: Error): Promise<void> {
-    const { actor, cache, host } = this;
+    const { actor } = this;
+    const { cache, host } = actor;
     const { behavior, counts } = actor.kind;
     const before = cache.current!.record;
     const quarantine = { since: timestamp(host.world.clock.now()), event: failed.event.type, message };

@@ -2,21 +2,17 @@
 // request to it, so the request is applied once like those that the owner commits.
 
 import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
-import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { type Outcomes, pruneOutcomes, requestLedger, smallestOutcomes } from '../ledger/outcomes.ts';
-import type { RuntimeLimits } from '../limits.ts';
 import type { ActorMessage } from '../message.ts';
 import { type ActorRecord, encodeRecord, encodeTombstone, recordIn } from '../store/record.ts';
+import type { ActivationHost } from './activation-host.ts';
 import { outcomesIn } from './cached-record.ts';
 import { commit } from './commit.ts';
 import { stamped } from './stamp.ts';
 
-interface WriterHost {
-  readonly world: World;
-  readonly bucket: Bucket;
-  readonly limits: RuntimeLimits;
-}
+type WriterHost = Pick<ActivationHost, 'world' | 'bucket' | 'limits'>;
 
 export class OutsideWriter {
   private readonly host: WriterHost;

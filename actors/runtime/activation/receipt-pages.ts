@@ -7,14 +7,13 @@
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { asFinal } from '../../../messaging/outcome.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
-import { fromStatus, TroupeError } from '../../../schemas/errors.ts';
+import { busyError, fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import { bytesOf, type KeyRetention, type Receipt, type Receipts } from '../ledger/receipts.ts';
 import type { ActorMessage, ActorReply } from '../message.ts';
 import { readPlainRecord, writePlainRecord } from '../store/plain-records.ts';
 import type { AnyObject } from '../store/record.ts';
 import { pageId, pageRecord } from '../store/request-pages.ts';
-import type { ActivationHost, ActiveActor } from './activation-host.ts';
-import type { CachedRecord } from './cached-record.ts';
+import type { ActiveActor } from './cached-record.ts';
 import { repeatedReply } from './repeated-requests.ts';
 
 /** Receipts are moved when they take more than `recentBytes` in the record. */
@@ -30,20 +29,16 @@ interface PageIndex {
 
 export class ReceiptPages {
   private readonly actor: ActiveActor;
-  private readonly cache: CachedRecord;
-  private readonly host: ActivationHost;
   /** By number, the pages that have not expired. They have every receipt up to `through`. */
   private readonly pages = new Map<number, PageIndex>();
   private through: string | undefined;
 
-  constructor(actor: ActiveActor, cache: CachedRecord, host: ActivationHost) {
+  constructor(actor: ActiveActor) {
     this.actor = actor;
-    this.cache = cache;
-    this.host = host;
   }
 
   private get receipts(): Receipts | undefined {
-    return this.cache.outcomes?.receipts;
+    return this.actor.cache.outcomes?.receipts;
   }
 
   /** True if the keys in memory are those of the cached record's pages. */
@@ -80,7 +75,7 @@ export class ReceiptPages {
 
   /** The receipts that have not expired. A page is missing only if all of its receipts have. */
   private async read(page: number): Promise<{ receipts: Receipt[]; revision: number }> {
-    const { bucket, world } = this.host;
+    const { bucket, world } = this.actor.host;
     const stored = await readPlainRecord(bucket, pageId(this.actor.id, page), { confirmed: true });
     const receipts = (stored?.record.object.spec?.receipts ?? []).filter(
       ([, until]) => until > world.clock.now(),
@@ -95,7 +90,7 @@ export class ReceiptPages {
 
   /** The next commit stores the shorter table. If none follows, the next owner moves the same receipts again. */
   private async move({ recent, until, pages }: Receipts): Promise<void> {
-    const nowMs = this.host.world.clock.now();
+    const nowMs = this.actor.host.world.clock.now();
     let last = pages?.last ?? 0;
     let left: readonly Receipt[] = recent.filter(([, expiry]) => expiry > nowMs);
     while (left.length > 0) {
@@ -106,12 +101,15 @@ export class ReceiptPages {
     const [key, , revision] = recent.at(-1)!;
     this.through = `${key}:${revision}`;
     const moved = { first: Math.min(last, ...this.pages.keys()), last, through: this.through };
-    this.cache.outcomes = { ...this.cache.outcomes, receipts: { recent: [], bytes: 0, until, pages: moved } };
+    this.actor.cache.outcomes = {
+      ...this.actor.cache.outcomes,
+      receipts: { recent: [], bytes: 0, until, pages: moved },
+    };
   }
 
   /** Adds as many receipts as fit, and resolves to the others. */
   private fill(page: number, receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
-    const { bucket, limits, world } = this.host;
+    const { bucket, limits, world } = this.actor.host;
     const maxBytes = Math.min(RECEIPT_LIMITS.pageBytes, world.bus.maxPayloadBytes / 2);
     const id = pageId(this.actor.id, page);
     return updateWithRetry(
@@ -136,7 +134,7 @@ export class ReceiptPages {
 
   /** The receipt for a key, or the number of its page. It needs {@link isIndexed}. */
   find(key: string): Receipt | number | undefined {
-    const nowMs = this.host.world.clock.now();
+    const nowMs = this.actor.host.world.clock.now();
     const recent = this.receipts?.recent.find(([one, until]) => one === key && until > nowMs);
     if (recent) return recent;
     for (const [page, { keys }] of this.pages) if ((keys.get(key) ?? 0) > nowMs) return page;
@@ -145,28 +143,25 @@ export class ReceiptPages {
 
   /** Errors: `TOO_MANY_REQUESTS`. No receipt is ever dropped to make room. */
   checkRoom({ maxBytes, retentionMs }: KeyRetention): void {
-    const nowMs = this.host.world.clock.now();
+    const nowMs = this.actor.host.world.clock.now();
     let bytes = this.receipts?.bytes ?? 0;
     for (const page of this.pages.values()) if (page.until > nowMs) bytes += page.bytes;
     if (bytes < maxBytes) return;
     const text = `"${this.actor.key}" remembers ${bytes} bytes of request IDs and replies`;
-    throw new TroupeError(
-      'TOO_MANY_REQUESTS',
+    throw busyError(
       `${text} from the last ${retentionMs / 1_000} s; try again later, or raise requestIds.maxBytes`,
-      { details: { retryAfterSeconds: 1 } },
     );
   }
 
   /** The first reply to a request that {@link find} has found. */
   async replyTo(message: ActorMessage, key: string, found: Receipt | number): Promise<ActorReply> {
-    const { actor, host } = this;
+    const { actor } = this;
     const receipt =
       typeof found === 'number' ? (await this.read(found)).receipts.find(([one]) => one === key) : found;
     if (!receipt) throw new TroupeError('UNAVAILABLE', `this request ID of "${actor.key}" has just expired`);
     const [, , signed, reply] = receipt;
     const revision = Math.abs(signed);
-    if (!reply)
-      return repeatedReply(host, actor, message, { in: 'version', revision, isRefusal: signed < 0 });
+    if (!reply) return repeatedReply(actor, message, { in: 'version', revision, isRefusal: signed < 0 });
     const { object, objectRevision = revision, value = { kind: 'Reply' }, result, warning, refusal } = reply;
     if (refusal) return { ok: false, error: asFinal(fromStatus(refusal)) };
     return {

@@ -11,7 +11,8 @@ import type { CurrentRequest } from '../ledger/outcomes.ts';
 import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
 import { type ActorRecord, decodeRecord, decodeTombstone, type LoadedRecord } from '../store/record.ts';
 import { inNewestVersion } from '../store/versions.ts';
-import type { ActivationHost, ActiveActor } from './activation-host.ts';
+import type { ActivationHost } from './activation-host.ts';
+import type { ActiveActor } from './cached-record.ts';
 
 /** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */
 const MAX_REFUSAL_LENGTH = 1_536;
@@ -31,7 +32,6 @@ export function storedRefusal(refusal: TroupeError): Status {
 }
 
 export function repeatedReply(
-  host: ActivationHost,
   actor: ActiveActor,
   message: ActorMessage,
   duplicate: Duplicate,
@@ -41,7 +41,7 @@ export function repeatedReply(
     current,
   } = actor;
   if (duplicate.in === 'current') return storedReply(behavior, message, current!);
-  if (duplicate.in === 'version') return replyInVersion(host, actor, message, duplicate);
+  if (duplicate.in === 'version') return replyInVersion(actor, message, duplicate);
   const { isRefusal, result } = duplicate;
   if (isRefusal) return refusalReply(result?.refusal, 'the event was refused');
   // A sending actor that wants the object gets the current one.
@@ -51,8 +51,7 @@ export function repeatedReply(
 }
 
 async function replyInVersion(
-  host: ActivationHost,
-  { id, key, kind: { behavior } }: ActiveActor,
+  { host, id, key, kind: { behavior } }: ActiveActor,
   message: ActorMessage,
   { revision, isRefusal }: Extract<Duplicate, { in: 'version' }>,
 ): Promise<ActorReply> {

@@ -20,8 +20,8 @@ import { streamLedger } from '../ledger/stream-marks.ts';
 import { type ActorMessage, type ActorReply, type Origin, verbOf } from '../message.ts';
 import { RecentCache } from '../store/recent.ts';
 import { objectRevisionOf } from '../store/record.ts';
-import type { ActivationHost, ActiveActor } from './activation-host.ts';
-import type { CachedRecord } from './cached-record.ts';
+import type { ActivationHost } from './activation-host.ts';
+import type { ActiveActor } from './cached-record.ts';
 import { ReceiptPages } from './receipt-pages.ts';
 import { repeatedReply, storedRefusal } from './repeated-requests.ts';
 import { stamped } from './stamp.ts';
@@ -41,24 +41,20 @@ function ledgerOf({ type }: Origin): Ledger<Identity | undefined, Outcomes, Curr
 
 export class RequestDeduplicator {
   private readonly actor: ActiveActor;
-  private readonly cache: CachedRecord;
-  private readonly host: ActivationHost;
   private parked: ParkedRequests | undefined;
   /** Created if the kind keeps receipts, or if an earlier release of it has. */
   private receipts: ReceiptPages | undefined;
 
-  constructor(actor: ActiveActor, cache: CachedRecord, host: ActivationHost) {
+  constructor(actor: ActiveActor) {
     this.actor = actor;
-    this.cache = cache;
-    this.host = host;
   }
 
   /** Returns true if the request must wait for its predecessor. {@link resumeParked} delivers it again. */
   park(message: ActorMessage): boolean {
     const { identity } = message.origin;
     if (typeof identity !== 'object' || identity.after === undefined) return false;
-    this.parked ??= new ParkedRequests(this.host.world.clock);
-    return this.parked.park(message, this.cache.outcomes);
+    this.parked ??= new ParkedRequests(this.actor.host.world.clock);
+    return this.parked.park(message, this.actor.cache.outcomes);
   }
 
   get hasParked(): boolean {
@@ -66,13 +62,14 @@ export class RequestDeduplicator {
   }
 
   resumeParked(): void {
-    for (const message of this.parked?.takeReady(this.cache.outcomes) ?? []) this.actor.deliver(message);
+    for (const message of this.parked?.takeReady(this.actor.cache.outcomes) ?? [])
+      this.actor.deliver(message);
   }
 
   /** Precedes {@link earlierReply}. Returns a promise only if it needs the store. Errors: `UNAVAILABLE`. */
   prepare({ origin }: ActorMessage): Promise<void> | undefined {
-    if (this.actor.kind.behavior.keyRetention || this.cache.outcomes?.receipts)
-      this.receipts ??= new ReceiptPages(this.actor, this.cache, this.host);
+    if (this.actor.kind.behavior.keyRetention || this.actor.cache.outcomes?.receipts)
+      this.receipts ??= new ReceiptPages(this.actor);
     return this.receipts?.prepare(hasKey(origin));
   }
 
@@ -82,7 +79,7 @@ export class RequestDeduplicator {
     const receipt = key === undefined ? undefined : this.receipts!.find(key);
     if (receipt !== undefined) return this.receipts!.replyTo(message, key!, receipt);
     const duplicate = this.findEarlier(message);
-    return duplicate && repeatedReply(this.host, this.actor, message, duplicate);
+    return duplicate && repeatedReply(this.actor, message, duplicate);
   }
 
   /** True if the request is no duplicate, and the table has room for it. */
@@ -103,11 +100,7 @@ export class RequestDeduplicator {
 
   private findEarlier(message: ActorMessage): Duplicate | undefined {
     const { origin, id } = message;
-    const {
-      actor: { key },
-      cache,
-      host,
-    } = this;
+    const { key, cache, host } = this.actor;
     const { revision, outcomes, current } = cache;
     const lookup = { message, key, revision, nowMs: host.world.clock.now(), commits: current?.record.actor };
     // Its reader must first go back to the messages that the store has lost, which this one would overtake.
@@ -130,7 +123,11 @@ export class RequestDeduplicator {
   private mayRepeatFormerRefusal({ origin: { identity }, from }: ActorMessage): boolean {
     if (from !== 'api' || typeof identity !== 'object' || mayHaveDuplicates(identity)) return false;
     const { since } = identity;
-    return since > 0 && since < this.cache.revision && since <= this.host.ownership.acquiredAt(this.actor.id);
+    return (
+      since > 0 &&
+      since < this.actor.cache.revision &&
+      since <= this.actor.host.ownership.acquiredAt(this.actor.id)
+    );
   }
 
   /** The outcome entry to store with a decision; undefined if nothing is stored about the message. */
@@ -138,11 +135,11 @@ export class RequestDeduplicator {
     const { origin, event } = message;
     if (!origin.identity && !verbOf(event) && !this.actor.kind.behavior.storesResult?.(message))
       return undefined;
-    const nowMs = this.host.world.clock.now();
+    const nowMs = this.actor.host.world.clock.now();
     const entry = ledgerOf(origin).entry(origin.identity, message, result, nowMs);
     const { keyRetention } = this.actor.kind.behavior;
     if (!keyRetention || !hasKey(origin)) return entry;
-    const { current } = this.cache;
+    const { current } = this.actor.cache;
     const objectRevision = result.record
       ? result.record.actor.objectRevision
       : current && objectRevisionOf(current);
@@ -171,7 +168,7 @@ export class RequestDeduplicator {
 
   /** Commits only the outcome, if the request may have duplicates. The object and its revision do not change. */
   private async commitOutcome(message: ActorMessage, result: Result): Promise<boolean> {
-    const { cache, host } = this;
+    const { cache, host } = this.actor;
     // Without a commit, only a quorum read can prove that this host is not on the minority side of a partition.
     if (message.from === 'api' && !mayHaveDuplicates(message.origin.identity)) await cache.confirm();
     if (isFirstAttempt(message.origin.identity)) {

@@ -7,7 +7,7 @@
 import { isReply } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
 import type { Stamp } from '../../../messaging/session.ts';
-import { type Status, TroupeError } from '../../../schemas/errors.ts';
+import { busyError, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { FORGET } from '../message.ts';
 import type { Ledger } from './ledger.ts';
 
@@ -96,7 +96,7 @@ export function findDelivery(
   if (others.length < MAX_SENDERS && Buffer.byteLength(JSON.stringify(others)) < MAX_RESULT_BYTES)
     return undefined;
   const text = `"${key}" holds outcomes for ${others.length} actors; try again later`;
-  throw new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } });
+  throw busyError(text);
 }
 
 function entryOf(table: Deliveries | undefined, sender: string): SenderEntry | undefined {

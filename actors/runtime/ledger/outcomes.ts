@@ -13,7 +13,7 @@ import { HEADER } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
 import type { Identity, Stamp } from '../../../messaging/session.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
-import { type Status, TroupeError } from '../../../schemas/errors.ts';
+import { busyError, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, CREATE } from '../message.ts';
 import { type Deliveries, type DeliveryChange, deliveriesAfter, withoutResults } from './deliveries.ts';
 import type { Ledger } from './ledger.ts';
@@ -257,9 +257,7 @@ function findKey(table: Outcomes | undefined, id: string, key: string, nowMs: nu
 }
 
 function tableFull(text: string): TroupeError {
-  return new TroupeError('TOO_MANY_REQUESTS', `${text}; try again later`, {
-    details: { retryAfterSeconds: 1 },
-  });
+  return busyError(`${text}; try again later`);
 }
 
 function sessionIn(table: Outcomes | undefined, session: string): SessionEntry | undefined {

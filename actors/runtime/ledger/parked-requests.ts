@@ -12,7 +12,7 @@ const MAX_PARKED_BYTES = 16 * 1024 * 1024;
 
 export class ParkedRequests {
   private readonly clock: Clock;
-  private parked: Map<ActorMessage, Timer> | undefined;
+  private readonly parked = new Map<ActorMessage, Timer>();
   private bytes = 0;
 
   constructor(clock: Clock) {
@@ -20,7 +20,7 @@ export class ParkedRequests {
   }
 
   get size(): number {
-    return this.parked?.size ?? 0;
+    return this.parked.size;
   }
 
   /** Returns true if it has taken the message. One that waits too long is answered with 429, and its client retries. */
@@ -31,7 +31,6 @@ export class ParkedRequests {
       const text = 'an earlier event of this client has not arrived yet';
       message.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', text) });
     };
-    this.parked ??= new Map();
     if (this.parked.size >= MAX_PARKED || this.bytes >= MAX_PARKED_BYTES) refuse();
     else {
       this.parked.set(message, this.clock.after(PARK_MS, refuse));
@@ -42,14 +41,14 @@ export class ParkedRequests {
 
   /** Removes and returns the messages that no longer have to wait. */
   takeReady(table: Outcomes | undefined): ActorMessage[] {
-    if (!this.parked?.size) return [];
+    if (!this.parked.size) return [];
     const ready = [...this.parked.keys()].filter(({ origin }) => !awaitsPredecessor(table, origin.identity));
     for (const message of ready) this.remove(message);
     return ready;
   }
 
   private remove(message: ActorMessage): void {
-    this.parked?.get(message)?.cancel();
-    if (this.parked?.delete(message)) this.bytes -= message.sizeBytes ?? 0;
+    this.parked.get(message)?.cancel();
+    if (this.parked.delete(message)) this.bytes -= message.sizeBytes ?? 0;
   }
 }

@@ -44,11 +44,9 @@ export function markChange(stamp: Position, refusal?: Status): MarkChange {
 /** The marks after the commit at `revision`. */
 export function marksAfter(
   marks: StreamMarks | undefined,
-  change: MarkChange | undefined,
+  [key, mark]: MarkChange,
   revision: number,
-): StreamMarks | undefined {
-  if (!change) return marks;
-  const [key, mark] = change;
+): StreamMarks {
   const timeMicros = Math.max(mark.timeMicros, marks?.[key]?.timeMicros ?? 0);
   return { ...marks, [key]: { ...mark, timeMicros, revision } };
 }

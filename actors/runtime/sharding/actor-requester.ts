@@ -6,39 +6,25 @@
 //   then, and the in-flight work of one actor may need the other in order to finish.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Headers, World } from '../../../messaging/ports.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { busyError, TroupeError } from '../../../schemas/errors.ts';
+import type { ActivationHost } from '../activation/activation-host.ts';
 import type { Catalog } from '../activation/catalog.ts';
-import type { RuntimeLimits } from '../limits.ts';
 import { type ActorEvent, type ActorReply, originOf } from '../message.ts';
-import { MIN_ATTEMPT_MS, type Router, type Sender } from './router.ts';
-
-/** The reply of an actor. */
-export interface ActorResponse {
-  readonly value: unknown;
-  readonly headers: Headers;
-}
+import { type ActorResponse, MIN_ATTEMPT_MS, type Router, type Sender } from './router.ts';
 
 /** The parts of the host that this class uses. */
-export interface ActorRequesterHost {
-  readonly world: World;
-  readonly limits: RuntimeLimits;
+export interface ActorRequesterHost extends ActivationHost {
   readonly router: Router;
-  /** True while this host holds the actor's shard, even if it is paused. */
-  hasLease(id: ActorId): boolean;
-  untilResumed(id: ActorId): Promise<void> | undefined;
+  readonly catalog: Catalog;
   /** True while new work may start for the actor on this host. */
   accepts(id: ActorId): boolean;
-  nextId(): string;
 }
 
 export class ActorRequester {
   private readonly host: ActorRequesterHost;
-  private readonly catalog: Catalog;
 
-  constructor(host: ActorRequesterHost, catalog: Catalog) {
+  constructor(host: ActorRequesterHost) {
     this.host = host;
-    this.catalog = catalog;
   }
 
   /**
@@ -99,17 +85,16 @@ export class ActorRequester {
         if (given.ok) onDone({ value: given.value, headers: given.headers ?? {} });
         resolve(given.ok ? undefined : given.error);
       };
-      this.catalog.activate(id).deliver({ origin: originOf(message), event, ...message, untilMs, answer });
+      this.host.catalog
+        .activate(id)
+        .deliver({ origin: originOf(message), event, ...message, untilMs, answer });
     });
     const withinMs = untilMs - world.clock.monotonic();
     if (failed?.code === 'UNAVAILABLE' && withinMs >= MIN_ATTEMPT_MS) {
       return onDone(await router.ask(id, event, { ...message, withinMs }));
     }
     // No other host has received this copy, so it is certainly not applied.
-    if (failed?.details.expired)
-      throw new TroupeError('TOO_MANY_REQUESTS', failed.message, {
-        details: { retryAfterSeconds: 1, expired: true },
-      });
+    if (failed?.details.expired) throw busyError(failed.message, { expired: true });
     if (failed) throw failed;
   }
 }

@@ -21,8 +21,7 @@ import {
   stampHeader,
 } from '../../../messaging/session.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
-import type { UserInfo } from '../../../messaging/user-header.ts';
-import { userHeader } from '../../../messaging/user-header.ts';
+import { type UserInfo, userHeader } from '../../../messaging/user-header.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -85,7 +84,8 @@ interface RequestState {
   readonly stamp?: (isRetry: boolean) => Stamp;
 }
 
-interface Reply {
+/** The reply of an actor. */
+export interface ActorResponse {
   readonly value: unknown;
   readonly headers: Headers;
 }
@@ -114,7 +114,7 @@ export class Router {
   }
 
   /** Resolves to the actor's reply after its commit. Errors: its rejection; `TIMEOUT` if the outcome is unknown. */
-  async ask(to: ActorId, event: object, sender: Sender): Promise<Reply> {
+  async ask(to: ActorId, event: object, sender: Sender): Promise<ActorResponse> {
     const { subjects, limits, newId, view } = this.options;
     const hasShardGroup = sender.hasShardGroup ?? this.options.hasShardGroup?.(to.plural) === true;
     const subject = (hasShardGroup ? subjects.hosted(to.plural).mailbox : subjects.mail)(
@@ -159,7 +159,7 @@ export class Router {
     sender: Sender,
     recipient: string,
     { attempts, stamp, isForNode }: RequestState,
-  ): Promise<Reply> {
+  ): Promise<ActorResponse> {
     const { bus, clock, limits, newId, local } = this.options;
     const pauseOfSender = () => sender.shouldContinue && local?.untilResumed(sender.from);
     while (pauseOfSender()) await pauseOfSender();

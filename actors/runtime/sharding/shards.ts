@@ -140,15 +140,15 @@ export class Shards {
       const isPreferredHere = (moved?.get(shard) ?? preferences[shard]) === host;
       if (this.held.has(shard)) {
         const mustConfirm = this.unconfirmed.has(shard) || (isPreferredHere && !isLeasedHere);
-        if (mustConfirm) work.push(this.startAcquire(shard));
-        else if (!isPreferredHere) work.push(this.startHandover(shard));
+        if (mustConfirm) work.push(this.track(this.acquire(shard)));
+        else if (!isPreferredHere) work.push(this.track(this.handOver(shard)));
       } else if (isPreferredHere && !this.isHeldByOther(shard, lease) && !this.isRecentlyLost(shard)) {
         // Also rewrite a lease that seems to be ours: only a successful write proves that no other host has taken it.
-        work.push(this.startAcquire(shard));
+        work.push(this.track(this.acquire(shard)));
       } else if (isLeasedHere) {
         // The handover's write was lost. Retry it, because no other host can take the shard while this live host has
         // the lease.
-        work.push(this.startHandover(shard));
+        work.push(this.track(this.handOver(shard)));
       }
     }
     if (work.length > 0) await Promise.all(work);
@@ -182,7 +182,7 @@ export class Shards {
   /** Hands over all shards and gives up their leases. */
   async stop(): Promise<void> {
     this.stopped = true;
-    for (const shard of this.held) if (!this.busy.has(shard)) void this.startHandover(shard);
+    for (const shard of this.held) if (!this.busy.has(shard)) void this.track(this.handOver(shard));
     await Promise.all(this.inFlight);
   }
 
@@ -210,10 +210,6 @@ export class Shards {
     return clock.monotonic() - since < limits.leaseMs;
   }
 
-  private startAcquire(shard: number): Promise<void> {
-    return this.track(this.acquire(shard));
-  }
-
   private async acquire(shard: number): Promise<void> {
     const { leases } = this.options;
     const before = leases.byShard.get(shard);
@@ -230,10 +226,6 @@ export class Shards {
     else this.drop(shard);
   }
 
-  private startHandover(shard: number): Promise<void> {
-    return this.track(this.handOver(shard, false));
-  }
-
   private track(work: Promise<void>): Promise<void> {
     const done = work.finally(() => this.inFlight.delete(done));
     this.inFlight.add(done);
@@ -241,7 +233,7 @@ export class Shards {
   }
 
   /** Pass `finished` for a shard that was acquired but never served, to keep the previous owner's flag. */
-  private async handOver(shard: number, finished: boolean): Promise<void> {
+  private async handOver(shard: number, finished = false): Promise<void> {
     this.busy.add(shard);
     try {
       if (this.held.has(shard)) {

@@ -10,14 +10,10 @@ import {
   type AnyObject,
   decodeRecord,
   encodeRecord,
+  type LoadedRecord,
   type ObjectIn,
   type RecordOf,
 } from './record.ts';
-
-export interface PlainRecord<T = AnyObject> {
-  readonly record: ActorRecord<T>;
-  readonly revision: number;
-}
 
 /** The maximum number of retries when concurrent writers conflict on one record. */
 const MAX_RETRIES = 20;
@@ -32,7 +28,7 @@ export async function readPlainRecord<Plural extends string>(
   bucket: Pick<Bucket, 'get'>,
   id: ActorId<Plural>,
   options?: ReadOptions,
-): Promise<PlainRecord<ObjectIn<Plural>> | undefined> {
+): Promise<LoadedRecord<ObjectIn<Plural>> | undefined> {
   const key = keyOf(id);
   const entry = await bucket.get(key, options);
   if (entry?.operation !== 'put') return undefined;

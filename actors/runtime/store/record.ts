@@ -93,8 +93,8 @@ export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>> & { re
 /** The record of the kind with this plural name. */
 export type RecordOf<Plural extends string> = ActorRecord<ObjectIn<Plural>>;
 
-export interface LoadedRecord {
-  readonly record: ActorRecord;
+export interface LoadedRecord<T = AnyObject> {
+  readonly record: ActorRecord<T>;
   readonly revision: number;
 }
 
