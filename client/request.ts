@@ -3,22 +3,13 @@
 // retried.
 
 import { ACCESS_VERB } from '../messaging/access.ts';
-import { Attempts } from '../messaging/attempts.ts';
-import { asTroupeError, decodeReply, encode, HEADER, MINIMAL_REPLY } from '../messaging/envelope.ts';
+import { decodeReply, encode, HEADER, MINIMAL_REPLY } from '../messaging/envelope.ts';
 import { checkPoint } from '../messaging/history.ts';
 import { type ActorId, keyOf } from '../messaging/identity.ts';
-import {
-  isFinal,
-  isNotApplied,
-  isRefusal,
-  staleStampRevision,
-  unknownOutcome,
-  wasApplied,
-  withoutFinal,
-} from '../messaging/outcome.ts';
-import type { Bus, Clock, Headers, Message, Random, Timer } from '../messaging/ports.ts';
+import { staleStampRevision, wasApplied } from '../messaging/outcome.ts';
+import type { Bus, Clock, Headers, Message, Random } from '../messaging/ports.ts';
 import { RetryBudget } from '../messaging/retry-budget.ts';
-import { type NumberedRequest, type Session, stampHeader } from '../messaging/session.ts';
+import type { Session } from '../messaging/session.ts';
 import type { Subjects } from '../messaging/subjects.ts';
 import { userHeader } from '../messaging/user-header.ts';
 import { isMutation } from '../messaging/verb-options.ts';
@@ -27,7 +18,10 @@ import { backOff } from '../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type DirectRoutes, isRoutable } from './direct-routes.ts';
+import { hedgedRequest } from './hedged-request.ts';
 import { CLIENT_LIMITS } from './limits.ts';
+import { inSendOrder, type Turn } from './send-order.ts';
+import { WriteAttempts } from './write-attempts.ts';
 
 export interface Requester {
   readonly bus: Bus;
@@ -285,201 +279,4 @@ export function clientBackoffMs(attempt: number, random: Random): number {
   const { firstPauseMs, longestPauseMs } = CLIENT_LIMITS;
   const fullMs = backOff(attempt, firstPauseMs, longestPauseMs);
   return fullMs / 2 + random.next() * (fullMs / 2);
-}
-
-/**
- * Stamps and sends the attempts of one write, which overlap because of hedging. A reply reaches the caller only if it
- * is valid for the whole write: the actor has stored it, or no other attempt may be applied (messaging/attempts.ts).
- */
-class WriteAttempts {
-  /** Set when more attempts cannot lead to a definite outcome. */
-  isUnresolvable = false;
-  private readonly session: Session;
-  private readonly numbered: NumberedRequest;
-  /** The caller gave the write its ID, so even a first attempt has its outcome stored. */
-  private readonly hasKey: boolean;
-  private readonly turn: Turn | undefined;
-  private sinceRevision: number;
-  private readonly attempts = new Attempts();
-
-  constructor(session: Session, numbered: NumberedRequest, hasKey: boolean, turn?: Turn) {
-    this.turn = turn;
-    if (turn) turn.sequence = numbered.sequence;
-    this.session = session;
-    this.numbered = numbered;
-    this.hasKey = hasKey;
-    this.sinceRevision = session.revision;
-  }
-
-  get mayBeApplied(): boolean {
-    return this.attempts.mayBeApplied;
-  }
-
-  /** Adds a stamp to `headers` and sends one attempt. Resolves only to a reply that is valid for the whole request. */
-  async send(
-    bus: Pick<Bus, 'request'>,
-    subject: string,
-    data: Uint8Array,
-    headers: Record<string, string>,
-    timeoutMs: number,
-  ): Promise<Message> {
-    const isRetry = this.attempts.begin();
-    const mustStore = isRetry || this.turn?.isPipelined === true;
-    const stamp = this.numbered.stamp(this.sinceRevision, mustStore);
-    headers[HEADER.session] = stampHeader(
-      Object.assign(stamp, { hasKey: this.hasKey, after: this.turn?.predecessor() }),
-    );
-    let reply: Message;
-    try {
-      reply = await bus.request(subject, data, { timeoutMs, headers });
-    } catch (error) {
-      this.attempts.failed(asTroupeError(error));
-      throw error;
-    }
-    const error = errorIn(reply);
-    if (error) return this.classifyError(reply, error, isRetry);
-    // A first attempt that changed nothing is not stored, so a second one could still change the object.
-    const isStored =
-      mustStore || this.hasKey || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
-    if (isStored || this.attempts.isAlone) return reply;
-    this.attempts.changedNothing();
-    throw new TroupeError('TIMEOUT', `${subject}: a copy of the request has not been answered`);
-  }
-
-  /** Returns the error to report to the caller. */
-  toCallerError(error: unknown): unknown {
-    if (!(error instanceof TroupeError)) return error;
-    const outcome = this.attempts.outcomeOf(error);
-    if (outcome === 'rejected') return withoutFinal(error);
-    if (outcome !== 'notApplied') return this.attempts.errorFor(error);
-    // A stale stamp is not a rejection of the request: the caller's next attempt gets a new stamp.
-    return staleStampRevision(error) === undefined ? error : new TroupeError('UNAVAILABLE', error.message);
-  }
-
-  end(): void {
-    this.numbered.end();
-  }
-
-  private classifyError(reply: Message, error: TroupeError, isRetry: boolean): Message {
-    if (isFinal(error) || !isNotApplied(error)) return reply;
-    this.attempts.failed(error);
-    const revision = staleStampRevision(error);
-    if (revision !== undefined) this.session.revision = Math.max(this.session.revision, revision);
-    if (!this.attempts.mayBeApplied) {
-      this.sinceRevision = this.session.revision;
-      return reply;
-    }
-    const isRejection = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
-    if (isRejection && (isRetry || this.hasKey)) this.isUnresolvable = true;
-    throw isRejection ? unknownOutcome(error) : error;
-  }
-}
-
-function errorIn(reply: Message): TroupeError | undefined {
-  if (reply.headers[HEADER.serviceErrorCode] === undefined) return undefined;
-  try {
-    decodeReply(reply);
-    return undefined;
-  } catch (error) {
-    return asTroupeError(error);
-  }
-}
-
-/** One event's place in the order. */
-interface Turn {
-  /** True if the actor must store the outcome even of a refusal, because the next event may wait for it. */
-  readonly isPipelined: boolean;
-  /** The event's number in the session, once it is sent. */
-  sequence?: number;
-  /** The number of the closest earlier event that is still in flight. */
-  predecessor(): number | undefined;
-}
-
-interface Line {
-  readonly inFlight: Turn[];
-  readonly waiting: (() => void)[];
-}
-
-const linesBySession = new WeakMap<Session, Map<string, Line>>();
-
-/**
- * Keeps the events that one client sends to one actor in order, without waiting for each reply. An event that is sent
- * while others are in flight is pipelined: its stamp names its predecessor, and the actor applies it only when the
- * predecessor's outcome is stored (actors/runtime/ledger/parked-requests.ts).
- */
-function inSendOrder<T>(session: Session, key: string, send: (turn: Turn) => Promise<T>): Promise<T> {
-  const lines = linesBySession.get(session) ?? new Map<string, Line>();
-  linesBySession.set(session, lines);
-  const isPipelined = lines.has(key);
-  const line = lines.get(key) ?? { inFlight: [], waiting: [] };
-  lines.set(key, line);
-  const { inFlight, waiting } = line;
-  const turn: Turn = { isPipelined, predecessor: () => inFlight[inFlight.indexOf(turn) - 1]?.sequence };
-  const finish = () => {
-    inFlight.splice(inFlight.indexOf(turn), 1);
-    startWaiting(line);
-    if (inFlight.length === 0) lines.delete(key);
-  };
-  return new Promise((resolve) => {
-    waiting.push(() => {
-      inFlight.push(turn);
-      resolve(send(turn).finally(finish));
-    });
-    startWaiting(line);
-  });
-}
-
-/** The first event of a line goes alone, since its outcome is not stored if it changes nothing. */
-function startWaiting({ inFlight, waiting }: Line): void {
-  while (inFlight.length < CLIENT_LIMITS.pipelinedEvents && inFlight[0]?.isPipelined !== false) {
-    const start = waiting.shift();
-    if (!start) return;
-    start();
-  }
-}
-
-interface HedgeOptions {
-  readonly clock: Clock;
-  readonly timeoutMs: number;
-  /** The delay before the second copy. It is multiplied by `hedgeGrowth` for each further copy. */
-  readonly hedgeMs: number;
-  /** A further copy is skipped if this returns false. */
-  readonly mayCopy?: () => boolean;
-}
-
-/**
- * Hedged requests: sends a request again while the first copy is still pending, and takes the first reply. NATS keeps
- * routing requests to a stalled host while its connection seems open, and the next copy may reach another host.
- * Rejects when every copy in flight has failed, with the first failure.
- */
-export function hedgedRequest<T>(send: (timeoutMs: number) => Promise<T>, options: HedgeOptions): Promise<T> {
-  const { clock } = options;
-  const endsAt = clock.monotonic() + options.timeoutMs;
-  return new Promise((resolve, reject) => {
-    let inFlight = 0;
-    let failure: unknown;
-    let next: Timer | undefined;
-    const sendCopy = (hedgeMs: number) => {
-      const timeoutMs = endsAt - clock.monotonic();
-      const sendNext = () => sendCopy(CLIENT_LIMITS.hedgeGrowth * hedgeMs);
-      next = timeoutMs > hedgeMs ? clock.after(hedgeMs, sendNext) : undefined;
-      // After a stall of this process, a copy may have no time left.
-      if (inFlight > 0 && (timeoutMs <= 0 || options.mayCopy?.() === false)) return;
-      inFlight += 1;
-      send(timeoutMs).then(
-        (reply) => {
-          next?.cancel();
-          resolve(reply);
-        },
-        (error: unknown) => {
-          inFlight -= 1;
-          failure ??= error;
-          if (inFlight > 0) return;
-          next?.cancel();
-          reject(failure);
-        },
-      );
-    };
-    sendCopy(options.hedgeMs);
-  });
 }

@@ -31,6 +31,7 @@ import { RetriedEffects } from './effects/retried-effects.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
 import { StuckTracker } from './failures/stuck.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
+import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
 import { callsOf } from './outbox/calls.ts';
 import { Outbox } from './outbox/outbox.ts';
@@ -39,7 +40,6 @@ import { outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';
-import { isOutdated } from './xstate/declarations.ts';
 import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 

@@ -42,6 +42,7 @@ export {
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
+export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { type ActorTarget, actorOf, defer, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
@@ -70,7 +71,7 @@ export { reachableStates } from './visits/reachable.ts';
 export { checkUntil, reachedIn } from './visits/visits.ts';
 export { uidFrom } from './xstate/causes.ts';
 export { type Charts, nodesOf } from './xstate/charts.ts';
-export { EDITED, isOutdated, releaseDigest, UpgradeNeeded, unknownState } from './xstate/declarations.ts';
+export { UpgradeNeeded, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';
 export { invokesOf } from './xstate/invoke-identity.ts';

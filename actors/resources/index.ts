@@ -78,7 +78,7 @@ export type { UserAdmission, UserAdmissionRequest } from './kinds/user-admission
 export type { ObjectOf, UserKindOptions, UserWatch } from './kinds/user-options.ts';
 export type { UserScope } from './kinds/user-scope.ts';
 export { KERNEL_LIMITS, type LimitOverrides, resolveLimits } from './limits.ts';
-export { readModel } from './reconcile/dispatcher.ts';
+export { readModel } from './reconcile/read-model.ts';
 export { POSTPONE_MS } from './reconcile/reconciler.ts';
 export { ownedKinds, reconciledKinds, watchedKinds } from './reconcile/related-kinds.ts';
 export { controlledEntries } from './reconcile/relations.ts';

@@ -104,7 +104,12 @@ export class RecordedSource implements Source {
     const messages = all.slice(-MAX_MESSAGES);
     const { intensity, periodMs, mailbox } = { ...DEFAULT_LIMITS, ...definition?.limits };
     const owner = {
-      ...{ host: '', shard: 0, intensity, periodMs, mailboxLimit: mailbox, messages },
+      host: '',
+      shard: 0,
+      intensity,
+      periodMs,
+      mailboxLimit: mailbox,
+      messages,
       statechart: statechartOf(definition?.machine ?? passiveMachine),
       recordedSinceMs: all.length > MAX_MESSAGES ? messages[0]!.atMs : Number.MIN_SAFE_INTEGER,
     };

@@ -18,10 +18,11 @@ import {
 } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { dueExpiry, isExpiry, isKernelTimer, scheduledEvent } from '../lifecycle/kernel-timers.ts';
+import { isOutdated } from '../lifecycle/release.ts';
 import { hasOption, IS_OLDEST, RECALL } from '../record/stored-deferred.ts';
 import { checkUnhandled } from '../releases/mixed-steps.ts';
 import { visitsAfter } from '../visits/visits.ts';
-import { isFinalState, isOutdated } from '../xstate/declarations.ts';
+import { isFinalState } from '../xstate/declarations.ts';
 import type { Step } from '../xstate/step.ts';
 import {
   accepted,

@@ -25,6 +25,7 @@ import { asTimerStep } from '../effects/retried-effects.ts';
 import { waitsForResult } from '../failures/finished-attempts.ts';
 import { isMark } from '../failures/stuck.ts';
 import { withKernelTimers } from '../lifecycle/kernel-timers.ts';
+import { isOutdated, releaseOf } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { READ } from '../outbox/transport.ts';
 import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
@@ -33,7 +34,6 @@ import { releasesIn } from '../releases/kind-releases.ts';
 import { checkTimer, checkUnhandled } from '../releases/mixed-steps.ts';
 import { withMoves } from '../releases/rollback.ts';
 import { checkUntil } from '../visits/visits.ts';
-import { isOutdated, releaseOf } from '../xstate/declarations.ts';
 import { DELETE_SELF } from '../xstate/declared-effects.ts';
 import {
   decideSkipped,

@@ -19,10 +19,10 @@ import {
   upgradeRecord,
 } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { isOutdated } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { messageOf, outboxOf, ROOT, withFields } from '../record/stored-machine.ts';
 import { withStuck } from '../record/stored-stuck.ts';
-import { isOutdated } from '../xstate/declarations.ts';
 import { NotJsonError } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 

@@ -9,10 +9,11 @@ import { type ActorRecord, inNewestVersion, localDeadlines } from '../../runtime
 import type { DurableDefinition } from '../definition/definition.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
-import { activeMachines, EDITED, isOutdated, releaseOf, timerKey } from '../xstate/declarations.ts';
+import { activeMachines, timerKey } from '../xstate/declarations.ts';
 import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
+import { EDITED, isOutdated, releaseOf } from './release.ts';
 
 /** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
 export function upgradeStep(

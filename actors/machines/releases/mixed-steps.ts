@@ -5,8 +5,8 @@ import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { type ActorMessage, type ActorRecord, DELETE, verbOf } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { isOutdated } from '../lifecycle/release.ts';
 import { timerEventType } from '../record/stored-machine.ts';
-import { isOutdated } from '../xstate/declarations.ts';
 import { handlerOf, WRITES } from '../xstate/handlers.ts';
 import { passOnActor, passOnEvent } from './kind-releases.ts';
 

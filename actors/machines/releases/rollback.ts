@@ -6,9 +6,9 @@ import { definitionKind } from '../../../schemas/custom/definition.ts';
 import type { Releases } from '../../../schemas/custom/releases.ts';
 import { type ActorRecord, type Runtime, UPGRADE, versionOf } from '../../runtime/index.ts';
 import { asDurable, type DurableDefinition, type MachineDefinition } from '../definition/definition.ts';
+import { isOutdated } from '../lifecycle/release.ts';
 import { renameStates } from '../upgrades/rename-states.ts';
 import { nodesOf } from '../xstate/charts.ts';
-import { isOutdated } from '../xstate/declarations.ts';
 import { releasesIn } from './kind-releases.ts';
 
 const BATCH = 64;

@@ -1,16 +1,11 @@
 // What a user's machine declares for a stored state: its active state nodes, and their `after` timers and invokes.
-// A record lists these with a digest of its release, so that a later release can tell a timer that has fired from one
-// that is new. Pure.
+// Pure.
 
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { sha256 } from '../../../messaging/system/digest.ts';
-import { sameJson } from '../../../schemas/json.ts';
-import type { ActorRecord, ActorState, Ref, StoredChild } from '../../runtime/index.ts';
-import { outboxOf, ROOT, type State } from '../record/stored-machine.ts';
-import { type Chart, type Charts, nameOf, nodesOf } from './charts.ts';
-import { contextFields } from './context-probe.ts';
-import { type ActionInternals, isInvocation, isMachine } from './internals.ts';
-import { identityOf } from './invoke-identity.ts';
+import type { AnyStateNode } from 'xstate';
+import type { Ref, StoredChild } from '../../runtime/index.ts';
+import { ROOT, type State } from '../record/stored-machine.ts';
+import type { Chart, Charts } from './charts.ts';
+import { isInvocation, isMachine } from './internals.ts';
 
 /** A stored state that the machine cannot continue. The message says which upgrade to write. */
 export class UpgradeNeeded extends Error {
@@ -27,16 +22,6 @@ export interface ActiveMachine {
 
 export const timerKey = (ref: Ref, eventType: string): string => `${ref}/${eventType}`;
 export const invokeKey = (ref: Ref, id: string): string => `${ref}/invoke/${id}`;
-
-function declarationsOf(machines: readonly ActiveMachine[]): string[] {
-  const keys = machines.flatMap(({ ref, nodes }) =>
-    nodes.flatMap(({ after, invoke }) => [
-      ...after.map(({ eventType }) => timerKey(ref, eventType)),
-      ...invoke.map(({ id }) => invokeKey(ref, id)),
-    ]),
-  );
-  return [...new Set(keys)];
-}
 
 /** Parents come before their children. Throws `UpgradeNeeded`. */
 export function activeMachines(charts: Charts, { value, machine }: State): ActiveMachine[] {
@@ -101,80 +86,4 @@ export function isFinalState(node: AnyStateNode, value: unknown): boolean {
     return regions.every((region) => isFinalState(region, (value as Record<string, unknown>)?.[region.key]));
   }
   return node.type === 'final' || (typeof value === 'string' && node.states[value]?.type === 'final');
-}
-
-/** The fields of a kind's definition that identify its release. */
-interface Released {
-  readonly release: () => string;
-  readonly stepper: { readonly charts: Charts };
-  readonly upgrades?: readonly unknown[];
-}
-
-/** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
-export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
-  const outline = () =>
-    charts.all.map((chart) => [
-      chart === charts.root ? given.config.context : chart.machine.config.context,
-      contextFields(chart.machine),
-      [...chart.sources].map(([name, logic]) => [name, isInvocation(logic)]),
-      nodesOf(chart.machine.root).map((node) => [
-        [node.id, node.path, node.type],
-        node.after.map(({ eventType }) => eventType),
-        // Only their code shows that two invokes of a state have changed places.
-        node.invoke.map((one) => (node.invoke.length > 1 ? identityOf(chart, node, one) : [one.id, one.src])),
-        ...deferralsOf(node),
-      ]),
-    ]);
-  // Initial values do not matter, and may differ between processes.
-  const text = (_: string, value: unknown) => (typeof value === 'function' ? String(value) : value);
-  const withoutValues = ([context, ...rest]: unknown[]) => [typeof context === 'function' && context, rest];
-  let digest: string | undefined;
-  return () => {
-    digest ??= sha256(JSON.stringify([outline().map(withoutValues), options], text)).slice(0, 12);
-    return digest;
-  };
-}
-
-/** The events that a state may defer, with the guards of their transitions. */
-function deferralsOf(node: AnyStateNode): unknown[] {
-  const { actions, guards } = node.machine.implementations;
-  const isDefer = (action: ActionInternals) =>
-    ((actions[nameOf(action) ?? ''] ?? action) as ActionInternals).isDefer;
-  return [...node.transitions]
-    .filter(([, transitions]) => transitions.some((one) => one.actions.some(isDefer)))
-    .map(([type, transitions]) => [type, transitions.map(({ guard }) => guards[guard as string] ?? guard)]);
-}
-
-/** The deadline of a record that an operator has edited. It wakes the actor, and the upgrade removes it. */
-export const EDITED = 'troupe.edited';
-
-/** True if the record must be upgraded before its machine runs. */
-export function isOutdated(record: ActorRecord, { release }: Released): boolean {
-  const { actor } = record;
-  if (actor.release?.digest === release() && actor.deadlines[EDITED] === undefined) return false;
-  // The machine of these actors does not run again: they failed on their deletion, or only wait for their outbox.
-  return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;
-}
-
-/** By machine, the declarations of the state value that was stored last. Most events leave it as it is. */
-const lastDeclared = new WeakMap<Charts, { readonly value: unknown; readonly declared: string[] }>();
-
-function declaredIn(charts: Charts, state: State): string[] {
-  const { value, machine } = state;
-  if (machine?.actors || machine?.status) return declarationsOf(activeMachines(charts, state));
-  const last = lastDeclared.get(charts);
-  if (last && sameJson(last.value, value)) return last.declared;
-  const declared = declarationsOf(activeMachines(charts, state));
-  lastDeclared.set(charts, { value, declared });
-  return declared;
-}
-
-/** The `release` field for a record that this definition stores. */
-export function releaseOf(record: ActorRecord, definition: Released): ActorState['release'] {
-  const declared = declaredIn(definition.stepper.charts, record.actor);
-  return {
-    digest: definition.release(),
-    ...(declared.length > 0 && { declared }),
-    ...(definition.upgrades && { state: record.actor.value }),
-  };
 }

@@ -4,6 +4,7 @@ import type { AnyEventObject, AnyStateNode, MachineContext } from 'xstate';
 import { isPlainObject, sameJson } from '../../../schemas/json.ts';
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import { compact, invocationsOf, messageOf, ROOT, type State } from '../record/stored-machine.ts';
+import { stateKey } from './actions.ts';
 import { StepNames } from './causes.ts';
 import { type Charts, describes, nameOf } from './charts.ts';
 import { isEffect } from './declared-effects.ts';
@@ -14,7 +15,7 @@ import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEv
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
 import { type Effect, entryActions, type Step, type StepOrigin, type TimerParams } from './step.ts';
-import { System, type SystemOptions, stateKey } from './system.ts';
+import { System, type SystemOptions } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */
 const LIFECYCLE = /^(object\.(created|changed|statusChanged|deleted)|related\.changed)$/;

@@ -5,25 +5,12 @@
 // intercepts everything impure. Timers become deadlines and actions become effects. A promise, callback or observable
 // is replaced by a stand-in, and invocations.ts runs the real one after the commit.
 
-import {
-  type ActorOptions,
-  type AnyActorLogic,
-  type AnyEventObject,
-  createActor,
-  type ExecutableActionObject,
-} from 'xstate';
-import { toToken } from '../../../messaging/identity.ts';
-import {
-  ANNOUNCE,
-  type Ref,
-  type StoredChild,
-  type StoredMachine,
-  type StoredTimer,
-} from '../../runtime/index.ts';
-import { compact, ROOT, type State } from '../record/stored-machine.ts';
+import { type ActorOptions, type AnyActorLogic, type AnyEventObject, createActor } from 'xstate';
+import { ANNOUNCE, type Ref, type StoredChild, type StoredMachine } from '../../runtime/index.ts';
+import { ROOT, type State } from '../record/stored-machine.ts';
+import { Actions } from './actions.ts';
 import { REF_BASE, type StepNames } from './causes.ts';
-import type { Charts, Marker } from './charts.ts';
-import { effect, isEffect } from './declared-effects.ts';
+import type { Charts } from './charts.ts';
 import {
   isInvocation,
   isMachine,
@@ -32,10 +19,10 @@ import {
   type XInspection,
   type XSystem,
 } from './internals.ts';
-import { copyJson, fromJson, REF, refOf, textIfJson } from './json.ts';
-import { localEffect, PUBLISH, REPORT, type ReportEvent, SEND, type StepRuntime } from './protocol.ts';
+import { copyJson, fromJson, REF, refOf } from './json.ts';
+import { PUBLISH, REPORT, type ReportEvent } from './protocol.ts';
+import { Scheduler } from './scheduler.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
-import type { Effect } from './step.ts';
 
 /** The maximum number of events between machines in one step. Machines that exceed it are assumed to loop. */
 const MAX_EVENTS = 10_000;
@@ -351,169 +338,3 @@ const MISSING: AnyActorLogic = {
   getPersistedSnapshot: (snapshot) => snapshot,
   transition: (snapshot) => snapshot,
 };
-
-/** Identifies a state of the root or of a child machine. */
-export function stateKey(ref: Ref, state: string): string {
-  return `${ref}/${state}`;
-}
-
-/**
- * Collects the effects of one step of a user's machine, in the order in which xstate would have executed its actions.
- */
-export class Actions {
-  readonly effects: Effect[] = [];
-  /** Set once the effects are being performed. */
-  runtime: StepRuntime | undefined;
-  private readonly named: ReadonlySet<string>;
-  private readonly isStrict: boolean;
-  /** The state whose entry effect is the next action. */
-  private entering: string | undefined;
-
-  constructor(named: ReadonlySet<string>, isStrict: boolean) {
-    this.named = named;
-    this.isStrict = isStrict;
-  }
-
-  local(perform: (runtime: StepRuntime) => void): void {
-    this.effects.push(
-      localEffect((runtime) => {
-        this.runtime = runtime;
-        perform(runtime);
-      }),
-    );
-  }
-
-  /** Takes an action that is not built into xstate. */
-  request(ref: Ref, { type, info, params, exec }: ExecutableActionObject): void {
-    const { marks, state } = (exec ?? {}) as Marker;
-    const { entering } = this;
-    this.entering = marks === 'entry' ? stateKey(ref, state) : undefined;
-    if (marks === 'exit') this.exit(stateKey(ref, state));
-    if (marks) return;
-    if (isEffect(type, exec, this.named)) this.effects.push({ type, params, state: entering });
-    else if (exec && exec !== effect()) {
-      this.local((runtime) => runtime.run(type, () => runUnchanged(info.context, () => exec(info, params))));
-    } else if (exec || this.isStrict) throw new Error(`the effect ${type} is missing from \`effects\``);
-  }
-
-  /** A state that is entered and left in one step cannot wait for a result, so its effects are not aborted. */
-  exit(state: string): void {
-    for (const [index, one] of this.effects.entries())
-      if (one.state === state) this.effects[index] = { ...one, state: undefined };
-    this.effects.push({ ...localEffect((runtime) => runtime.exit(state)), exits: state });
-  }
-
-  emit(event: AnyEventObject, emitted: number): void {
-    const params = {
-      fact: toToken(event.type),
-      emitted,
-      event: copyJson({ ...event }, `the emitted event "${event.type}"`),
-    };
-    this.effects.push({ type: ANNOUNCE, params });
-  }
-
-  send(to: unknown, event: AnyEventObject, cause: string | undefined): void {
-    this.effects.push({ type: SEND, params: { to, event, cause } });
-  }
-}
-
-/** Throws if the action modifies the context, which has been stored by then. */
-function runUnchanged(context: unknown, action: () => unknown): unknown {
-  const before = textIfJson(context);
-  const result = action();
-  if (textIfJson(context) === before) return result;
-  throw new Error('it modified the context after the commit, so the change is lost; use assign()');
-}
-
-const PREFIX = 'xstate.timer.';
-
-export interface SchedulerOptions {
-  readonly stored: Readonly<Record<string, StoredTimer>> | undefined;
-  readonly hasObject: boolean;
-  nextNumber(): number;
-  actorOf(ref: Ref): XActor | undefined;
-}
-
-/** The `scheduler` of an xstate system. Turns a step's delayed events into deadlines, and keeps their payloads. */
-export class Scheduler {
-  readonly arm = new Map<string, number>();
-  readonly disarm: string[] = [];
-  private readonly options: SchedulerOptions;
-  private readonly timers = new Map<string, StoredTimer>();
-
-  constructor(options: SchedulerOptions) {
-    this.options = options;
-  }
-
-  /** Decodes the stored timers, whose events may refer to actors. */
-  restore(): void {
-    const { stored = {}, actorOf } = this.options;
-    for (const [deadline, timer] of Object.entries(stored))
-      this.timers.set(deadline, { ...timer, event: fromJson(timer.event, actorOf) });
-  }
-
-  schedule(source: XActor, target: unknown, event: AnyEventObject, delayMs: number, id?: string): void {
-    if (!Number.isFinite(delayMs)) throw new Error(`the delay of "${event.type}" is ${delayMs}`);
-    const from = refOf(source)!;
-    const to = refOf(target) ?? { address: JSON.parse(JSON.stringify(target)) };
-    if (from === ROOT && to === ROOT && id === event.type && this.needsNoPayload(event)) {
-      this.arm.set(id, delayMs);
-      return;
-    }
-    // As in xstate, an earlier timer with this ID still fires, but can no longer be cancelled.
-    const earlier = this.find(from, id);
-    if (earlier) this.timers.set(earlier, { ...this.timers.get(earlier)!, id: undefined });
-    const deadline = `${PREFIX}${this.options.nextNumber()}`;
-    this.timers.set(deadline, { event, from, to, id });
-    this.arm.set(deadline, delayMs);
-  }
-
-  cancel(source: XActor, id: string): void {
-    const from = refOf(source)!;
-    const deadline = this.find(from, id);
-    if (deadline) this.drop(deadline);
-    else if (from === ROOT) this.drop(id);
-  }
-
-  cancelAll(source: XActor): void {
-    this.retain((from) => from !== refOf(source));
-  }
-
-  /** Cancels the timers of all other actors. */
-  retain(isKept: (from: Ref) => boolean): void {
-    for (const [deadline, { from }] of this.timers) if (!isKept(from)) this.drop(deadline);
-  }
-
-  /** Removes the timer of a deadline that has fired. Undefined for any other event type. */
-  take(deadline: string): StoredTimer | undefined {
-    const timer = this.timers.get(deadline);
-    this.timers.delete(deadline);
-    return timer;
-  }
-
-  store(encode: (value: unknown, path: string) => unknown): Record<string, StoredTimer> {
-    const stored = [...this.timers].map(([deadline, timer]) => {
-      const path = `the delayed event ${JSON.stringify((timer.event as AnyEventObject).type)}`;
-      return [deadline, compact({ ...timer, event: encode(timer.event, path) })];
-    });
-    return Object.fromEntries(stored);
-  }
-
-  private needsNoPayload(event: AnyEventObject): boolean {
-    if (event.type.startsWith('xstate.after.')) return true;
-    // COMPAT(0.2.0): a timer that is named like its event replaces an earlier one, and gets the time at which it fires.
-    return this.options.hasObject && Object.keys(event).every((key) => key === 'type' || key === 'at');
-  }
-
-  private find(from: Ref, id: string | undefined): string | undefined {
-    if (id === undefined) return undefined;
-    for (const [deadline, timer] of this.timers) if (timer.from === from && timer.id === id) return deadline;
-    return undefined;
-  }
-
-  private drop(deadline: string): void {
-    this.timers.delete(deadline);
-    this.arm.delete(deadline);
-    this.disarm.push(deadline);
-  }
-}

@@ -16,7 +16,7 @@ import { RECONCILE } from '../../machines/index.ts';
 import type { Change, Router, View, ViewEntry } from '../../runtime/index.ts';
 import type { ActorDefinition } from '../definition/definition.ts';
 import type { Reconciled, SharedRule } from '../definition/observation.ts';
-import type { Notify, SourceHost, SourceWatch } from '../definition/watch.ts';
+import type { SourceHost } from '../definition/watch.ts';
 import type { Registry } from '../registry/registry.ts';
 import { ReconcileTraces } from './reconcile-traces.ts';
 import { POSTPONE_MS } from './reconciler.ts';
@@ -193,28 +193,4 @@ function needsReconcile(definition: ActorDefinition, entry: ViewEntry, view: Vie
   } catch {
     return true;
   }
-}
-
-/**
- * A read model in the memory of each host, for inputs that are not one stored object: heartbeats, the order of
- * unschedulable pods, the graph of owners. It names the actors that have to reconcile, and their `observe` reads it.
- */
-export interface ReadModel<T> extends SourceWatch {
-  /** The model of the host with this view. */
-  of(view: View): T;
-}
-
-/** Add the result to the `watches` of one kind. The model lives as long as a host runs that kind. */
-export function readModel<T extends { stop(): void }>(
-  create: (host: SourceHost, notify: Notify) => T,
-): ReadModel<T> {
-  const models = new WeakMap<View, T>();
-  return {
-    of: (view) => models.get(view)!,
-    source(host, notify) {
-      const model = create(host, notify);
-      models.set(host.view, model);
-      return () => model.stop();
-    },
-  };
 }

@@ -1,4 +1,4 @@
-// Holds the pipelined requests that have overtaken their predecessor (client/request.ts). They wait
+// Holds the pipelined requests that have overtaken their predecessor (client/send-order.ts). They wait
 // outside the mailbox, so that they block no other sender.
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';

@@ -4,13 +4,11 @@
 // nats-server can bring them back in a crash. The tombstone hides them until that record is synced and every reader has
 // it, and goes last. Every step is idempotent and none removes a current value, so two concurrent compactors are safe.
 
-import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { isStoreFull } from '../../../messaging/buckets.ts';
-import { type ActorId, isCustomPlural, keyOf } from '../../../messaging/identity.ts';
+import { isCustomPlural } from '../../../messaging/identity.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Clock, Entry, Store, World } from '../../../messaging/ports.ts';
-import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { type Outcomes, outcomesAtRevision } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
@@ -18,10 +16,7 @@ import { advanceMark, readMark } from './compaction-mark.ts';
 import { expireMarks } from './expired-marks.ts';
 import { HistoryIndex, type LogWrite, type ObsoleteEntry } from './history-index.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
-import { PAGES, removeExpiredPages } from './request-pages.ts';
-import type { ManagedBucket } from './reserve.ts';
-import { clusterId, DEFAULT_RETENTION, type Retention, retentionIn, saveRetention } from './retention.ts';
-import type { View } from './view.ts';
+import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 import { pluralOf } from './view-entry.ts';
 
 const BATCH_ENTRIES = 1_000;
@@ -243,115 +238,5 @@ export class Compaction {
       this.stopping.signal.throwIfAborted();
       return this.bucket.trim(key, revision, { erase: this.index.isSecret(key) });
     });
-  }
-}
-
-const INTERVAL_MS = 1_000;
-const MAX_RETRY_MS = 8_000;
-const PAGE_CHECK_MS = 300_000;
-
-interface CompactorHost extends CompactionOptions {
-  readonly world: World;
-  readonly cluster: string;
-  readonly view: View;
-  readonly bucket: ManagedBucket;
-  hasLease(id: ActorId): boolean;
-  owns(id: ActorId): boolean;
-}
-
-/** Runs compaction on the host that holds the cluster record's shard, and stores that host's retention policy. */
-export class Compactor {
-  private readonly host: CompactorHost;
-  private readonly subscriptions: readonly (() => void)[];
-  /** A policy that is not stored yet. It already applies, so that it can free a full store. */
-  private unsaved: Retention | undefined;
-  private compaction: Compaction | undefined;
-  private pause = new AbortController();
-  private isStopped = false;
-  private pagesCheckedAt = Number.NEGATIVE_INFINITY;
-
-  constructor(host: CompactorHost, retention: Retention | undefined) {
-    const { view, world } = host;
-    this.host = host;
-    this.unsaved = retention;
-    this.subscriptions = [
-      view.onChange(({ key, revision, now }) => {
-        // While the view resynchronises, its changes are not entries of the log.
-        if (!view.isSynced || !this.compaction) return;
-        const write = { key, revision, sizeBytes: now?.sizeBytes, atMs: world.clock.monotonic() };
-        if (this.compaction.observe(write)) this.pause.abort();
-      }),
-      // A server that crashed may have lost writes or removals, so the index is rebuilt.
-      world.bus.onStatus(() => this.reset()),
-      view.onEpoch(() => this.reset()),
-    ];
-    void this.run();
-  }
-
-  stop(): void {
-    this.isStopped = true;
-    for (const unsubscribe of this.subscriptions) unsubscribe();
-    this.reset();
-    this.pause.abort();
-  }
-
-  private reset(): void {
-    this.compaction?.stop();
-    this.compaction = undefined;
-  }
-
-  private async run(): Promise<void> {
-    const { clock, trace } = this.host.world;
-    // Not retry(): it runs until the host stops, and each pass resets the back-off.
-    for (let failures = 0; !this.isStopped; ) {
-      if (this.pause.signal.aborted) this.pause = new AbortController();
-      try {
-        if (this.unsaved) await this.save(this.unsaved);
-        const hasMore = await this.pass();
-        failures = 0;
-        if (hasMore) continue;
-      } catch (error) {
-        failures += 1;
-        // One failure is usual during a leader election.
-        if (failures > 1) trace.log('warn', 'history compaction failed', { message: String(error) });
-      }
-      await backgroundOf(clock).sleep(backOff(failures, INTERVAL_MS, MAX_RETRY_MS), this.pause.signal);
-    }
-  }
-
-  private async save(retention: Retention): Promise<void> {
-    const { bucket, cluster, view, world } = this.host;
-    try {
-      await view.reach(await saveRetention(bucket, cluster, retention));
-      this.unsaved = undefined;
-    } catch (error) {
-      world.trace.log('warn', 'the history retention is not stored yet', { message: String(error) });
-    }
-  }
-
-  private async pass(): Promise<boolean> {
-    const { bucket, cluster, view } = this.host;
-    const id = clusterId(cluster);
-    if (!this.host.hasLease(id)) this.reset();
-    if (this.isStopped || !this.host.owns(id) || !view.isSynced) return false;
-    const stored = retentionIn(view.get(keyOf(id))?.record);
-    const retention = this.unsaved ? { ...stored, ...this.unsaved } : stored;
-    const secretsOnly = retention === undefined;
-    if (this.compaction?.index.secretsOnly !== secretsOnly) this.reset();
-    this.compaction ??= new Compaction(bucket, this.host, secretsOnly);
-    const { compaction } = this;
-    const hasMore = await compaction.pass(view.revision, retention);
-    const { clock, trace } = this.host.world;
-    compaction.recordRemovals().catch((error: unknown) => {
-      if (compaction === this.compaction)
-        trace.log('warn', 'tombstones are kept until their removals are recorded', {
-          message: String(error),
-        });
-    });
-    if (retention && !hasMore) await bucket.keepReserve(compaction.hasQuota);
-    const isDue = clock.monotonic() - this.pagesCheckedAt >= PAGE_CHECK_MS && view.count(PAGES) > 0;
-    if (isDue && !(await removeExpiredPages(bucket, view, clock.now())))
-      this.pagesCheckedAt = clock.monotonic();
-    return hasMore;
   }
 }

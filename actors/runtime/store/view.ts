@@ -16,6 +16,7 @@ import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { RecentCache } from './recent.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
+import { RevisionWaiters } from './revision-waiters.ts';
 import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
 
 const RETRY_DELAY = exponential(100, 5_000);
@@ -396,43 +397,4 @@ export class View {
 function evict(entry: ViewEntry): void {
   entry.isCached = false;
   entry.compact();
-}
-
-interface Waiter {
-  readonly revision: number;
-  wake(error?: Error): void;
-}
-
-/** The callers that wait for a view to reach a revision. */
-class RevisionWaiters {
-  private readonly clock: Clock;
-  private readonly waiters = new Set<Waiter>();
-
-  constructor(clock: Clock) {
-    this.clock = clock;
-  }
-
-  /** Rejects with the result of `timeoutError` after `withinMs`. */
-  wait(revision: number, withinMs: number, timeoutError: () => Error): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const timer = this.clock.after(withinMs, () => wake(timeoutError()));
-      const wake = (error?: Error) => {
-        this.waiters.delete(waiter);
-        timer.cancel();
-        if (error) reject(error);
-        else resolve();
-      };
-      const waiter = { revision, wake };
-      this.waiters.add(waiter);
-    });
-  }
-
-  wakeUpTo(revision: number): void {
-    if (this.waiters.size === 0) return;
-    for (const waiter of this.waiters) if (waiter.revision <= revision) waiter.wake();
-  }
-
-  wakeAll(error?: Error): void {
-    for (const waiter of this.waiters) waiter.wake(error);
-  }
 }

@@ -78,7 +78,11 @@ export function staleConfig(run: Run, release: Release, after: readonly KubeObje
     }
     if (first && !isReloaded) {
       observations.push({
-        ...{ id: 'config-restarts-nothing', severity: 'warning', object: label, path: first.path, run },
+        id: 'config-restarts-nothing',
+        severity: 'warning',
+        object: label,
+        path: first.path,
+        run,
         advisory: !first.isFixed && workload.pod.containers.some(({ name }) => /reload|watch/.test(name)),
         effect:
           `No pod is replaced, so the pods keep the old ${first.key}` +

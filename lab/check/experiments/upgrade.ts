@@ -252,7 +252,12 @@ async function rollback(
   return [...(failure ? [failure] : []), ...gaps].map(({ object, path, workload, effect, cause }) => ({
     id: 'rollback-fails',
     severity: 'warning',
-    ...{ object, path, workload, effect, cause, run },
+    object,
+    path,
+    workload,
+    effect,
+    cause,
+    run,
     advice: 'Plan to roll forward, or make the change in two releases',
   }));
 }

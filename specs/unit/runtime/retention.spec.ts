@@ -1,8 +1,8 @@
 // Which entries the compactor removes and keeps.
 import { DELETE } from '../../../actors/runtime/message.ts';
 import { CompactedLog } from '../../../actors/runtime/store/compacted-log.ts';
-import { Compactor } from '../../../actors/runtime/store/compaction.ts';
 import { advanceMark, readMark } from '../../../actors/runtime/store/compaction-mark.ts';
+import { Compactor } from '../../../actors/runtime/store/compactor.ts';
 import type { Retention } from '../../../actors/runtime/store/retention.ts';
 import { type HostOptions, RuntimeWorld, reply } from '../../support/runtime-world.ts';
 

@@ -1,8 +1,8 @@
 // The agent's client for actors and the NATS API. Error replies are thrown as typed errors. All subjects are under the
 // node's own prefix, which authenticates the sender. Callers retry failed requests.
 
+import { hedgedRequest } from '../../../../client/hedged-request.ts';
 import { CLIENT_LIMITS } from '../../../../client/limits.ts';
-import { hedgedRequest } from '../../../../client/request.ts';
 import { decodeReply, encode, HEADER } from '../../../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../../../messaging/identity.ts';
 import type { World } from '../../../../messaging/ports.ts';

@@ -1,7 +1,7 @@
 // Fetches the cluster settings that an agent needs before it starts. Retries until a host replies.
 
+import { hedgedRequest } from '../../../../client/hedged-request.ts';
 import { CLIENT_LIMITS } from '../../../../client/limits.ts';
-import { hedgedRequest } from '../../../../client/request.ts';
 import { decodeReply } from '../../../../messaging/envelope.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { exponential, onCodes, retryUntilAborted } from '../../../../messaging/retry.ts';

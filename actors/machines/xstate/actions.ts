@@ -1,0 +1,80 @@
+// Collects the effects of one step of a user's machine, in the order in which xstate would have executed its actions.
+
+import type { AnyEventObject, ExecutableActionObject } from 'xstate';
+import { toToken } from '../../../messaging/identity.ts';
+import { ANNOUNCE, type Ref } from '../../runtime/index.ts';
+import type { Marker } from './charts.ts';
+import { effect, isEffect } from './declared-effects.ts';
+import { copyJson, textIfJson } from './json.ts';
+import { localEffect, SEND, type StepRuntime } from './protocol.ts';
+import type { Effect } from './step.ts';
+
+/** Identifies a state of the root or of a child machine. */
+export function stateKey(ref: Ref, state: string): string {
+  return `${ref}/${state}`;
+}
+
+export class Actions {
+  readonly effects: Effect[] = [];
+  /** Set once the effects are being performed. */
+  runtime: StepRuntime | undefined;
+  private readonly named: ReadonlySet<string>;
+  private readonly isStrict: boolean;
+  /** The state whose entry effect is the next action. */
+  private entering: string | undefined;
+
+  constructor(named: ReadonlySet<string>, isStrict: boolean) {
+    this.named = named;
+    this.isStrict = isStrict;
+  }
+
+  local(perform: (runtime: StepRuntime) => void): void {
+    this.effects.push(
+      localEffect((runtime) => {
+        this.runtime = runtime;
+        perform(runtime);
+      }),
+    );
+  }
+
+  /** Takes an action that is not built into xstate. */
+  request(ref: Ref, { type, info, params, exec }: ExecutableActionObject): void {
+    const { marks, state } = (exec ?? {}) as Marker;
+    const { entering } = this;
+    this.entering = marks === 'entry' ? stateKey(ref, state) : undefined;
+    if (marks === 'exit') this.exit(stateKey(ref, state));
+    if (marks) return;
+    if (isEffect(type, exec, this.named)) this.effects.push({ type, params, state: entering });
+    else if (exec && exec !== effect()) {
+      this.local((runtime) => runtime.run(type, () => runUnchanged(info.context, () => exec(info, params))));
+    } else if (exec || this.isStrict) throw new Error(`the effect ${type} is missing from \`effects\``);
+  }
+
+  /** A state that is entered and left in one step cannot wait for a result, so its effects are not aborted. */
+  exit(state: string): void {
+    for (const [index, one] of this.effects.entries())
+      if (one.state === state) this.effects[index] = { ...one, state: undefined };
+    this.effects.push({ ...localEffect((runtime) => runtime.exit(state)), exits: state });
+  }
+
+  emit(event: AnyEventObject, emitted: number): void {
+    const params = {
+      fact: toToken(event.type),
+      emitted,
+      event: copyJson({ ...event }, `the emitted event "${event.type}"`),
+    };
+    this.effects.push({ type: ANNOUNCE, params });
+  }
+
+  send(to: unknown, event: AnyEventObject, cause: string | undefined): void {
+    this.effects.push({ type: SEND, params: { to, event, cause } });
+  }
+}
+
+/** Throws if the action modifies the context, which has been stored by then. */
+function runUnchanged(context: unknown, action: () => unknown): unknown {
+  const before = textIfJson(context);
+  const result = action();
+  if (textIfJson(context) === before) return result;
+  throw new Error('it modified the context after the commit, so the change is lost; use assign()');
+}
