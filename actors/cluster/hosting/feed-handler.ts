@@ -7,7 +7,7 @@ import { groupOf, resourceOf } from '../../../schemas/kind.ts';
 import { authorize } from '../../access/authorizer.ts';
 import { allowsKind, allowsNamespace, checkKind, checkNamespace } from '../../access/service-grant.ts';
 import { type Host, readStorePage } from '../../resources/index.ts';
-import { type Change, ViewEntry } from '../../runtime/index.ts';
+import { type Change, pluralOf, ViewEntry } from '../../runtime/index.ts';
 import type { Caller } from './caller.ts';
 import {
   batchBytes,
@@ -118,6 +118,13 @@ export async function changesAfter(
     return plurals.flatMap((plural) => view.since(plural, after)).filter(({ key }) => isVisible(key));
   };
   let changes = read();
+  const { last } = part.head as FeedRequest;
+  const isFollowed =
+    typeof last?.key === 'string' && plurals.includes(pluralOf(last.key)) && isVisible(last.key);
+  if (isFollowed && view.revision >= after && lacks(host, last, changes)) {
+    await host.objects?.expectAbove(last.revision - 1, 'a service', last.key);
+    changes = read();
+  }
   if (changes.length === 0 && !closing.aborted) {
     const woken = new AbortController();
     const wake = () => woken.abort();
@@ -133,6 +140,17 @@ export async function changesAfter(
     changes = read();
   }
   return batchOf(host, changes, Math.max(after, view.revision));
+}
+
+/** True if the view has neither this value nor a later change of its key. */
+function lacks(
+  { view }: Host,
+  { key, revision }: NonNullable<FeedRequest['last']>,
+  changes: readonly FeedChange[],
+): boolean {
+  const entry = view.get(key);
+  if (entry) return entry.revision < revision;
+  return view.idle.isWhole(pluralOf(key)) && !changes.some((change) => change.key === key);
 }
 
 function parseFeedRequest({ head }: Part): FeedRequest {

@@ -12,6 +12,7 @@ export class Feed {
   private readonly link: ClusterLink;
   private readonly plurals: readonly string[];
   private readonly keptKinds: readonly string[];
+  private last: FeedRequest['last'];
 
   /** The hosts leave out the idle records of large kinds. Those of `keptKinds` are then read from the store. */
   constructor(link: ClusterLink, plurals: readonly string[], keptKinds: readonly string[]) {
@@ -26,7 +27,7 @@ export class Feed {
       fromRevision === undefined ? yield* this.load(signal) : { after: fromRevision - 1, consistentAt: 0 };
     while (!signal?.aborted) {
       if (after >= consistentAt) yield { type: 'current', revision: after };
-      after = (yield* this.fetch('changes', { after }, signal)).next;
+      after = (yield* this.fetch('changes', { after, last: this.last }, signal)).next;
     }
   }
 
@@ -82,6 +83,9 @@ export class Feed {
       return [{ head: { next: 0, revision: 0 } }];
     });
     if (!signal?.aborted) for (const part of entries) yield { type: 'entry', entry: entryOfPart(part) };
+    const newest = entries.length > 0 ? entryOfPart(entries.at(-1)!) : undefined;
+    if (newest)
+      this.last = newest.operation === 'put' ? { key: newest.key, revision: newest.revision } : undefined;
     return first!.head as FeedPosition;
   }
 }

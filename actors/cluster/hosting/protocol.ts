@@ -41,6 +41,8 @@ export interface Opened {
 
 /** The arguments of `objects`, `changes` and `scan`. Their replies are a {@link FeedPosition}, followed by entries. */
 export interface FeedRequest {
+  /** The last value that the service has received, by which a host can tell that the store has lost it. */
+  readonly last?: Pick<Entry, 'key' | 'revision'>;
   readonly plurals: readonly string[];
   readonly after: number;
   /** For `objects` and `scan`, from the second page on: the revision of the snapshot. */

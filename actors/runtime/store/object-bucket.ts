@@ -124,7 +124,7 @@ export class ObjectBucket implements Bucket {
   async expectAbove(revision: number, witness: string, key?: string): Promise<void> {
     const newest = key ? (await this.get(key, { confirmed: true }))?.revision : await this.lastRevision();
     const nowMs = this.owner.world.clock.monotonic();
-    if (newest === undefined || newest > revision || nowMs - this.reportedAt < REPORT_INTERVAL_MS) return;
+    if ((newest ?? 0) > revision || nowMs - this.reportedAt < REPORT_INTERVAL_MS) return;
     this.reportedAt = nowMs;
     this.doubt(`${witness} has seen a revision that it lacks`);
     await this.checked();

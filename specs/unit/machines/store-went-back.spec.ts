@@ -117,6 +117,23 @@ test('a service defines its kind again in a store that lacks it', async () => {
   expect((await clock.until(world.client().actor(Journal, 'a').get())).status.context.items).toEqual([1, 2]);
 });
 
+test('a service drops a lost actor, although the next host has passed its revision', async () => {
+  const { world, clock, host, service, startHost } = await fixture();
+  await clock.advance(1_000);
+  const objects = objectsOf(world);
+  const goBack = objects.mark();
+  await clock.until(world.client().actor(Journal, 'lost').send(add(1)));
+  await clock.advance(100);
+  await clock.until(host.stop());
+  goBack();
+  const { key, value } = objects.newest('namespaces._.default', 0)!;
+  objects.append(key, value, 'put', clock.now());
+  await startHost();
+  await clock.advance(10_000);
+  expect(service.hosts[0]!.view.count(Journal.kind.plural)).toBe(0);
+  expect(reasonsIn(world)[0]).toContain('a service');
+});
+
 test('a loss is found after other writers have passed the lost revision, and a compacted write is none', async () => {
   const { world, clock, host, service } = await fixture();
   await clock.until(service.stop().then(() => host.stop()));
