@@ -41,8 +41,7 @@ export function decideDeferral(
 ): Decision {
   const { id, from, event, options } = message;
   if (options?.mustHandle && options.wants !== 'nothing') throw deferral;
-  const given = causeOf(message);
-  const cause = given.type && (given.id === id ? { type: given.type } : given);
+  const cause = causeOf(message).type;
   const deferred = [...(before.actor.deferred ?? []), { id, from, cause, event }];
   const { events, bytes } = DEFERRAL_LIMITS;
   if (
@@ -63,7 +62,7 @@ export function nextRecalled(turn: Turn, record: ActorRecord): Recalled | undefi
     const { type } = entry.event;
     if (stillDeferred.has(type)) continue;
     try {
-      const cause = { id: entry.id, ...entry.cause };
+      const cause = { id: entry.id, type: entry.cause };
       const step = stepOn({ ...turn, cause }, record, definition.decodeEvent(entry.event));
       if (step.changed) return { entry, step };
       const text = `the deferred event "${type}" is not handled in state ${JSON.stringify(step.value)}`;

@@ -61,8 +61,8 @@ export class Transport {
       if (!('to' in message)) return { isHeld: false, refusal: await publishOnce(this.host, message, id) };
       const how = {
         ...this.numbered(uid, message.sequence, since),
-        id,
-        options: { ...deliveryOptions(message, isDeleted), cause: causeOfMessage(message, uid) },
+        id: eventId(message, uid),
+        options: deliveryOptions(message, isDeleted),
       };
       const { to, event, traceparent } = message;
       const { value } = await this.host.router.ask(idOfKey(to), event, { ...how, traceparent });
@@ -137,7 +137,7 @@ export class Transport {
 }
 
 /** The receiver derives its idempotency keys from this. A message's number can be issued again, but not a ref. */
-function causeOfMessage({ cause, call, sequence }: EventMessage & OutboxMessage, uid: string): string {
+function eventId({ cause, call, sequence }: EventMessage & OutboxMessage, uid: string): string {
   if (!call) return digestOfCause(uid, cause ?? sequence);
   const { run, name, index } = call;
   return digestOfCause(uid, run, name, index, invocationOfRun(run) === undefined && sequence);

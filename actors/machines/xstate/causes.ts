@@ -22,11 +22,9 @@ export const REF_BASE = 2 ** 44;
 const ROUND_SIZE = 32;
 const SEEN_LENGTH = 5;
 
-export function causeOf({ origin, id, from, options }: ActorMessage, before?: ActorRecord): Cause {
+export function causeOf({ origin, id }: ActorMessage, before?: ActorRecord): Cause {
   const { type, identity } = origin;
-  if (type === 'stream') return { type: 'once', id };
-  if (type === 'outbox' && typeof options?.cause === 'string')
-    return { type: 'once', id: digestOfCause(from, options.cause) };
+  if (type === 'stream' || type === 'outbox') return { type: 'once', id };
   if (type === 'timer') return { type: 'reusable', id: `${before?.actor.deadlines[origin.deadline]}` };
   const hasKey = identity === 'key' || (typeof identity === 'object' && identity.hasKey);
   return hasKey ? { type: 'reusable', id } : { id };

@@ -36,7 +36,7 @@ export async function admitFirstMessage(
     id: message.id,
     from: message.from,
     user: message.user,
-    options: { fieldValidation: 'Strict', cause: message.options?.cause, ...(isRead && { dryRun: true }) },
+    options: { fieldValidation: 'Strict', ...(isRead && { dryRun: true }) },
     answer: () => {},
   };
   return admitOnce(actor, creation, undefined, host, (write) => decide(creation, write));

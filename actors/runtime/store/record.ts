@@ -286,8 +286,7 @@ export interface DeferredEvent {
   /** The ID of its message. */
   readonly id: string;
   readonly from?: string;
-  /** Omitted if it has no type. Its default ID is that of the message. */
-  readonly cause?: Partial<Cause>;
+  readonly cause?: Cause['type'];
   /** As it was sent, before the kind's schema decoded it. */
   readonly event: ActorEvent;
 }
