@@ -25,7 +25,14 @@ export class Declarations {
         if (one.type === 'TsImportType')
           return this.#follow(file, one.argument.value, namesIn(one.qualifier)[0]) ?? [];
         const reference = one.typeName ?? one.exprName ?? one.superClass ?? one.expression;
-        return (reference && this.#find(file, namesIn(reference)[0])) ?? [];
+        const [name] = namesIn(reference);
+        const namespace = this.#module(file).bindings.find(
+          (binding) => binding.name === name && binding.original === '*',
+        );
+        const member = (reference?.right ?? reference?.property)?.value;
+        return (
+          (namespace ? this.#follow(file, namespace.from, member) : name && this.#find(file, name)) ?? []
+        );
       }),
     );
   }

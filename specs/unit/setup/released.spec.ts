@@ -5,16 +5,17 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
-const TYPES = `/** A comment. */
+const TYPES = `import * as own from './serve.js';
+/** A comment. */
 export declare function serve(options: ServeOptions): App;
 export interface ServeOptions {
-limits?: Limits;
+limits?: own.Limits;
 }
 export declare class App {
 private state;
 close(): void;
 }
-interface Limits {
+export interface Limits {
 bytes: number;
 }
 export interface Unused {}`;
@@ -96,7 +97,7 @@ test('the report has what the exports reach, without comments and private member
     'exports of troupe {\n  App\n  ServeOptions\n  serve\n}',
     'class App {\n  close(): void;\n}',
     'interface Limits {\n  bytes: number;\n}',
-    'interface ServeOptions {\n  limits?: Limits;\n}',
+    'interface ServeOptions {\n  limits?: own.Limits;\n}',
     'function serve(options: ServeOptions): App;\n',
   ]);
 });
