@@ -52,7 +52,7 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
       const streams = await source.inventory(1);
       checkIsComplete(directory, streamsOnDisk(previous), streams);
       await using target = new StoreAccounts(store, [clustered.url]);
-      await untilElected(store, await target.admin('Cluster'));
+      await checkIsEmpty(store, target);
       for (const stream of memoryStreams) await createEmpty(store, target, stream);
       await copyStreams(streams, source, target);
       await replicate(store, target, streams, replicasFor(grown.list));
@@ -63,13 +63,16 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
   });
 }
 
-async function untilElected({ clock }: PrivateStore, admin: NatsAdmin): Promise<void> {
-  await retry(unlessRefused(clock, ELECTION_MS), undefined, () => admin.streamNames()).catch(
-    (cause: unknown) => {
-      const check = 'check that the members can reach each other on their route ports';
-      throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
-    },
-  );
+/** Waits for a leader. After a crash during a copy, the joining member still has a part of it, and must start anew. */
+async function checkIsEmpty({ clock }: PrivateStore, target: StoreAccounts): Promise<void> {
+  const existing = await retry(unlessRefused(clock, ELECTION_MS), undefined, () =>
+    target.streamNames(),
+  ).catch((cause: unknown) => {
+    const check = 'check that the members can reach each other on their route ports';
+    throw new TroupeError('UNAVAILABLE', `the NATS servers elected no leader: ${check}`, { cause });
+  });
+  if (existing.length > 0)
+    throw new TroupeError('SETUP', 'the copy of the store was interrupted. Nothing was lost: join again');
 }
 
 /** Creating a stream is idempotent, so this also waits until the leader can place one. */

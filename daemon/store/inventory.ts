@@ -137,17 +137,21 @@ export class StoreAccounts implements AsyncDisposable {
     return inventoryOf([state], this.#keys);
   }
 
-  /** The streams that exist, but of which no server in the inventory has a replica. Needs a quorum. */
+  /** Includes the streams whose servers are down. Needs a quorum. */
+  async streamNames(): Promise<Pick<StoredStream, 'account' | 'name'>[]> {
+    const streams = [];
+    for (const account of ACCOUNTS)
+      for (const name of await (await this.admin(account)).streamNames()) streams.push({ account, name });
+    return streams;
+  }
+
+  /** The streams of which no server in the inventory has a replica. Needs a quorum. */
   async offlineStreams(
     inventory: readonly StoredStream[],
   ): Promise<Pick<StoredStream, 'account' | 'name'>[]> {
-    const offline = [];
-    for (const account of ACCOUNTS) {
-      for (const name of await (await this.admin(account)).streamNames())
-        if (!inventory.some((one) => one.account === account && one.name === name))
-          offline.push({ account, name });
-    }
-    return offline;
+    return (await this.streamNames()).filter(
+      ({ account, name }) => !inventory.some((one) => one.account === account && one.name === name),
+    );
   }
 
   /** The caller must not close it. Errors: `SETUP` for `Other`; `UNAVAILABLE`. */
