@@ -84,7 +84,6 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   try {
     await ownView?.start();
     // No kind is published or started unless all can continue their stored actors.
-    // They are checked in turn, because the read of a large kind holds a JetStream consumer.
     const crds: KubeObject[] = [];
     for (const one of definitions) crds.push(await checkRelease(one, { world, cluster, view }));
     await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), cluster, one)));

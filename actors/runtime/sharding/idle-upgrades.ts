@@ -13,9 +13,6 @@ const BATCH = 64;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 30_000;
 
-/** The hosts of one view read in turn, because each read holds a JetStream consumer. */
-const lastReads = new WeakMap<View, Promise<void>>();
-
 export interface UpgradeHost {
   readonly world: World;
   readonly limits: RuntimeLimits;
@@ -53,7 +50,7 @@ export class IdleUpgrades {
   }
 
   private async run(): Promise<void> {
-    const { world, view, signal } = this.host;
+    const { world, signal } = this.host;
     const plurals = this.outdatedKinds;
     this.isRunning = true;
     // Not retry(): one back-off spans all shards, including those that arrive meanwhile.
@@ -61,11 +58,7 @@ export class IdleUpgrades {
       const shards = new Set(this.pending);
       this.pending.clear();
       try {
-        for (const plural of plurals) {
-          const read = () => this.upgrade(plural, shards);
-          lastReads.set(view, lastReads.get(view)?.then(read, read) ?? read());
-          await lastReads.get(view);
-        }
+        for (const plural of plurals) await this.upgrade(plural, shards);
       } catch (error) {
         if (signal.aborted) break;
         world.trace.log('warn', 'failed to upgrade idle actors', { message: String(error) });

@@ -84,6 +84,8 @@ export class IdleRecords {
   /** The number of readers of each key that is kept. */
   private readonly keptKeys = new Map<string, number>();
   private readonly loads = new Set<Load>();
+  /** Calls of {@link records} read the store in turn, because each read holds a JetStream consumer. */
+  private lastScan: Promise<void> | undefined;
 
   /** Without `options`, every kind stays whole. */
   constructor(host: IdleHost, options: IdleOptions | undefined) {
@@ -172,9 +174,19 @@ export class IdleRecords {
     yield* held;
     if (isWhole) return;
     const keys = new Set(held.map(({ key }) => key));
-    for await (const entry of this.options!.scan(`${plural}.>`, signal)) {
-      const found = keys.has(entry.key) ? undefined : this.host.read(entry);
-      if (found) yield found;
+    const previous = this.lastScan;
+    let finish = () => {};
+    this.lastScan = new Promise((resolve) => {
+      finish = resolve;
+    });
+    try {
+      await previous;
+      for await (const entry of this.options!.scan(`${plural}.>`, signal)) {
+        const found = keys.has(entry.key) ? undefined : this.host.read(entry);
+        if (found) yield found;
+      }
+    } finally {
+      finish();
     }
   }
 
