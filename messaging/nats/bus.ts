@@ -122,7 +122,10 @@ export class NatsBus implements Bus {
       },
     });
     return {
-      unsubscribe: () => subscription.unsubscribe(),
+      unsubscribe() {
+        // After a drain, the NATS client would send a second UNSUB.
+        if (!subscription.isClosed()) subscription.unsubscribe();
+      },
       // Draining fails if the connection is lost, which also ends the subscription.
       drain: () => subscription.drain().catch(() => {}),
     };

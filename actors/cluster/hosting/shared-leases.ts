@@ -75,7 +75,8 @@ class SharedWatch {
   private readonly bucket: Bucket;
   private readonly closing = new AbortController();
   private readonly entries = new Map<string, Entry>();
-  private readonly readers = new Set<Reader>();
+  /** By group. */
+  private readonly readers = new Map<string, Set<Reader>>();
   /** Undefined until the existing entries are loaded. */
   private revision: number | undefined;
   private failure: unknown;
@@ -112,8 +113,7 @@ class SharedWatch {
       if (this.failure && !signal?.aborted) throw this.failure;
     } finally {
       signal?.removeEventListener('abort', wake);
-      this.readers.delete(reader);
-      if (this.readers.size === 0) this.closing.abort();
+      this.removeReader(reader);
     }
   }
 
@@ -121,8 +121,19 @@ class SharedWatch {
     const reader: Reader = { group, unread: new Map(), wake() {} };
     const prefix = group === ALL_GROUPS ? '' : `${group}.`;
     for (const entry of this.entries.values()) if (entry.key.startsWith(prefix)) append(reader.unread, entry);
-    this.readers.add(reader);
+    this.readers.set(group, (this.readers.get(group) ?? new Set<Reader>()).add(reader));
     return reader;
+  }
+
+  private removeReader(reader: Reader): void {
+    const readers = this.readers.get(reader.group)!;
+    readers.delete(reader);
+    if (readers.size === 0) this.readers.delete(reader.group);
+    if (this.readers.size === 0) this.closing.abort();
+  }
+
+  private wakeAll(): void {
+    for (const readers of this.readers.values()) for (const reader of readers) reader.wake();
   }
 
   /** A reader that resumes can be ahead of this watch, but ahead of the store only if the bucket was recreated. */
@@ -137,26 +148,26 @@ class SharedWatch {
         if (event.type === 'entry') this.add(event.entry);
         else {
           this.revision = event.revision;
-          for (const reader of this.readers) reader.wake();
+          this.wakeAll();
         }
       }
     } catch (error) {
       this.failure = error;
     }
     this.closing.abort();
-    for (const reader of this.readers) reader.wake();
+    this.wakeAll();
   }
 
   private add({ key, value, revision, operation, createdAt }: Entry): void {
     // The value can be a slice of a network buffer, which it would keep in memory.
     const entry = { key, value: new Uint8Array(value), revision, operation, createdAt };
-    const group = groupOf(entry.key);
     append(this.entries, entry);
     if (this.revision !== undefined) this.revision = entry.revision;
-    for (const reader of this.readers) {
-      if (reader.group !== group && reader.group !== ALL_GROUPS) continue;
-      append(reader.unread, entry);
-      reader.wake();
+    for (const group of [groupOf(key), ALL_GROUPS]) {
+      for (const reader of this.readers.get(group) ?? []) {
+        append(reader.unread, entry);
+        reader.wake();
+      }
     }
   }
 }
