@@ -29,8 +29,6 @@ export {
   type ActorDefinition,
   type Admission,
   type AdmissionRequest,
-  defineActor,
-  defineKind,
   deleteSelf,
   eventOf,
   type KernelEvent,
@@ -75,6 +73,7 @@ export type { ActiveFault, ClusterFaults } from './library/cluster-faults.ts';
 export type { ClusterStreams } from './library/cluster-streams.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
 export type { Dashboard, DashboardClient, DashboardOptions } from './library/dashboard-client.ts';
+export { defineActor, defineKind } from './library/definitions.ts';
 export type { Logger } from './library/logger.ts';
 export type { SimulatedNodeOptions } from './library/simulated-node.ts';
 export type { ActorAddress } from './messaging/actor-address.ts';

@@ -9,6 +9,7 @@ import { ABORTED, sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import type { KubeObject, UntypedObject } from '../schemas/object.ts';
+import { checkArgument } from '../schemas/options.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
 import type { MetricsList } from '../schemas/usage.ts';
 import { DirectRoutes } from './direct-routes.ts';
@@ -19,6 +20,7 @@ import { evictionOf, parseObjects, withoutTrailingWildcard } from './inputs.ts';
 import type { AnyManifest, Kinds } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { readList } from './listing.ts';
+import { CLIENT_OPTIONS } from './options.ts';
 import { PodRef } from './pod.ts';
 import { PodStreams } from './pod-streams.ts';
 import { RawClient } from './raw-client.ts';
@@ -79,6 +81,8 @@ export class Client implements AsyncDisposable {
   readonly #facts = new Set<FactStream>();
 
   constructor(options: ClientOptions) {
+    // A subclass can have further options.
+    if (new.target === Client) checkArgument(CLIENT_OPTIONS, options, 'Client: options');
     const { clock, cluster, requestTimeoutMs = CLIENT_LIMITS.requestMs } = options;
     this.cluster = cluster;
     this.clock = clock;
@@ -335,9 +339,11 @@ export class Client implements AsyncDisposable {
   }
 }
 
-/** A {@link Client} over a bus. */
+class UncheckedClient extends Client {}
+
+/** A {@link Client} for Troupe's own callers, which pass wider objects as options. */
 export function clientOf(options: ClientOptions): Client {
-  return new Client(options);
+  return new UncheckedClient(options);
 }
 
 export { containerNamesOf } from './inputs.ts';

@@ -19,6 +19,7 @@ import type { PatchType } from '../schemas/patch/apply-patch.ts';
 
 /** Options of a {@link Client}. */
 export interface ClientOptions {
+  /** The bus of `connectNats` or `memoryNetwork`. */
   readonly bus: Bus;
   readonly clock: Clock;
   readonly random: Random;

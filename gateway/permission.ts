@@ -1,7 +1,7 @@
 // Authenticates and authorizes the gateway's clients. A host makes the decision in one round trip, which is skipped for
 // an administrator's certificate.
 
-import { Client } from '../client/index.ts';
+import { type Client, clientOf } from '../client/index.ts';
 import {
   ACCESS_VERB,
   type AccessCheck,
@@ -86,7 +86,7 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
     auditAllowed(request, identity);
     if (identity.username === ADMINISTRATOR.username) return { user: identity, client };
   }
-  const callerClient = new Client({ ...client.raw.requester, cluster: client.cluster, onBehalfOf: identity });
+  const callerClient = clientOf({ ...client.raw.requester, cluster: client.cluster, onBehalfOf: identity });
   const release = () => {
     ended.abort(ABORTED);
     void callerClient.close();

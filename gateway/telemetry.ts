@@ -1,7 +1,7 @@
 // Counts and traces the gateway's requests, and routes the paths that serve metrics.
 
 import type { FlowControl } from '../actors/flow-control/flow-control.ts';
-import { Client } from '../client/index.ts';
+import { type Client, clientOf } from '../client/index.ts';
 import { HEADER } from '../messaging/envelope.ts';
 import { render } from '../messaging/telemetry/exposition.ts';
 import { METRICS_TYPE, RequestMetrics, single } from '../messaging/telemetry/metrics.ts';
@@ -97,7 +97,7 @@ export class GatewayTelemetry {
       attributes,
     });
     const { raw, cluster, kinds } = this.client;
-    const client = new Client({
+    const client = clientOf({
       ...raw.requester,
       cluster,
       traceparent: () => span?.traceparent ?? NOT_SAMPLED,

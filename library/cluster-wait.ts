@@ -1,5 +1,5 @@
 // Makes a service wait for its cluster, because their processes start in any order.
-import { Client } from '../client/index.ts';
+import { clientOf } from '../client/index.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { exponential, retry } from '../messaging/retry.ts';
 import { isUnanswered } from '../messaging/start-up.ts';
@@ -42,9 +42,11 @@ export function untilClusterAnswers<T>(
 
 /** Errors: `UNAVAILABLE` unless a cluster's host answers. Replicas of `serve` answer too, but have no namespaces. */
 export async function checkClusterRuns(world: World, cluster: string): Promise<void> {
-  await new Client({ ...world, cluster }).list('namespaces', { limit: 1 }).catch((cause) => {
-    if (!hasCode(cause, 'UNSUPPORTED')) throw cause;
-    const text = `only replicas of serve() run under the name "${cluster}", and no cluster`;
-    throw new TroupeError('UNAVAILABLE', text, { cause });
-  });
+  await clientOf({ ...world, cluster })
+    .list('namespaces', { limit: 1 })
+    .catch((cause) => {
+      if (!hasCode(cause, 'UNSUPPORTED')) throw cause;
+      const text = `only replicas of serve() run under the name "${cluster}", and no cluster`;
+      throw new TroupeError('UNAVAILABLE', text, { cause });
+    });
 }

@@ -6,7 +6,7 @@ import { checkSameStore } from '../actors/cluster/same-store.ts';
 import { type RunningHost, startHost } from '../actors/host.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
 import type { View } from '../actors/runtime/index.ts';
-import { Client, type ClientOptions } from '../client/index.ts';
+import { type Client, type ClientOptions, clientOf } from '../client/index.ts';
 import { openAuditLog } from '../daemon/audit/open.ts';
 import type { EmbeddedComputer } from '../daemon/embedded-computer.ts';
 import { diskGauge } from '../daemon/nats-server/disk-space.ts';
@@ -116,7 +116,7 @@ export class Cluster extends DashboardClient {
   /** The dashboard's client has its own connection, because this client's requests would move virtual time. */
   protected override async dashboardReader(): Promise<Client> {
     this.#reader ??= this.#parts.worldOf?.('dashboard').then((world) => {
-      const reader = new Client({ ...world, cluster: this.cluster });
+      const reader = clientOf({ ...world, cluster: this.cluster });
       this.#parts.closers.push(() => reader.close());
       return reader;
     });

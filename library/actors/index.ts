@@ -20,7 +20,6 @@ export {
 } from '../../actors/machines/index.ts';
 export {
   type ActorDefinition,
-  defineKind,
   deleteSelf,
   type ObjectOf,
   type UserKindOptions,
@@ -31,6 +30,7 @@ export type { ActorRef, TypedKind } from '../../client/handle.ts';
 export type { ActorAddress } from '../../messaging/actor-address.ts';
 export { idOf } from '../../schemas/custom/actor-name.ts';
 export { ERRORS, type ErrorCode, TroupeError } from '../../schemas/errors.ts';
+export { defineKind } from '../definitions.ts';
 export type { Handler } from '../http/handler.ts';
 export { toNodeListener } from '../http/node-adapter.ts';
 export type { Access, HandlerLimits, HandlerOptions } from '../http/options.ts';

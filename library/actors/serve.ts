@@ -1,6 +1,6 @@
 // Starts one replica of an application's actors, on a NATS server or in memory.
 
-import { Client } from '../../client/index.ts';
+import { clientOf } from '../../client/index.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
@@ -61,7 +61,7 @@ export async function serve(options: ServeOptions): Promise<App> {
     if (source) source.isSkipping = true;
     const requests = { ...ports, ...time?.clientPorts(bus), cluster };
     const extras = { onWarning: warningHandler(trace), traceparent: tracing?.traceparent };
-    const reader = time && new Client({ ...ports, cluster });
+    const reader = time && clientOf({ ...ports, cluster });
     const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
     const streams = new ClusterStreams({ ...requests, clock: client.clock, jetStream, definitions: kinds });
     let closed: Promise<void> | undefined;

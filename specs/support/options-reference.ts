@@ -3,12 +3,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RETRY_OPTIONS } from '../../actors/machines/invocations/retry.ts';
+import { ASK_INPUT } from '../../actors/machines/outbox/ask-actor.ts';
 import { PUBLISH_OPTIONS } from '../../actors/machines/outbox/targets.ts';
 import { RENAME_INVOKES_OPTIONS } from '../../actors/machines/upgrades/rename-invokes.ts';
 import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-states.ts';
 import { KIND_OPTIONS } from '../../actors/resources/index.ts';
 import { REMOTE_ACTOR_OPTIONS } from '../../browser/options.ts';
 import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
+import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
 import { OPERATOR_OPTIONS } from '../../lab/operator/options.ts';
 import { SCENARIO_OPTIONS } from '../../lab/scenarios/parse.ts';
@@ -21,6 +23,7 @@ import * as blocks from '../../library/building-blocks.ts';
 import { CLUSTER_OPTIONS } from '../../library/cluster-options.ts';
 import { CONNECT_OPTIONS, HOST_KINDS_OPTIONS } from '../../library/connect.ts';
 import { DASHBOARD_OPTIONS } from '../../library/dashboard-client.ts';
+import { ACTOR_OPTIONS, SCHEMA_KIND_OPTIONS } from '../../library/definitions.ts';
 import { handlerOptions } from '../../library/http/options.ts';
 import { NATS_TARGET } from '../../library/nats-target.ts';
 import { checkedLater, fields, type Rule } from '../../schemas/options.ts';
@@ -50,6 +53,12 @@ const KIND = [
   'actors/resources/kinds/user-admission.ts UserAdmission admission',
   'actors/runtime/limits.ts ActorLimits limits',
 ];
+const DEFINITION = [
+  'actors/resources/definition/definition.ts ActorDefinition',
+  'actors/machines/definition/definition.ts ControllerDefinition',
+  'actors/machines/definition/definition.ts CommonDefinition',
+  'actors/runtime/store/versions.ts RecordCodec',
+];
 const TARGET = ['library/nats-target.ts NatsTarget', 'messaging/nats/settings.ts NatsSettings'];
 const CODE = ['lab/sim/user-code.ts RunCode', 'lab/sim/user-code.ts UserCode'];
 const SEED = ['lab/sim/run.ts SeedOptions', ...CODE];
@@ -68,6 +77,7 @@ const SECTIONS: readonly Section[] = [
     types: ['library/actors/handlers/define-handlers.ts HandlersOptions', ...KIND],
   },
   { title: 'withRetry', table: RETRY_OPTIONS, types: ['actors/machines/invocations/retry.ts RetryPolicy'] },
+  { title: 'askActor', table: ASK_INPUT, types: ['actors/machines/outbox/ask-actor.ts AskInput'] },
   { title: 'publish', table: PUBLISH_OPTIONS, types: ['actors/runtime/store/record.ts Publication'] },
   {
     title: 'renameStates',
@@ -125,6 +135,13 @@ const SECTIONS: readonly Section[] = [
     types: ['lab/engine/user-invariants.ts EventuallyOptions'],
   },
   { title: 'testOperator', table: OPERATOR_OPTIONS, types: ['lab/operator/options.ts OperatorTestOptions'] },
+  { title: 'defineActor', table: ACTOR_OPTIONS, types: DEFINITION },
+  {
+    title: 'defineKind({ schema })',
+    table: SCHEMA_KIND_OPTIONS,
+    types: ['actors/resources/kinds/define-kind.ts KindOptions', ...DEFINITION],
+  },
+  { title: 'Client', table: CLIENT_OPTIONS, types: ['client/types.ts ClientOptions'] },
   {
     title: 'startHost',
     table: blocks.HOST_OPTIONS,
@@ -165,6 +182,8 @@ const COMMON = {
   clock: 'The source of time.',
   random: 'The source of randomness.',
   trace: 'Receives the log.',
+  machine: 'The xstate machine that each actor runs.',
+  schema: "The kind's names, and the codec of its objects.",
   limits: 'Overrides the default limits.',
 };
 
@@ -208,7 +227,7 @@ function sectionOf({ title, table, types, base }: Section): string {
   const inherited = SECTIONS.find((one) => one.title === base)?.table.fields ?? {};
   const own = listed(table).filter(([name, rule]) => inherited[name] !== rule);
   return [
-    `## ${title.replace(/[\w.]+/g, '`$&`')}\n`,
+    `## ${title.replace(/\w[^,]*/g, '`$&`')}\n`,
     ...(base ? [`It also takes the options of [\`${base}\`](#${base.toLowerCase()}) directly.\n`] : []),
     '| Option | Value | Meaning |\n| --- | --- | --- |',
     ...own.flatMap(([name, rule]) => rowsOf(name, rule, comments)),

@@ -84,10 +84,12 @@ export type PerformEffect<Own = KubeObject> = (
 /** `Own` is the type of the objects that the hooks receive. */
 export interface CommonDefinition<Own = KubeObject>
   extends Omit<RecordCodec, 'isModifiedInPlace' | 'heldVersion'> {
+  /** The kind's names, and the codec of its objects. */
   readonly kind: Kind;
   readonly machine: AnyStateMachine;
   /** Decodes an incoming event; throws BAD_REQUEST or INVALID. */
   readonly decodeEvent: (value: unknown) => AnyEventObject;
+  /** By the name of an action, the function that runs after the commit. */
   readonly effects: Readonly<Record<string, PerformEffect>>;
   /** Computes the object's status from the state at every commit. */
   readonly status?: (state: State & { readonly object: Own }) => Record<string, unknown> | undefined;

@@ -3,6 +3,7 @@ import { type AnyEventObject, type EventObject, fromPromise, type PromiseActorLo
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { checkDefinition, checkedLater, fields, mandatory, must } from '../../../schemas/options.ts';
 import { ASKING_LOGIC, scopeOfInvocation } from '../invocations/live-actor.ts';
 import { runOfInvocation } from './runs.ts';
 import { targetOf } from './targets.ts';
@@ -11,11 +12,21 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export interface AskInput<Event> {
+  /** The receiver. An ID is in the sender's namespace. */
   readonly id: ActorAddress;
+  /** It is sent once, also across crashes. */
   readonly event: Event;
   /** How long to wait for the reply, counted again after a crash. Default: 30 seconds. `null` waits without limit. */
   readonly timeoutMs?: number | null;
 }
+
+const isTimeout = (ms: unknown) => ms === null || (Number(ms) > 0 && Number(ms) <= MAX_TIMEOUT_MS);
+
+export const ASK_INPUT = fields<AskInput<unknown>>({
+  id: mandatory(checkedLater('an ID or { namespace, id }')),
+  event: mandatory(checkedLater('an event')),
+  timeoutMs: must(`from 1 to ${MAX_TIMEOUT_MS}, or null`, isTimeout),
+});
 
 type TypeOf<Event> = Extract<Event, EventObject>['type'];
 
@@ -41,18 +52,11 @@ export function askActor<
   type Reply = ReplyTo<Replies, Type, unknown extends Replies ? unknown : undefined>;
   targetOf(kind, '');
   const check = (input: unknown) => {
-    const {
-      id,
-      event,
-      timeoutMs = DEFAULT_TIMEOUT_MS,
-      ...unknown
-    } = (input ?? {}) as AskInput<AnyEventObject>;
-    const refuse = (text: string) => new TroupeError('BAD_REQUEST', `askActor: ${text}`);
-    const [field] = Object.keys(unknown);
-    if (field) throw refuse(`unknown field "${field}"; the input has id, event and timeoutMs`);
-    if (type !== undefined && event?.type !== type) throw refuse(`the event must have the type "${type}"`);
-    if (timeoutMs !== null && !(timeoutMs > 0 && timeoutMs <= MAX_TIMEOUT_MS))
-      throw refuse(`timeoutMs must be from 1 to ${MAX_TIMEOUT_MS}, or null`);
+    const refuse = (text: string) => new TroupeError('BAD_REQUEST', text);
+    checkDefinition(ASK_INPUT, input ?? {}, 'askActor', refuse);
+    const { id, event, timeoutMs = DEFAULT_TIMEOUT_MS } = input as AskInput<AnyEventObject>;
+    if (type !== undefined && event?.type !== type)
+      throw refuse(`askActor: the event must have the type "${type}"`);
     return { to: targetOf(kind, id), event, timeoutMs };
   };
   const logic = fromPromise<Reply, AskInput<Event & { readonly type: Type }>>(

@@ -1,5 +1,6 @@
 // A bad option is an error. If an earlier release ran with it, it is a warning, and the call continues.
-import { createMachine } from 'xstate';
+import { assign, createMachine } from 'xstate';
+import { DEFINITIONS } from '../../../actors/host.ts';
 import { KIND_OPTIONS } from '../../../actors/resources/index.ts';
 import { remoteActor } from '../../../browser/index.ts';
 import * as troupe from '../../../index.ts';
@@ -60,6 +61,59 @@ test('the building blocks report only the misspelt option, and start', async () 
     'systemClock',
     'parseScenario',
   ]);
+});
+
+test('new Client reports a misspelt option, but not the fields of a world or of another client', () => {
+  const ports = {
+    clock: new troupe.ManualClock(),
+    random: troupe.seededRandom(1),
+    trace: troupe.silentTrace,
+  };
+  const network = troupe.memoryNetwork(ports);
+  const options = { ...ports, bus: network.bus('a'), store: network.store('a'), cluster: 'dev' };
+  const { raw } = new troupe.Client(options);
+  new troupe.Client({ ...raw.requester, cluster: 'dev', ...{ timeoutMs: 1 } });
+  expect(warnings).toEqual([expect.stringContaining('Client: options.timeoutMs: unknown option')]);
+});
+
+test('the low-level definitions report bad options, and are still returned', () => {
+  const schema = Lamp.kind;
+  expect(troupe.defineActor({ ...Lamp, upgrade: [], reply: 1 } as any).kind).toBe(schema);
+  expect(troupe.defineKind({ schema, machine, event: 1, upgrades: {} } as any).kind).toBe(schema);
+  expect(warnings.map((text) => text.split(';')[0])).toEqual([
+    'Lamp: unknown option "upgrade"',
+    'Lamp: reply must be a function',
+    'Lamp: unknown option "event"',
+    'Lamp: upgrades must be an array',
+  ]);
+  expect(() => troupe.defineActor({ machine } as any)).toThrow('defineActor: kind is required');
+});
+
+test('defineActor knows the options of every built-in kind', () => {
+  // Their upgrades have further methods, from a helper that is not public.
+  for (const definition of DEFINITIONS) troupe.defineActor({ ...definition, upgrades: [] });
+  expect(warnings).toEqual([]);
+});
+
+test.each<[object, string]>([
+  [{ timeout: 1 }, 'unknown option "timeout"'],
+  [{ timeoutMs: 0 }, 'timeoutMs must be from 1'],
+  [{ id: undefined }, 'id is required'],
+])('askActor with %j fails the invocation', async (given, text) => {
+  const input = { id: 'a', event: { type: 'toggle' }, ...given };
+  const onError = { target: 'failed', actions: assign(({ event }: any) => ({ text: event.error.message })) };
+  const states = {
+    idle: { on: { go: 'asking' } },
+    asking: { invoke: { src: troupe.askActor(Lamp), input, onError } },
+    failed: {},
+  };
+  const Asker = troupe.defineKind({
+    kind: 'Asker',
+    machine: createMachine({ initial: 'idle', states } as any),
+  });
+  await using app = await serve({ kinds: [Lamp, Asker], time: 'virtual' });
+  const { status }: any = await app.actor(Asker, 'a').ask({ type: 'go' }, { until: 'failed' });
+  expect(status.context.text).toContain(`askActor: ${text}`);
 });
 
 test('a wait reports an unknown option', async () => {

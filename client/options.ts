@@ -1,0 +1,49 @@
+// Validates the options of `new Client`.
+import type { World } from '../messaging/ports.ts';
+import {
+  atLeast,
+  fields,
+  hidden,
+  mandatory,
+  ofType,
+  type Rule,
+  text,
+  tolerated,
+  withMethods,
+} from '../schemas/options.ts';
+import type { Requester } from './request.ts';
+import type { ClientOptions } from './types.ts';
+
+/** Programs spread a `World`, or another client's `raw.requester`, into the options. */
+const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>, Rule> = {
+  store: hidden,
+  trace: hidden,
+  tracer: hidden,
+  audit: hidden,
+  worker: hidden,
+  isSimulated: hidden,
+  simulatedCallError: hidden,
+  simulateInvocation: hidden,
+  subjects: hidden,
+  routes: hidden,
+  signal: hidden,
+};
+
+export const CLIENT_OPTIONS = tolerated(
+  fields<ClientOptions>({
+    bus: mandatory(withMethods('request', 'subscribe')),
+    clock: mandatory(withMethods('now', 'monotonic', 'after', 'sleep')),
+    random: mandatory(withMethods('next', 'below', 'uuid', 'token', 'fork')),
+    cluster: mandatory(text),
+    traceparent: ofType('function'),
+    requestTimeoutMs: atLeast(0),
+    pendingWriteMs: atLeast(0),
+    onWarning: ofType('function'),
+    onRetry: ofType('function'),
+    onRepeat: hidden,
+    onBehalfOf: hidden,
+    sender: hidden,
+    session: hidden,
+    ...SPREAD,
+  }),
+);

@@ -1,0 +1,80 @@
+// The public forms of `defineActor` and `defineKind`, which check the options of a low-level definition. The compiler
+// checks those of the built-in kinds, and the kernel those of a user's kind.
+import type { AnyStateMachine } from 'xstate';
+import * as kernel from '../actors/resources/index.ts';
+import {
+  anyObject,
+  arrayOf,
+  checkDefinition,
+  fields,
+  hidden,
+  mandatory,
+  mapOf,
+  ofType,
+  type Rule,
+  tolerated,
+  withMethods,
+} from '../schemas/options.ts';
+
+type SchemaOptions = kernel.KindOptions<AnyStateMachine>;
+
+const callback = ofType('function');
+const unlisted = <Name extends string>(...names: Name[]) =>
+  Object.fromEntries(names.map((name) => [name, hidden])) as Record<Name, Rule>;
+
+const SHARED = {
+  machine: mandatory(withMethods('transition', 'getInitialSnapshot')),
+  status: callback,
+  reply: callback,
+  replyIfMissing: callback,
+  owns: arrayOf(anyObject),
+  watches: arrayOf(anyObject),
+  observe: callback,
+  needsReconcile: callback,
+  statusOwnership: fields({
+    clientFields: arrayOf(ofType('string')),
+    ownConditions: arrayOf(ofType('string')),
+  }),
+  admission: ofType('object'),
+  subresources: anyObject,
+  beforeRequest: callback,
+  checkStep: callback,
+  upgrades: kernel.KIND_OPTIONS.fields.upgrades,
+  limits: kernel.KIND_OPTIONS.fields.limits,
+  // Troupe sets these, and a program can spread one definition into another.
+  ...unlisted('layout', 'stepper', 'invocations', 'release', 'announced', 'replies', 'publicContext'),
+  ...unlisted('eventCodec', 'initialSpec', 'subscribes', 'lifecycle', 'keyRetention', 'crd', 'packing'),
+  ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets'),
+  // COMPAT(0.3.0): the deprecated fields.
+  ...unlisted('carry', 'claim', 'checkUpdate', 'checkStatus', 'checkLimits', 'checkDelete', 'plugins'),
+  ...unlisted('answer', 'absent', 'verbs', 'outline'),
+};
+
+export const ACTOR_OPTIONS = fields<kernel.ActorDefinition>({
+  kind: mandatory(anyObject),
+  decodeEvent: mandatory(callback),
+  effects: mandatory(mapOf(callback)),
+  ...SHARED,
+});
+
+export const SCHEMA_KIND_OPTIONS = fields<SchemaOptions>({
+  schema: mandatory(anyObject),
+  events: withMethods('decode', 'validate'),
+  effects: mapOf(callback),
+  ...SHARED,
+});
+
+/** The low-level form of a definition, which every host of the cluster must be given. Prefer `defineKind`. */
+export function defineActor(definition: kernel.ActorDefinition): kernel.ActorDefinition {
+  const rule =
+    typeof definition?.kind === 'object' && definition.kind ? tolerated(ACTOR_OPTIONS) : ACTOR_OPTIONS;
+  checkDefinition(rule, definition, definition?.kind?.kind ?? 'defineActor');
+  return kernel.defineActor(definition);
+}
+
+/** Defines a kind whose objects are actors that run an xstate machine. */
+export const defineKind = ((options: SchemaOptions) => {
+  if (options?.schema?.plural !== undefined)
+    checkDefinition(tolerated(SCHEMA_KIND_OPTIONS), options, options.schema.kind);
+  return kernel.defineKind(options);
+}) as typeof kernel.defineKind;
