@@ -1,5 +1,5 @@
 // Finds the streams that belong in a backup, and connects to their accounts. With the cluster's keys, the servers are
-// Troupe's, and every stream belongs to the cluster. Other servers may be shared, so only what Troupe created does.
+// Troupe's, and every stream belongs to the cluster. On others, only the streams that it uses do.
 import { dirname } from 'node:path';
 import { APPLICATION_API } from '../../messaging/application-account.ts';
 import type { Account } from '../../messaging/jetstream.ts';
@@ -12,13 +12,14 @@ import { retry } from '../../messaging/retry.ts';
 import { bucketsOf, factStreamOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { ownerIn } from '../../schemas/jetstream/ownership.ts';
 import { readSigningKey } from '../application-signing.ts';
 import { listStream } from '../members/list-store.ts';
 import { type NatsServer, readSeeds } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state-directory.ts';
 import { StoreAccounts } from './inventory.ts';
 import type { PrivateStore } from './maintenance.ts';
-import { infoIfExists, type StreamName } from './saved-stream.ts';
+import type { StreamName } from './saved-stream.ts';
 
 const ACCOUNTS = ['Cluster', 'Application'] as const;
 const ELECTION = { delayMs: 500, withinMs: 15_000 };
@@ -72,7 +73,7 @@ export class BackupAccounts implements AsyncDisposable {
   list(): Promise<Listing> {
     const retryIf = (error: unknown) => hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || isNoLeaderError(error);
     return retry({ ...ELECTION, clock: this.#store.clock, retryIf }, undefined, () =>
-      this.#own ? this.#listAll(this.#own) : this.#listCreated(),
+      this.#own ? this.#listAll(this.#own) : this.#listUsed(),
     );
   }
 
@@ -95,20 +96,21 @@ export class BackupAccounts implements AsyncDisposable {
     };
   }
 
-  async #listCreated(): Promise<Listing> {
+  async #listUsed(): Promise<Listing> {
     const { cluster } = this.#store;
     const streams: ListedStream[] = [];
     const unsigned = this.#signer ? [] : await this.#importedNames();
     const excluded = unsigned.map((name) => ({ name, because: NO_KEY }));
     for (const account of this.#signer ? ACCOUNTS : (['Cluster'] as const)) {
+      const admin = await this.admin(account);
       for (const name of await this.#names(account)) {
-        const info = await infoIfExists(await this.admin(account), name).catch(() => undefined);
-        if (info && isCreatedBy(cluster, info.config)) streams.push({ account, name, config: info.config });
-        else
-          excluded.push({
-            name,
-            because: info ? 'this cluster did not create them' : 'they could not be read',
-          });
+        try {
+          const { config } = await admin.info(name);
+          if (await isUsedBy(cluster, admin, config)) streams.push({ account, name, config });
+          else excluded.push({ name, because: 'they are not declared, and feed no actors' });
+        } catch {
+          excluded.push({ name, because: 'they could not be read' });
+        }
       }
     }
     return { streams, excluded };
@@ -149,14 +151,17 @@ export class BackupAccounts implements AsyncDisposable {
 const NO_KEY = 'this machine has no key of the application account';
 
 /** True for the buckets of the objects, leases, Events and members. */
-export function isStoreStream(
-  cluster: string,
-  { account, name }: { account: string; name: string },
-): boolean {
+function isStoreStream(cluster: string, { account, name }: { account: string; name: string }): boolean {
   const names = [listStream(cluster), ...Object.values(bucketsOf(cluster)).map((bucket) => `KV_${bucket}`)];
   return account === 'Cluster' && names.includes(name);
 }
 
-function isCreatedBy(cluster: string, { name, description }: StreamConfig): boolean {
-  return name === factStreamOf(cluster) || String(description).includes(`[managed by Troupe: ${cluster} `);
+async function isUsedBy(
+  cluster: string,
+  admin: NatsAdmin,
+  { name, description }: StreamConfig,
+): Promise<boolean> {
+  if (name === factStreamOf(cluster) || ownerIn(description)?.cluster === cluster) return true;
+  const { consumers } = await admin.consumers(name);
+  return consumers.some(({ config }) => config.durable_name?.startsWith(`troupe_${cluster}_`));
 }

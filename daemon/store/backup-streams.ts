@@ -5,6 +5,7 @@
 // so it is saved first. If its consumers then pass the end of that snapshot, they have applied its backlog, and the
 // records and the stream are saved again in the usual order.
 import { isJetStreamError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
+import { resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
@@ -134,6 +135,8 @@ async function snapshotOf(
     account,
     name,
     ...snapshot,
+    // The stream may be paused, because a disk is almost full.
+    config: { ...snapshot.config, subjects: resumedSubjects(snapshot.config.subjects) },
     serverVersion: admin.connectedServer.version,
     minMessages: Math.max(0, after.messages - (after.last_seq - snapshot.state.last_seq)),
     consumers: consumers.filter(isDurable).map((one) => ({

@@ -105,7 +105,7 @@ export async function restoreStore(
   await mkdir(directory, { recursive: true, mode: 0o700 });
   await convertStore(directory);
   if (snapshot.streams?.length) {
-    const live = await withStoreAccounts(store, (accounts) => accounts.inventory());
+    const live = await readInventory(store);
     await verifyStreams(store, snapshot.streams, live, transfer);
   }
   transfer.step?.update(`writing ${journalPath(directory)}`);

@@ -5,7 +5,7 @@ import { type Account, subjectsOverlap } from '../../messaging/jetstream.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { compareVersions } from '../../messaging/nats/features.ts';
 import { isJetStreamError, isNoLeaderError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
-import type { ConsumerInfo, StreamConfig } from '../../messaging/nats/stream-api.ts';
+import type { ConsumerInfo, StreamConfig, StreamInfo } from '../../messaging/nats/stream-api.ts';
 import { poll, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -15,7 +15,6 @@ import { startNatsServer } from '../nats-server/index.ts';
 import { describeStream, type StoredStream } from './inventory.ts';
 import type { PrivateStore } from './maintenance.ts';
 import {
-  infoIfExists,
   isNatsError,
   type SavedConsumer,
   type SavedStream,
@@ -120,6 +119,13 @@ export async function replaceStreams(
     await deleteStream(admin, stream.name);
     const shortfall = await load(admin, stream, Math.min(members, stream.config.num_replicas), transfer);
     if (shortfall) transfer.warn(`${describeStream(stream)} is incomplete: ${shortfall}`);
+  });
+}
+
+function infoIfExists(admin: NatsAdmin, stream: string): Promise<StreamInfo | undefined> {
+  return admin.info(stream).catch((error) => {
+    if (isJetStreamError(error, JS_ERROR.streamNotFound)) return undefined;
+    throw error;
   });
 }
 

@@ -1,8 +1,7 @@
 // A stream in a backup, and what saving and restoring it have in common.
 import type { Account } from '../../messaging/jetstream.ts';
-import type { NatsAdmin } from '../../messaging/nats/admin.ts';
-import { isJetStreamError, JetStreamError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
-import type { ConsumerInfo, StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { JetStreamError } from '../../messaging/nats/jetstream-errors.ts';
+import type { ConsumerInfo } from '../../messaging/nats/stream-api.ts';
 import type { SnapshotInfo } from '../../messaging/nats/stream-snapshot.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -60,13 +59,6 @@ export async function* withProgress(
 /** False for an error of the backup's file. */
 export const isNatsError = (error: unknown): error is Error =>
   error instanceof JetStreamError || error instanceof TroupeError;
-
-export function infoIfExists(admin: NatsAdmin, stream: string): Promise<StreamInfo | undefined> {
-  return admin.info(stream).catch((error) => {
-    if (isJetStreamError(error, JS_ERROR.streamNotFound)) return undefined;
-    throw error;
-  });
-}
 
 const NAMES_SHOWN = 20;
 

@@ -16,6 +16,7 @@ import { journalPath, prepareStore, restoreStore } from '../../daemon/store/priv
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
 import { takeBackup } from '../../daemon/store/take-backup.ts';
 import { encode } from '../../messaging/envelope.ts';
+import { pausedSubjects } from '../../messaging/paused-subjects.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { type AccountClient, accountClient } from '../support/application-client.ts';
 import { BareMembers, CLUSTER as cluster, eventually } from '../support/members/bare-members.ts';
@@ -228,16 +229,18 @@ describe.each([
         { volatile: { mem_storage: true } },
       );
       await own.take('DECLARED', 'volatile');
+      await own.create('FEED', '', { subjects: pausedSubjects(['FEED.>'], 's') }, { troupe_spec_orders: {} });
       const { streams } = await backUp(servers);
-      await own.streams.delete('DECLARED');
+      for (const name of ['DECLARED', 'FEED']) await own.streams.delete(name);
       await own.publish(FACTS, 'g');
       await using accounts = new BackupAccounts(store, servers);
       await restoreMissingStreams(accounts, streams!, transfer);
       expect([await own.take('DECLARED', 'volatile'), await own.read(FACTS)]).toEqual(['e', 'fg']);
+      expect((await own.streams.info('FEED')).config.subjects).toEqual(['FEED.>']);
     });
     expect(warnings.slice(0, 3)).toEqual([
       expect.stringMatching(/no key of the application account: .*"KV_carts"/),
-      expect.stringMatching(/did not create them: "ORDERS"$/),
+      expect.stringMatching(/feed no actors: "ORDERS"$/),
       expect.stringContaining(`kept the live stream "${FACTS}"`),
     ]);
   });
