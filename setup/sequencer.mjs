@@ -19,6 +19,7 @@ const FIRST = [
   'install',
   'members',
   'member-damage',
+  'member-streams',
   'hosts',
   'sim-command',
   'lab-network',
