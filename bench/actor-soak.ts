@@ -1,12 +1,17 @@
 // Short-lived actors on one replica without a cluster. Measures the CPU time of compaction against that of the events,
 // and then the size of the store and the replica while actors keep coming and going.
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { clusterId, updatePlainRecord } from '../actors/runtime/index.ts';
+import { findServer } from '../daemon/nats-server/index.ts';
 import { connect } from '../library/connect.ts';
 import { inParallel } from '../messaging/parallel.ts';
 import { bucketsOf } from '../messaging/subjects.ts';
 import { type Figure, rounded, scaled } from './figures.ts';
 import { cpuSeconds, diskBytes } from './process-usage.ts';
-import { CLUSTER, nextChildMessage, openTestbed } from './testbed.ts';
+import { CLUSTER, createProcessGroup, nextChildMessage, withNewerServer } from './testbed.ts';
 import { Visit } from './visit-machine.ts';
 
 const MIB = 2 ** 20;
@@ -22,9 +27,34 @@ const UNITS = { disk: 'MiB', stream: 'MiB', heap: 'MiB', subjects: 'subjects' } 
 
 type Sizes = Record<keyof typeof UNITS, number>;
 
-/** With `SOAK_SYNC=1`, the server syncs each write. */
+/** nats-server frees the space of removed messages at each sync, so a short run needs a short `sync_interval`. */
+async function startServer(): Promise<Disposable & { pid: number; servers: string; directory: string }> {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
+  const file = join(directory, 'nats.conf');
+  writeFileSync(
+    file,
+    `jetstream { store_dir: "${directory}", sync_interval: "${process.env.SOAK_SYNC ?? '5s'}" }`,
+  );
+  const child = spawn(findServer(withNewerServer()), ['-c', file, '-a', '127.0.0.1', '-p', '-1']);
+  const remove = () => {
+    child.kill('SIGKILL');
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  };
+  process.once('exit', remove);
+  let log = '';
+  const servers = await new Promise<string>((resolve, reject) => {
+    child.once('close', () => reject(new Error(`nats-server exited: ${log}`)));
+    child.stderr.on('data', (chunk: Buffer) => {
+      log += chunk;
+      if (log.includes('Server is ready')) resolve(/client connections on (\S+)/.exec(log)![1]!);
+    });
+  });
+  return { pid: child.pid!, servers, directory, [Symbol.dispose]: remove };
+}
+
 export async function* actorSoak(): AsyncIterable<Figure> {
-  await using testbed = await openTestbed({ newerServer: true, syncAlways: process.env.SOAK_SYNC === '1' });
+  using server = await startServer();
+  await using testbed = createProcessGroup({ servers: server.servers }, server.directory);
   const replica = await testbed.spawn('soak-replica', 'r1');
   await using client = await connect({ ...testbed.target, cluster: CLUSTER });
   const { store, clock } = await testbed.connect('soak');
@@ -51,7 +81,7 @@ export async function* actorSoak(): AsyncIterable<Figure> {
     await retain(1_024 * MIB);
   };
   const cpuMsPerEvent = async (work: () => Promise<void>) => {
-    const read = () => [replica.pid!, testbed.server.pid].map((pid) => 1_000 * cpuSeconds(pid));
+    const read = () => [replica.pid!, server.pid].map((pid) => 1_000 * cpuSeconds(pid));
     const before = read();
     await work();
     const [own, nats] = read().map((ms, at) => (ms - before[at]!) / (MEASURED_ACTORS * EVENTS_PER_ACTOR));
