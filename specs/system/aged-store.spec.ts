@@ -224,7 +224,8 @@ describe.each([
     for (const key of keys) await write(key, 2);
     const { history } = (await indexed()).index;
     await world.store.destroy(bucket.name);
-    await open();
+    // Without the epoch, which would discard the old index before the adapter sees it.
+    bucket = await world.store.bucket(bucket.name);
     const others = keysOf(300).reverse();
     for (const key of others) await write(key, 1);
     await bucket.trimAll!(history);
