@@ -54,6 +54,8 @@ export async function bundleVendor(root, build, imported) {
       outfile: join(root, 'dist/lib/vendor', file),
       format: 'cjs',
       external,
+      // The package has a size limit, and other projects' local names would take 0.8 MB of it.
+      minify: true,
     }),
   );
   const inputs = (await Promise.all(results)).flatMap(({ metafile }) => Object.keys(metafile.inputs));
