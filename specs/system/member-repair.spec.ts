@@ -2,7 +2,6 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { readHold } from '../../daemon/members/hold.ts';
-import { connectAdmin } from '../../daemon/members/list-store.ts';
 import { damagedFolder, META_GROUP, META_REPLAY } from '../../daemon/members/rebuild.ts';
 import { sendRequest } from '../../daemon/members/requests.ts';
 import { describeReset } from '../../daemon/members/reset.ts';
