@@ -60,6 +60,12 @@ const needing = (field: string, rule: Rule, table: Rule) =>
     return tolerated(table)(value, path, findings);
   });
 
+// COMPAT(0.4.0): took an empty array for an empty object.
+const orEmptyArray = (rule: Rule) =>
+  described(rule, (value, ...at) =>
+    (Array.isArray(value) && !value.length ? tolerated(rule) : rule)(value, ...at),
+  );
+
 const LIMITS = fields<ActorLimits>({
   mailbox: atLeast(1),
   idleMs: atLeast(0),
@@ -86,12 +92,14 @@ export const KIND_OPTIONS = fields<Options>({
   status: when(Boolean, callback),
   publicContext: callback,
   selectableFields: nullable(arrayOf(string, 'an array of strings')),
-  expireAfter: nullable(fields({ idle: perActor, final: perActor })),
+  expireAfter: nullable(orEmptyArray(fields({ idle: perActor, final: perActor }))),
   schedules: byName(fields({ cron: perActor, timeZone: perActor, event: checkedLater('an event') })),
-  replies: worded(
-    'an object',
-    (all) => isPlainObject(all) && Object.values(all).every(isFunction),
-    'must have a function for each event type',
+  replies: orEmptyArray(
+    worded(
+      'an object',
+      (all) => isPlainObject(all) && Object.values(all).every(isFunction),
+      'must have a function for each event type',
+    ),
   ),
   requestIds: fields<RequestIdOptions>({
     retention: mandatory(checkedLater('a duration')),
@@ -120,7 +128,7 @@ export const KIND_OPTIONS = fields<Options>({
   upgrades: arrayOf(needing('up', callback, UPGRADE)),
   limits: nullable(needing('mailbox', mailbox, LIMITS)),
   concurrency: described({ ...CONCURRENCY, expected: `${limit.expected}, or an object` }, (value, ...at) =>
-    (isPlainObject(value) ? CONCURRENCY : limit)(value, ...at),
+    (isPlainObject(value) ? CONCURRENCY : orEmptyArray(limit))(value, ...at),
   ),
   crashLimit: limit,
   compatibility: oneOf('0.3', '0.4'),

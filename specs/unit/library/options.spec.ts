@@ -147,6 +147,10 @@ test.each<[object, string]>([
 test.each<[object, string[]]>([
   [{ limits: { mailbox: undefined }, owns: null, status: false }, []],
   [{ limits: { mailbox: '9', idle: 1 } }, ['unknown option "limits.idle"', 'limits.mailbox must be']],
+  [
+    { expireAfter: [], replies: [], concurrency: [] },
+    ['expireAfter must', 'replies must', 'concurrency must'],
+  ],
   [{ upgrades: [{ up: same }] }, ['upgrades[0].down must be a function']],
   [{ columns: [{ name: 'A', path: '.spec.a', type: 'date' }] }, ['columns[0]: unknown option "type"']],
 ])('a kind with %j runs, and warns of %j', async (options, texts) => {
