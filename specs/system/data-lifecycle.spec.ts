@@ -8,7 +8,7 @@ import { Run } from '../support/data-lifecycle/run.ts';
 import { Site } from '../support/data-lifecycle/site.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
 
-const { SEED = '1', STEPS = '5', SEQUENCE, YOUNG } = process.env;
+const { SEED = '4', STEPS = '6', SEQUENCE, YOUNG } = process.env;
 const STEP_MS = 300_000;
 const STARTS = [
   { title: 'a service without a cluster', hasOwnServer: true, machines: 0, isEncrypted: false },
