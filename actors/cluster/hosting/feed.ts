@@ -25,9 +25,10 @@ export class Feed {
   async *watch({ fromRevision, signal }: WatchOptions): AsyncGenerator<LogEvent> {
     let { after, consistentAt } =
       fromRevision === undefined ? yield* this.load(signal) : { after: fromRevision - 1, consistentAt: 0 };
-    while (!signal?.aborted) {
+    // The store can go back unseen only while no host runs, and the watch then fails.
+    for (let { last } = this; !signal?.aborted; last = undefined) {
       if (after >= consistentAt) yield { type: 'current', revision: after };
-      after = (yield* this.fetch('changes', { after, last: this.last }, signal)).next;
+      after = (yield* this.fetch('changes', { after, last }, signal)).next;
     }
   }
 
