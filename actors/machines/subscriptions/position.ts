@@ -6,6 +6,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { ConsumerPosition, StoredMessage } from '../../../messaging/jetstream.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import {
+  markIn,
   outcomesAtRevision,
   type POSITIONS,
   positionId,
@@ -139,7 +140,8 @@ export class Position {
    */
   private hasOutlived({ timeMicros }: StoredMessage): boolean {
     const [mark] = this.host.view.all('compactions');
-    const { compactedRevision = 0, compactedAt = Infinity } = mark?.record.object.status ?? {};
+    const { compactedRevision } = markIn(mark?.record);
+    const { compactedAt = Infinity } = mark?.record.object.status ?? {};
     return compactedRevision > Math.max(this.revision, this.epoch) && compactedAt >= timeMicros / 1_000;
   }
 

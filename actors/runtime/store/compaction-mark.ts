@@ -11,7 +11,11 @@ export interface CompactionMark {
   readonly tombstoneRevision: number;
 }
 
-type MarkStatus = Partial<CompactionMark> & { readonly compactedAt?: number };
+/**
+ * COMPAT(0.4.0): it adds no offset to revisions, and would never load a view if the mark were above them. So the mark
+ * is stored as sequence numbers, with the offset of their epoch.
+ */
+type MarkStatus = Partial<CompactionMark> & { readonly compactedAt?: number; readonly offset?: number };
 
 declare module './record.ts' {
   interface ObjectTypes {
@@ -32,17 +36,18 @@ export async function readCompactedAt(bucket: Bucket): Promise<number | undefine
   return statusIn((await readPlainRecord(bucket, ID))?.record).compactedAt;
 }
 
-export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void> {
+/** `to` has revisions, of an epoch with this `offset`. */
+export async function advanceMark(bucket: Bucket, to: MarkStatus, offset = 0): Promise<void> {
   await updatePlainRecord(bucket, ID, (record) => {
-    const before = markIn(record);
-    const tombstoneRevision = Math.max(before.tombstoneRevision, to.tombstoneRevision ?? 0);
+    const before = { compactedRevision: 0, tombstoneRevision: 0, ...statusIn(record) };
+    const tombstoneRevision = Math.max(before.tombstoneRevision, (to.tombstoneRevision ?? 0) - offset);
     const compactedRevision = Math.max(
       before.compactedRevision,
-      to.compactedRevision ?? 0,
+      (to.compactedRevision ?? 0) - offset,
       tombstoneRevision,
     );
     const { compactedAt } = compactedRevision > before.compactedRevision ? to : statusIn(record);
-    const status = { compactedRevision, tombstoneRevision, compactedAt };
+    const status = { compactedRevision, tombstoneRevision, compactedAt, offset: offset || undefined };
     return plainRecord({
       apiVersion: 'troupe.dev/v1',
       kind: 'Compaction',
@@ -53,8 +58,11 @@ export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void>
 }
 
 export function markIn(record: RecordOf<'compactions'> | undefined): CompactionMark {
-  const { compactedRevision = 0, tombstoneRevision = 0 } = statusIn(record);
-  return { compactedRevision, tombstoneRevision };
+  const { compactedRevision = 0, tombstoneRevision = 0, offset = 0 } = statusIn(record);
+  return {
+    compactedRevision: compactedRevision && compactedRevision + offset,
+    tombstoneRevision: tombstoneRevision && tombstoneRevision + offset,
+  };
 }
 
 function statusIn(record: RecordOf<'compactions'> | undefined): MarkStatus {

@@ -154,7 +154,11 @@ export class ObjectBucket implements Bucket {
   usage(): Promise<BucketUsage> {
     return this.read(
       () => this.raw.usage(),
-      (usage) => ({ ...usage, firstRevision: usage.firstRevision + this.epoch.offset }),
+      // A crash can bring back entries before the first one of the epoch, where no watch can start.
+      (usage) => ({
+        ...usage,
+        firstRevision: Math.max(usage.firstRevision + this.epoch.offset, this.epoch.revision),
+      }),
     );
   }
 

@@ -191,3 +191,16 @@ test('[long] a node that has seen a lost fence gets a higher one', async () => {
   expect(fences.at(-1)).toBeGreaterThan(seen);
   expect(reasonsIn(world)).toEqual(['node "n1" has seen a revision that it lacks']);
 });
+
+test('the log can be read from its start after a crash has brought back entries before the epoch', async () => {
+  const { world, clock, host, service } = await fixture();
+  await clock.until(service.stop().then(() => host.stop()));
+  const bucket = await objectBucket({ world: world.of('p'), cluster: 'spec' });
+  const usage = await clock.until(bucket.usage());
+  jest.spyOn(bucket.raw, 'usage').mockResolvedValueOnce({ ...usage, firstRevision: 4 });
+  bucket.doubt('it has lost a write');
+  const { firstRevision } = await clock.until(bucket.usage());
+  const watch = bucket.watch({ fromRevision: firstRevision });
+  expect((await clock.until(watch.next())).value).toMatchObject({ type: 'entry' });
+  await watch.return(undefined);
+});
