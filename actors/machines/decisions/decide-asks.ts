@@ -7,14 +7,13 @@
 import { type ActorRecord, type Decision, type Ref, UPGRADE } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import type { NewCall } from '../definition/outbox-protocol.ts';
-import { ASKING_LOGIC } from '../invocations/live-actor.ts';
 import { callName } from '../outbox/calls.ts';
 import { type Applied, applyProgress, maxRecordBytesOn } from '../outbox/progress.ts';
 import { invocationOfRun, runOfInvocation } from '../outbox/runs.ts';
 import { eventMessage } from '../outbox/targets.ts';
 import { invocationsOf, outboxOf, withOutbox } from '../record/stored-machine.ts';
 import { checkMessagesFit } from '../record/stored-outbox.ts';
-import { ATTEMPT } from '../xstate/invoke-identity.ts';
+import { ASKING_LOGIC, ATTEMPT } from '../xstate/invoke-identity.ts';
 import { fromJson } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 import type { DurableTurn } from './turn.ts';
@@ -49,10 +48,11 @@ function callOfAsk(record: ActorRecord, ref: Ref, { definition, actor }: Durable
   const check = checkOf(record, ref, definition);
   if (!check) return undefined;
   try {
-    const { to, event } = check(fromJson(record.actor.machine!.actors![ref]!.input, refuseActor));
+    const { input, cause } = record.actor.machine!.actors![ref]!;
+    const { to, event } = check(fromJson(input, refuseActor));
     const given = eventMessage(to, event, actor.id);
-    const call = { run: runOfInvocation(String(ref)), name: callName(given), index: 0 };
-    const message = { ...given, wants: 'reply', traceparent: actor.span?.traceparent, call } as const;
+    const call = { run: runOfInvocation(ref), name: callName(given), index: 0 };
+    const message = { ...given, wants: 'reply', traceparent: actor.span?.traceparent, call, cause } as const;
     checkMessagesFit([message]);
     return { message, isResumed: true };
   } catch {

@@ -10,8 +10,9 @@ import type { LoadedRecord, Ref } from '../../runtime/index.ts';
 import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
+import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
-import { ASKING_LOGIC, LiveActor } from './live-actor.ts';
+import { LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
 import { Starts } from './starts.ts';
 

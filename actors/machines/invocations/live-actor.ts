@@ -12,9 +12,8 @@ import type { InvocationResult } from '../../../messaging/simulated-invocation.t
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import type { EffectScope } from '../definition/definition.ts';
-import type { Target } from '../definition/outbox-protocol.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
-import { isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
+import { ASKING_LOGIC, isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
 import type { ActorReader, Report } from '../xstate/protocol.ts';
 import { KEY_USERS } from './retry.ts';
@@ -28,12 +27,6 @@ export interface LiveActorHost {
 }
 
 const scopes = new WeakMap<object, EffectScope>();
-
-/**
- * The logic of `askActor`, with the function that checks its input. It does no outside work, and the outbox applies its
- * event once.
- */
-export const ASKING_LOGIC = new WeakMap<object, (input: unknown) => { to: Target; event: AnyEventObject }>();
 
 /** The kernel's services for the `self` of an invocation. Undefined outside Troupe. */
 export function scopeOfInvocation(self: object): EffectScope | undefined {

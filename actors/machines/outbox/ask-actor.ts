@@ -4,7 +4,8 @@ import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkDefinition, checkedLater, fields, mandatory, must } from '../../../schemas/options.ts';
-import { ASKING_LOGIC, scopeOfInvocation } from '../invocations/live-actor.ts';
+import { scopeOfInvocation } from '../invocations/live-actor.ts';
+import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { runOfInvocation } from './runs.ts';
 import { targetOf } from './targets.ts';
 
@@ -65,7 +66,8 @@ export function askActor<
       if (!scope?.callActor)
         throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
       const { to, event, timeoutMs } = check(input);
-      const reply = scope.callActor(to, event, 'reply', runOfInvocation(self.sessionId)) as Promise<Reply>;
+      const run = runOfInvocation(Number(self.sessionId.slice(`${scope.uid}.`.length)));
+      const reply = scope.callActor(to, event, 'reply', run) as Promise<Reply>;
       if (timeoutMs === null) return reply;
       return new Promise((resolve, reject) => {
         const text = `no reply to "${event?.type}" within ${timeoutMs} ms; it may still be applied`;

@@ -8,7 +8,7 @@ import { checkMessagesFit } from '../record/stored-outbox.ts';
 import { digestOf } from '../xstate/slots.ts';
 import type { Effect } from '../xstate/step.ts';
 import type { Outbox } from './outbox.ts';
-import { runOfEffect } from './runs.ts';
+import { invocationOfRun, runOfEffect } from './runs.ts';
 import { eventMessage } from './targets.ts';
 
 /** See `Call.name`. */
@@ -32,7 +32,9 @@ export function callsOf(
     const given = eventMessage(to, event, id);
     const name = callName(given);
     const index = counts.get(name) ?? 0;
-    const message = { ...given, wants, traceparent, call: { run: run.id, name, index } };
+    const ref = invocationOfRun(run.id);
+    const cause = ref === undefined ? undefined : record.actor.machine?.actors?.[ref]?.cause;
+    const message = { ...given, wants, traceparent, call: { run: run.id, name, index }, cause };
     checkMessagesFit([message]);
     counts.set(name, index + 1);
     const response = await outbox.call(record.object.metadata.uid ?? '', {

@@ -58,9 +58,8 @@ export function runOfEffect(record: ActorRecord, slot: string | undefined) {
     : { id: `${slot}@${commit}`, isResumed: commit !== digestOf(record.actor.applied) };
 }
 
-/** `sessionId` is that of the invocation's `self`, and ends with its ref. */
-export function runOfInvocation(sessionId: string): string {
-  return INVOCATION + sessionId.slice(sessionId.lastIndexOf('.') + 1);
+export function runOfInvocation(ref: Ref): string {
+  return INVOCATION + ref;
 }
 
 /** Undefined for the run of an entry effect. */

@@ -140,7 +140,7 @@ export class Transport {
 function eventId({ cause, call, sequence }: EventMessage & OutboxMessage, uid: string): string {
   if (!call) return digestOfCause(uid, cause ?? sequence);
   const { run, name, index } = call;
-  return digestOfCause(uid, run, name, index, invocationOfRun(run) === undefined && sequence);
+  return digestOfCause(uid, cause ?? run, name, index, invocationOfRun(run) === undefined && sequence);
 }
 
 /** The options of a message from an outbox. */

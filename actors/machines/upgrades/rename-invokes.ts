@@ -60,7 +60,7 @@ function renamed(record: ActorRecord, ids: Ids, inverse: Ids, src: string | unde
     withIds(Number(ref), childOf(child)),
   ]);
   const declared = release?.declared?.map((key) => {
-    const ref = Number.parseInt(key, 10);
+    const ref = Number.parseFloat(key);
     const prefix = invokeKey(ref, '');
     return isRenamed(ref) && key.startsWith(prefix) ? invokeKey(ref, newId(key.slice(prefix.length))) : key;
   });

@@ -136,7 +136,7 @@ function renamed<Context>(record: ActorRecord, map: StateMap<Context>, src: stri
     const id = timer.id?.startsWith('xstate.after.') && idIn(timer.from, timer.id);
     return [deadline, id ? { ...timer, id, event: { type: id } } : timer];
   };
-  const declared = release?.declared?.map((key) => idIn(Number.parseInt(key, 10), key));
+  const declared = release?.declared?.map((key) => idIn(Number.parseFloat(key), key));
   const actor = {
     ...record.actor,
     value: root ? root.value(value) : value,

@@ -1,6 +1,7 @@
 // Derives the refs of a step's new children from the cause of that step. An idempotency key is the actor's uid and a
 // ref, so work that is repeated after the store went back gets its former key, and other work gets a new one. A counter
 // would go back with the store, and nothing need have seen that happen (docs/decisions/0081-keys-from-causes.md). Pure.
+import type { AnyActorLogic } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import type {
   ActorMessage,
@@ -12,11 +13,13 @@ import type {
 } from '../../runtime/index.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { CAUSE_LENGTH } from '../record/stored-outbox.ts';
-import { ATTEMPT } from './invoke-identity.ts';
+import type { Charts } from './charts.ts';
+import { isMachine } from './internals.ts';
+import { ASKING_LOGIC, isRetryMachine, withoutRetry } from './invoke-identity.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
 import type { StepOrigin } from './step.ts';
 
-/** Counted refs are below this, or between it and its double. Derived refs are above. */
+/** Counted refs are below this, or between it and its double. Derived refs are above, or are fractions. */
 export const REF_BASE = 2 ** 44;
 /** A round remembers this many request IDs and timers. */
 const ROUND_SIZE = 32;
@@ -43,6 +46,11 @@ export function uidFrom(message: ActorMessage, cluster: string, key: string): st
   return sha256(`${cluster} ${key} ${id}`).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5');
 }
 
+export interface ChildName {
+  readonly ref: Ref;
+  readonly cause?: string;
+}
+
 /** Names what one step starts and sends. */
 export class StepNames {
   /** The next value of {@link StoredMachine.causes}. */
@@ -50,11 +58,18 @@ export class StepNames {
   private readonly seed: string;
   private readonly counts = new Map<string, number>();
 
-  /** `event` is undefined for the initial step. */
-  constructor(origin: StepOrigin, machine: StoredMachine | undefined, event?: ReportEvent, nowMs?: number) {
-    const { type, id } =
-      causeOfResult(event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before);
-    const counters = `${(machine?.sequence ?? 0) % REF_BASE}.${outboxOf(origin.before)?.sequence ?? 0}`;
+  /** `event` is undefined for the initial step, and `origin` for an upgrade. */
+  constructor(
+    charts: Charts,
+    origin: StepOrigin | undefined,
+    machine: StoredMachine | undefined,
+    event?: ReportEvent,
+    nowMs?: number,
+  ) {
+    const { type, id }: Cause = origin
+      ? (causeOfResult(charts, event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before))
+      : { type: 'once', id: `upgrade ${machine?.sequence ?? 0}` };
+    const counters = `${(machine?.sequence ?? 0) % REF_BASE}.${outboxOf(origin?.before)?.sequence ?? 0}`;
     this.stored = machine?.causes ?? { since: counters };
     // One message can take several steps, as when it creates its actor, and two timers can be due at once.
     const name = [type, id, event?.[REPORT] ? undefined : event?.type];
@@ -63,9 +78,19 @@ export class StepNames {
     this.seed = JSON.stringify([name, type === 'once' ? [] : type ? [since, round] : [counters, nowMs]]);
   }
 
-  /** The ref of the next child that runs this logic. */
-  ref(src: string): Ref {
-    return 2 * REF_BASE + Number.parseInt(sha256(this.next(src)).slice(0, 13), 16);
+  /**
+   * Names the next child that runs this logic. COMPAT(0.4.0): it reads a ref as a number, so the ref in a key is one of
+   * the 2^62 doubles below 2. It needs an integer for a child machine and for `askActor`, which have no key.
+   */
+  child(src: string, logic: AnyActorLogic): ChildName {
+    const digest = sha256(this.next(src));
+    const work = withoutRetry(logic);
+    const integer = 2 * REF_BASE + Number.parseInt(digest.slice(0, 13), 16);
+    if (ASKING_LOGIC.has(work)) return { ref: integer, cause: digestOfCause(digest) };
+    if (isMachine(work)) return { ref: integer };
+    const bytes = Buffer.from(digest, 'hex');
+    bytes[0]! &= 0x3f;
+    return { ref: bytes.readDoubleBE() };
   }
 
   /** The cause of the next message of this type to this actor. */
@@ -82,15 +107,16 @@ export class StepNames {
 
 /** An invocation ends once. The success of `withRetry` is the same cause, however many attempts it took. */
 function causeOfResult(
+  charts: Charts,
   event: ReportEvent | undefined,
   machine: StoredMachine | undefined,
 ): Cause | undefined {
   const report = event?.[REPORT];
   if (report?.type !== 'done' && report?.type !== 'error') return undefined;
   const child = machine?.actors?.[report.from];
-  const ref =
-    report.type === 'done' && child?.id === ATTEMPT && child.src === ATTEMPT ? child.parent : report.from;
-  return { type: 'once', id: `${report.type} ${ref}` };
+  const isAttempt = child !== undefined && isRetryMachine(charts.logicOf(machine, child.parent));
+  const ref = report.type === 'done' && isAttempt ? child.parent : report.from;
+  return { type: 'once', id: `${report.type} ${machine?.actors?.[ref]?.cause ?? ref}` };
 }
 
 /** No ID occurs twice in one round, so the two together are unique, whatever the order within the round. */

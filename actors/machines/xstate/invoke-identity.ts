@@ -1,7 +1,8 @@
 // What identifies an `invoke` across releases. xstate's own ID is a position, which most edits change. Pure.
 
-import type { AnyActorLogic, AnyStateNode } from 'xstate';
+import type { AnyActorLogic, AnyEventObject, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import type { Target } from '../definition/outbox-protocol.ts';
 import { type Chart, nodesOf } from './charts.ts';
 import { UNKNOWN } from './context-probe.ts';
 import { isMachine } from './internals.ts';
@@ -9,6 +10,12 @@ import { isMachine } from './internals.ts';
 /** The ID of the machine that `withRetry` creates, and the name of its child. */
 export const RETRY_MACHINE = 'troupe.retry';
 export const ATTEMPT = 'attempt';
+
+/**
+ * The logic of `askActor`, with the function that checks its input. It does no outside work, and the outbox applies its
+ * event once.
+ */
+export const ASKING_LOGIC = new WeakMap<object, (input: unknown) => { to: Target; event: AnyEventObject }>();
 
 /** The length of each half of a `code`. */
 export const HASH_LENGTH = 6;
@@ -28,6 +35,12 @@ const codes = new WeakMap<Invoke, string>();
 
 export function isRetryMachine(logic: unknown): boolean {
   return isMachine(logic) && logic.id === RETRY_MACHINE;
+}
+
+/** The logic that was given to `withRetry`, or else `logic` itself. */
+export function withoutRetry(logic: AnyActorLogic): AnyActorLogic {
+  const isRetry = isMachine(logic) && isRetryMachine(logic);
+  return isRetry ? withoutRetry(logic.implementations.actors[ATTEMPT] as AnyActorLogic) : logic;
 }
 
 /** xstate names logic that is not in `setup({ actors })` by its position. */

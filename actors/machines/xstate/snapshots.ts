@@ -11,6 +11,8 @@ import { fromJson, refOf, toJson, toJsonIfPossible } from './json.ts';
 /** An xstate actor with what is needed to store it. */
 export interface Member {
   readonly ref: Ref;
+  /** See {@link StoredChild.cause}. */
+  readonly cause?: string;
   readonly actor: XActor;
   readonly parent: Member | undefined;
   /** The name of its logic in the parent's machine. */
@@ -100,6 +102,7 @@ export class SnapshotWriter {
       id: actor.id,
       src,
       code: codeOf(member),
+      cause: member.cause,
       parent: parent!.ref,
       value,
       ...this.snapshot(member),

@@ -36,7 +36,7 @@ export class MachineStepper implements MachineSteps {
 
   start(input: unknown, nowMs?: number, id?: string, origin?: StepOrigin): Step {
     const system = new System(this.options, undefined, nowMs);
-    system.createNames = origin && (() => new StepNames(origin, undefined, undefined, nowMs));
+    system.createNames = origin && (() => new StepNames(this.charts, origin, undefined, undefined, nowMs));
     system.start(input, id);
     return { ...this.finish(system, undefined, true), changed: true };
   }
@@ -45,7 +45,7 @@ export class MachineStepper implements MachineSteps {
     const kept = this.live.take(state);
     kept?.reopen(state, nowMs);
     const system = kept ?? this.restore(state, nowMs);
-    system.createNames = origin && (() => new StepNames(origin, state.machine, event, nowMs));
+    system.createNames = origin && (() => new StepNames(this.charts, origin, state.machine, event, nowMs));
     const before = system.root.actor.getSnapshot();
     const report = event[REPORT];
     const isIgnored = report
@@ -85,6 +85,7 @@ export class MachineStepper implements MachineSteps {
   /** A step in which `change` modifies the actors directly, in place of an event. */
   amend(state: State, nowMs: number, change: (system: System) => void): Step {
     const system = this.restore(state, nowMs);
+    system.createNames = () => new StepNames(this.charts, undefined, state.machine);
     change(system);
     return this.finish(system, state.machine, false);
   }

@@ -9,7 +9,7 @@ import { type ActorOptions, type AnyActorLogic, type AnyEventObject, createActor
 import { ANNOUNCE, type Ref, type StoredChild, type StoredMachine } from '../../runtime/index.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
 import { Actions } from './actions.ts';
-import { REF_BASE, type StepNames } from './causes.ts';
+import { type ChildName, REF_BASE, type StepNames } from './causes.ts';
 import type { Charts } from './charts.ts';
 import {
   isInvocation,
@@ -45,7 +45,7 @@ export class System {
    * first, which would put such a child before its parent.
    */
   sequenceBase = 0;
-  /** Undefined for an upgrade, which counts its refs. */
+  /** Undefined for a step that is not stored, which counts its refs. */
   createNames: (() => StepNames) | undefined;
   /** Set once the step has started a child or sent a message. */
   names: StepNames | undefined;
@@ -62,7 +62,7 @@ export class System {
   /** The actor's ID, which the root machine reads as `self.id`. */
   private id: string | undefined;
   /** The stored child that is being recreated, and the snapshot to fill in when all actors exist. */
-  private restoring: { readonly ref: Ref; readonly snapshot: object } | undefined;
+  private restoring: (ChildName & { readonly snapshot: object }) | undefined;
 
   constructor(options: SystemOptions, stored: StoredMachine | undefined, nowMs?: number) {
     this.options = options;
@@ -201,13 +201,13 @@ export class System {
 
   private restoreChild(ref: Ref, stored: Readonly<Record<Ref, StoredChild>>): void {
     if (this.members.has(ref)) return;
-    const { id, src, parent, systemId, syncSnapshot, status } = stored[ref]!;
+    const { id, src, parent, systemId, syncSnapshot, status, cause } = stored[ref]!;
     this.restoreChild(parent, stored);
     const { actor, chart } = this.members.get(parent)!;
     const logic = chart?.sources.get(src);
     if (!logic && !status)
       throw new Error(`the stored child "${id}" runs the actor "${src}", which the machine no longer has`);
-    this.restoring = { ref, snapshot: { status: 'active' } };
+    this.restoring = { ref, cause, snapshot: { status: 'active' } };
     createActor(logic ?? MISSING, {
       id,
       src,
@@ -248,12 +248,14 @@ export class System {
     const { charts } = this.options;
     const chart = !parent ? charts.root : isMachine(logic) ? charts.of(logic) : undefined;
     const src = parent ? this.sourceName(actor, parent) : '';
-    const ref = parent ? (this.restoring?.ref ?? this.newRef(src)) : ROOT;
+    const { ref, cause }: ChildName = parent
+      ? (this.restoring ?? this.newName(src, actor.logic))
+      : { ref: ROOT };
     if (!parent) Object.assign(actor, { id: this.id ?? 'x:0', sessionId: 'x:0' });
     // A child without an ID has got its session ID as one.
     else actor.sessionId = /^x:\d+$/.test(actor.id) ? actor.id : `x:${ref}`;
     actor[REF] = ref;
-    this.members.set(ref, { ref, actor, parent, src, logic, chart });
+    this.members.set(ref, { ref, cause, actor, parent, src, logic, chart });
     actor.logic = this.logicFor(ref, chart?.machine ?? actor.logic);
     const scope = actor._actorScope;
     const execute = scope.actionExecutor;
@@ -272,11 +274,11 @@ export class System {
     return this.names;
   }
 
-  private newRef(src: string): Ref {
-    const ref = this.named()?.ref(src);
-    if (ref === undefined) return this.sequenceBase + this.sequence;
+  private newName(src: string, logic: AnyActorLogic): ChildName {
+    const name = this.named()?.child(src, logic);
+    if (!name) return { ref: this.sequenceBase + this.sequence };
     this.sequenceBase = REF_BASE;
-    return this.members.has(ref) ? this.newRef(src) : ref;
+    return this.members.has(name.ref) ? this.newName(src, logic) : name;
   }
 
   private sourceName({ src, logic }: XActor, { chart }: Member): string {

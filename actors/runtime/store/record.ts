@@ -134,7 +134,7 @@ export interface CommittedFact {
   readonly [detail: string]: unknown;
 }
 
-/** Identifies an actor among a machine and its descendants. A number is never used twice for one object. */
+/** Identifies an actor among a machine and its descendants. It is a count or a digest, and can be a fraction. */
 export type Ref = number;
 
 /** The fields that the root machine and child machines have in common. */
@@ -194,6 +194,8 @@ export interface StoredChild extends StoredSnapshot {
   readonly src: string;
   /** For the child of an `invoke`: helps a later release to recognise it. */
   readonly code?: string;
+  /** For `askActor`: a longer digest than its ref, from which its event and its result derive their keys. */
+  readonly cause?: string;
   readonly parent: Ref;
   readonly systemId?: string;
   readonly syncSnapshot?: true;
@@ -246,7 +248,7 @@ export interface EventMessage {
   // biome-ignore lint/suspicious/noExplicitAny: a kind's `upgrades` may read any field of the event.
   readonly event: { type: string; [field: string]: any };
   readonly call?: Call;
-  /** For `sendTo`: the same if its step is repeated, and otherwise unique to the sender. */
+  /** For `sendTo` and `askActor`: the same if its step is repeated, and otherwise unique to the sender. */
   readonly cause?: string;
   readonly traceparent?: string;
   /** What the caller waits for. */

@@ -1,10 +1,12 @@
 // Idempotency keys after the store went back without any process seeing it, and message IDs after one has.
 import { assign, fromPromise, sendTo, setup } from 'xstate';
-import { actorOf, defer, defineKind, invocationOf, publish, withRetry } from '../../../index.ts';
+import { REF_BASE, StepNames } from '../../../actors/machines/xstate/causes.ts';
+import { actorOf, askActor, defer, defineKind, invocationOf, publish, withRetry } from '../../../index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { BASE_KINDS } from '../../support/kind-sets.ts';
+import { startKinds } from '../../support/user-kinds.ts';
 
 async function fixture() {
   const world = new KernelWorld().withKinds(BASE_KINDS);
@@ -142,4 +144,78 @@ test('a published message does not get the ID of a lost one', async () => {
   for (let count = 0; count < 2; count += 1) await send('tell');
   expect(new Set(ids).size).toBe(4);
   for (const id of ids) expect(id).toMatch(/^[\w-]{36}-\d+$/);
+});
+
+describe('each piece of work has its own key', () => {
+  afterEach(() => jest.restoreAllMocks());
+
+  /** Runs `first` and then a promise, five times. An ask starts a promise in its receiver too. */
+  async function keysAfter(first: string) {
+    const keys: string[] = [];
+    const attempt = fromPromise(async ({ self }) => void keys.push(invocationOf(self).key));
+    const ask = askActor('workers.actors.troupe.dev');
+    const input = { id: 'other', event: { type: 'work' } };
+    const machine = setup({ actors: { attempt, ask, retriedAsk: withRetry(ask) } }).createMachine({
+      initial: 'idle',
+      states: {
+        idle: { on: { go: 'first', work: 'second' } },
+        first: { invoke: { id: first, src: first, input, onDone: 'second' } },
+        second: { invoke: { src: 'attempt', onDone: 'idle' } },
+      },
+    } as any);
+    const Worker = defineKind({ kind: 'Worker', machine });
+    const { run, api, world } = await startKinds(Worker);
+    for (let count = 0; count < 5; count += 1) {
+      await run(api.actor(Worker, 'a').send({ type: 'go' }));
+      await world.clock.advance(200);
+    }
+    for (const key of keys) expect(key).toMatch(/^[a-z\d.-]{38,61}$/);
+    return new Set(keys);
+  }
+
+  test('after an invoke that is named like the child of withRetry', async () => {
+    expect((await keysAfter('attempt')).size).toBe(10);
+  });
+
+  test.each(['ask', 'retriedAsk'])('after each %s, even if their refs are equal', async (first) => {
+    const { child } = StepNames.prototype;
+    jest.spyOn(StepNames.prototype, 'child').mockImplementation(function (this: StepNames, src, logic) {
+      return { ...child.call(this, src, logic), ...(src === first && { ref: 2 * REF_BASE }) };
+    });
+    expect((await keysAfter(first)).size).toBe(10);
+  });
+
+  test('the text of a ref keeps 62 bits of its digest', () => {
+    const names = new StepNames(undefined as never, undefined, undefined);
+    const work = fromPromise(async () => {});
+    const refs = Float64Array.from({ length: 64 }, () => Number(String(names.child('work', work).ref)));
+    const bits = new BigUint64Array(refs.buffer);
+    expect(bits.reduce((varying, one) => varying | (one ^ bits[0]!), 0n)).toBe(2n ** 62n - 1n);
+  });
+});
+
+test('an invocation that an upgrade starts does not get the key of one that a lost upgrade started', async () => {
+  const keys: string[] = [];
+  const work = fromPromise(async ({ self }) => void keys.push(invocationOf(self).key));
+  const release = (src?: string) => {
+    const config = { initial: 'open', states: { open: { invoke: src && { src }, on: { poke: {} } } } };
+    const machine = setup({ actors: { charge: work, refund: work } }).createMachine(config as any);
+    return defineKind({ kind: 'Order', machine });
+  };
+  const world = new KernelWorld().withKinds(BASE_KINDS);
+  let count = 0;
+  const deploy = async (src?: string) => {
+    const host = await world.host(`h${++count}`, { definitions: [release(src)], limits: { shards: 4 } });
+    await world.clock.until(world.client().actor(release(src), 'a').send({ type: 'poke' }));
+    await world.clock.advance(100);
+    await world.clock.until(host.stop());
+  };
+  await deploy();
+  for (const src of ['charge', 'refund', 'charge']) {
+    const goBack = world.network.buckets.get('troupe_spec')!.mark();
+    await deploy(src);
+    goBack();
+    world.network.restart();
+  }
+  expect(keys.map((key) => keys.indexOf(key))).toEqual([0, 1, 0]);
 });
