@@ -1,6 +1,7 @@
 // Evicts the pods of a node concurrently, under one shared timeout. Each eviction is retried while a
 // PodDisruptionBudget refuses it, and is complete once the pod is deleted.
 import type { Client } from '../../client/index.ts';
+import { poll } from '../../messaging/retry.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { markDryRun } from '../change/dry-run.ts';
@@ -52,24 +53,21 @@ export class PodEvictor {
   private async evictPod(pod: Pod, signal: AbortSignal): Promise<boolean> {
     const { session, dryRun, useEvictionApi } = this.options;
     const { name, namespace } = pod.metadata;
-    // Not retry(): a dry run reports a refusal as a real run does, but then succeeds.
-    while (!signal.aborted) {
+    const outcome = await poll({ clock: session.clock, delayMs: RETRY_MS }, signal, async () => {
       const line = `${useEvictionApi ? 'evicting' : 'deleting'} pod ${namespace}/${name}`;
       session.print(markDryRun(line, dryRun));
       try {
-        if (await this.requestEviction(pod)) break;
-        if (!dryRun) session.print(`pod/${name} ${useEvictionApi ? 'evicted' : 'deleted'}`);
-        return true;
+        return (await this.requestEviction(pod)) ? 'accepted' : 'gone';
       } catch (error) {
         if (!hasCode(error, 'TOO_MANY_REQUESTS')) throw error;
         const prefix = `error when evicting pods/"${name}" -n "${namespace}" (will retry after 5s)`;
         session.warn(`${prefix}: ${error.message}`);
-        if (dryRun) return true;
-        await session.clock.sleep(RETRY_MS, signal);
+        // A dry run reports a refusal, and does not retry it.
+        return dryRun && 'refused';
       }
-    }
+    });
     if (dryRun) return true;
-    if (signal.aborted || !(await this.waitForDeletion(pod, signal))) return false;
+    if (outcome !== 'gone' && (signal.aborted || !(await this.waitForDeletion(pod, signal)))) return false;
     session.print(`pod/${name} ${useEvictionApi ? 'evicted' : 'deleted'}`);
     return true;
   }

@@ -7,17 +7,15 @@ import { asTroupeError, decodeReply, encode, respondError } from '../../messagin
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
-import { exponential } from '../../messaging/retry.ts';
+import { exponential, retryUntilAborted } from '../../messaging/retry.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
-import { backOff } from '../../schemas/back-off.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
 import { AdvertisedServers } from './advertised-servers.ts';
 import { saveIssuedCredentials, saveNodeCa, systemCredsBeside } from './credential-files.ts';
 
 /** Grows with each failure, so that a slow host can answer. */
 const requestTimeoutMs = exponential(5_000, 40_000);
-const FIRST_RETRY_MS = 500;
-const MAX_RETRY_MS = 60_000;
+const retryDelayMs = exponential(500, 60_000);
 /** The longest single sleep, so that a computer that was suspended notices a due renewal. */
 const MAX_SLEEP_MS = 3_600_000;
 const SERVER_CHECK_MS = 5_000;
@@ -50,25 +48,24 @@ export async function keepCredentialRenewed(options: RenewalOptions): Promise<vo
     return renewing;
   };
   renewOnRequest(options, renewNext);
-  // Not retry(): the number of failures since the last success also sets the request's timeout.
-  for (let failures = 0; !signal.aborted; ) {
-    try {
-      const dueMs = msUntilRenewal(creds, clock.now());
-      if (dueMs === undefined) return;
-      // COMPAT(0.1.0): supports hosts that joined without a system credential.
-      // Such a host renews immediately to obtain one.
-      const lacksSystemCreds = member.role === 'host' && !existsSync(systemCredsBeside(creds));
-      if (dueMs <= 0 || lacksSystemCreds || servers.needsRenewal(options.advertised?.() ?? [])) {
-        await renewNext(failures);
-        trace.log('info', 'the credential was renewed', { member: `${member.role}/${member.name}` });
-      }
-      failures = 0;
-      await clock.sleep(Math.min(Math.max(dueMs, 0), maxSleepMs), signal);
-    } catch (error) {
-      trace.log('warn', 'failed to renew the credential', { message: (error as Error).message });
-      await clock.sleep(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), signal);
-      failures += 1;
+  const renewIfDue = async (failures: number) => {
+    const dueMs = msUntilRenewal(creds, clock.now());
+    if (dueMs === undefined) return undefined;
+    // COMPAT(0.1.0): supports hosts that joined without a system credential.
+    // Such a host renews immediately to obtain one.
+    const lacksSystemCreds = member.role === 'host' && !existsSync(systemCredsBeside(creds));
+    if (dueMs <= 0 || lacksSystemCreds || servers.needsRenewal(options.advertised?.() ?? [])) {
+      await renewNext(failures);
+      trace.log('info', 'the credential was renewed', { member: `${member.role}/${member.name}` });
     }
+    return Math.min(Math.max(dueMs, 0), maxSleepMs);
+  };
+  const onRetry = (error: unknown) =>
+    trace.log('warn', 'failed to renew the credential', { message: (error as Error).message });
+  while (!signal.aborted) {
+    const sleepMs = await retryUntilAborted({ clock, delayMs: retryDelayMs, onRetry }, signal, renewIfDue);
+    if (sleepMs === undefined) return;
+    await clock.sleep(sleepMs, signal);
   }
 }
 
