@@ -2,13 +2,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
-import {
-  clusterId,
-  objectBucket,
-  RUNTIME_LIMITS,
-  readMark,
-  readPlainRecord,
-} from '../../actors/runtime/index.ts';
+import { objectBucket, RUNTIME_LIMITS, readMark } from '../../actors/runtime/index.ts';
 import { Compaction } from '../../actors/runtime/store/compaction.ts';
 import { connectNats, silentTrace, systemClock, systemRandom } from '../../index.ts';
 import { npmEnvironment } from '../support/installed-package.ts';
@@ -31,11 +25,10 @@ async function compactInNewEpoch(servers: string) {
     const bucket = await objectBucket({ world, cluster: 'dev' });
     await bucket.lastRevision();
     bucket.doubt('it has lost a write');
-    const cluster = await readPlainRecord(bucket, clusterId('dev'));
+    await bucket.lastRevision();
     const deletedAt = await bucket.delete('configmaps.default.gone', 0);
     const limits = { ...RUNTIME_LIMITS, tombstoneGraceMs: 0 };
-    const view: any = { all: () => [cluster] };
-    const compaction = new Compaction(bucket, { world, limits, secretPlural: 'secrets', view }, false);
+    const compaction = new Compaction(bucket, { world, limits, secretPlural: 'secrets' }, false);
     while (await compaction.pass(deletedAt, { maxBytes: 0 }));
     await compaction.recordRemovals();
     await world.clock.sleep(2);

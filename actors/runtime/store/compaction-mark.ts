@@ -1,6 +1,7 @@
 // The record of how far the object store is compacted. It only moves forward.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
+import type { EpochBucket } from './epoch.ts';
 import { plainRecord, readPlainRecord, updatePlainRecord } from './plain-records.ts';
 import type { RecordOf } from './record.ts';
 
@@ -36,9 +37,9 @@ export async function readCompactedAt(bucket: Bucket): Promise<number | undefine
   return statusIn((await readPlainRecord(bucket, ID))?.record).compactedAt;
 }
 
-/** `to` has revisions, of an epoch with this `offset`. */
-export async function advanceMark(bucket: Bucket, to: MarkStatus, offset = 0): Promise<void> {
+export async function advanceMark(bucket: EpochBucket, to: MarkStatus): Promise<void> {
   await updatePlainRecord(bucket, ID, (record) => {
+    const offset = bucket.epoch?.offset ?? 0;
     const before = { compactedRevision: 0, tombstoneRevision: 0, ...statusIn(record) };
     const tombstoneRevision = Math.max(before.tombstoneRevision, (to.tombstoneRevision ?? 0) - offset);
     const compactedRevision = Math.max(

@@ -13,12 +13,10 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { type Outcomes, outcomesAtRevision } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { advanceMark, readMark } from './compaction-mark.ts';
-import { epochIn } from './epoch.ts';
 import { expireMarks } from './expired-marks.ts';
 import { HistoryIndex, type LogWrite, type ObsoleteEntry } from './history-index.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
-import type { View } from './view.ts';
 import { pluralOf } from './view-entry.ts';
 
 const BATCH_ENTRIES = 1_000;
@@ -42,8 +40,6 @@ export interface CompactionOptions {
   readonly limits: RuntimeLimits;
   /** The kind whose old values are secret. They are erased at once, whatever the retention policy. */
   readonly secretPlural: string;
-  /** Has the epoch of the store. Default: the first one. */
-  readonly view?: Pick<View, 'all'>;
 }
 
 export class Compaction {
@@ -52,7 +48,6 @@ export class Compaction {
   private readonly clock: Clock;
   private readonly store: Store;
   private readonly limits: RuntimeLimits;
-  private readonly offset: number;
   private readonly stopping = new AbortController();
   private readonly recent: LogWrite[] = [];
   private recentBytes = 0;
@@ -61,15 +56,13 @@ export class Compaction {
 
   constructor(
     bucket: Bucket,
-    { world: { clock, store }, limits, secretPlural, view }: CompactionOptions,
+    { world: { clock, store }, limits, secretPlural }: CompactionOptions,
     secretsOnly: boolean,
   ) {
     this.bucket = bucket;
     this.clock = clock;
     this.store = store;
     this.limits = limits;
-    const [cluster] = view?.all('clusters') ?? [];
-    this.offset = epochIn(cluster?.record).offset;
     this.index = new HistoryIndex(`${secretPlural}.`, secretsOnly);
   }
 
@@ -152,12 +145,12 @@ export class Compaction {
     const compactedAt = Math.ceil(clock.now() - (clock.monotonic() - last.sinceMs));
     const mark = { compactedRevision: last.obsoletedBy, compactedAt };
     try {
-      await advanceMark(bucket, mark, this.offset);
+      await advanceMark(bucket, mark);
     } catch (error) {
       if (!isStoreFull(error) && index.historyBytes <= quotaBytes) throw error;
       // An account that is over its quota rejects the mark too. Views stay correct, since no tombstone is removed here.
       await this.remove(values);
-      await advanceMark(bucket, mark, this.offset);
+      await advanceMark(bucket, mark);
     }
     await this.remove(values);
     index.compacted(batch.length);
@@ -169,7 +162,7 @@ export class Compaction {
     const { tombstones } = this.index;
     if (!this.isOverdue(tombstones, this.limits.tombstoneGraceMs)) return 0;
     const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs);
-    await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision }, this.offset);
+    await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
     const unneeded = new Set(batch);
     const custom = batch.filter(({ key }) => isCustomPlural(pluralOf(key)));
     const read = await this.readIfDense(custom);

@@ -1,5 +1,6 @@
 // The epoch of the object store. A new one begins when the store is restored or is found to have gone back, and all its
 // revisions are above those of earlier epochs. It is stored in the cluster record. Pure.
+import type { Bucket } from '../../../messaging/ports.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { RecordOf } from './record.ts';
 
@@ -10,6 +11,11 @@ export interface Epoch {
   readonly offset: number;
   readonly reason?: string;
   readonly time?: string;
+}
+
+export interface EpochBucket extends Bucket {
+  /** The current one. Undefined if the bucket's revisions are plain sequence numbers. */
+  readonly epoch?: Epoch;
 }
 
 /** Of a store that has never gone back. It is not stored. */

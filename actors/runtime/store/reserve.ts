@@ -5,6 +5,7 @@
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
+import type { EpochBucket } from './epoch.ts';
 import { plainRecord, readPlainRecord, writePlainRecord } from './plain-records.ts';
 import { decodeRecord, type RecordOf } from './record.ts';
 
@@ -91,7 +92,7 @@ function write(bucket: Bucket, status: ReserveStatus, revision: number): Promise
   return writePlainRecord(bucket, ID, plainRecord(object), revision);
 }
 
-export interface ManagedBucket extends Bucket {
-  /** Creates, enlarges or restores the reserve of a bucket that has a quota or may get one. Errors: `UNAVAILABLE`. */
+export interface ManagedBucket extends EpochBucket {
+  /** Creates, enlarges or restores the reserve of a bucket that has a quota or may get one. Never rejects. */
   keepReserve(hasQuota: boolean): Promise<void>;
 }

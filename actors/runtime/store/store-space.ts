@@ -6,6 +6,7 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
+import type { EpochBucket } from './epoch.ts';
 import { decodeRecord } from './record.ts';
 import { freeReserve, holdReserve, isFreed, type ManagedBucket, RESERVE_KEY } from './reserve.ts';
 import { clusterId, retentionIn } from './retention.ts';
@@ -49,11 +50,14 @@ class StoreSpace {
   private heldAt = 0;
   private hadQuota = false;
 
-  constructor(raw: Bucket, options: StoreSpaceOptions) {
+  constructor(raw: EpochBucket, options: StoreSpaceOptions) {
     this.raw = raw;
     this.options = options;
     this.bucket = {
       name: raw.name,
+      get epoch() {
+        return raw.epoch;
+      },
       keepReserve: (hasQuota) => this.keepReserve(hasQuota),
       get: (...args) => raw.get(...args),
       getRevision: (...args) => raw.getRevision(...args),
@@ -82,7 +86,8 @@ class StoreSpace {
     if (hasQuota !== this.hadQuota) this.heldAt = 0;
     this.hadQuota = hasQuota;
     const revision = this.options.view.get(RESERVE_KEY)?.revision;
-    if (revision === undefined || revision > this.heldAt) await this.restoreReserve(0);
+    // No write waits for this step, so it may be late. It logs its own failure.
+    if (revision === undefined || revision > this.heldAt) await this.restoreReserve(0).catch(() => {});
   }
 
   /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */

@@ -1,6 +1,6 @@
 // The object bucket goes back under a host, a service, an agent and a client on the memory network.
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
-import { decodeRecord, objectBucket } from '../../../actors/runtime/index.ts';
+import { decodeRecord, objectBucket, readMark } from '../../../actors/runtime/index.ts';
 import { encode, respondError } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -203,4 +203,21 @@ test('the log can be read from its start after a crash has brought back entries 
   const watch = bucket.watch({ fromRevision: firstRevision });
   expect((await clock.until(watch.next())).value).toMatchObject({ type: 'entry' });
   await watch.return(undefined);
+});
+
+test('[long] a host stores the compaction mark as sequence numbers in each epoch', async () => {
+  const { world, clock, host, publish, remove } = await fixture();
+  const bucket = host.kernel.objects!;
+  for (const id of ['a', 'b']) {
+    bucket.doubt('it has lost a write');
+    await publish(id, 1);
+    await remove(id);
+    await clock.advance(45_000);
+    const { compactedRevision } = await clock.until(readMark(bucket));
+    expect(compactedRevision).toBeGreaterThan(bucket.epoch.revision);
+    expect(compactedRevision).toBeLessThan(host.kernel.view.revision);
+    const [mark] = host.kernel.view.all('compactions');
+    expect(mark!.record.object.status!.compactedRevision).toBe(compactedRevision - bucket.epoch.offset);
+  }
+  expect(new Set(reasonsIn(world))).toEqual(new Set(['it has lost a write']));
 });

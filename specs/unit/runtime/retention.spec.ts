@@ -88,3 +88,16 @@ test('removes the old values of the secret kind within seconds', async () => {
   await clock.advance(4_000);
   expect(await retained('counters.default.c')).toEqual(['put']);
 });
+
+test('a slow store is not reported as short of space', async () => {
+  const { world, clock, bucket } = await start(undefined, { isStoreExternal: true });
+  const prototype = Object.getPrototypeOf(await world.of('other').store.bucket(bucket.name));
+  const { update } = prototype;
+  using _slow = jest.spyOn(prototype, 'update').mockImplementation(async function (this: unknown, ...args) {
+    if (args[0] === 'reserves._.deletions') await clock.sleep(2_000);
+    return update.apply(this, args);
+  });
+  await clock.advance(MINUTE);
+  expect(await bucket.get('reserves._.deletions')).toBeDefined();
+  expect(world.lines.filter(({ message }) => message === 'history compaction failed')).toEqual([]);
+});
