@@ -6,6 +6,7 @@ import type { Clock } from '../../messaging/ports.ts';
 /** Below this the disk counts as full. */
 const MIN_FREE_BYTES = 1024 ** 2;
 const SAMPLE_MS = 10;
+const RESERVE_BYTES = { min: 64 * 2 ** 20, max: 512 * 2 ** 20 };
 
 /** Returns false if the directory's file system is almost full. */
 export function hasFreeDiskSpace(directory: string): boolean {
@@ -36,4 +37,13 @@ export interface DiskSpace {
 export function diskSpace(directory: string): DiskSpace {
   const { bavail, blocks, bsize } = statfsSync(directory);
   return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+}
+
+/**
+ * The free space that users' data must leave for the cluster's own store. `usedBytes` is the size of that data. It may
+ * use half of the room that other files leave, so small streams keep working on a disk that has little.
+ */
+export function reserveBytes({ freeBytes, totalBytes }: DiskSpace, usedBytes: number): number {
+  const half = Math.max(RESERVE_BYTES.min, (freeBytes + usedBytes) / 2);
+  return Math.min(half, RESERVE_BYTES.max, totalBytes / 2);
 }

@@ -5,12 +5,11 @@
 // `max_bytes` in full, so nats-server would refuse streams that use little space.
 import { describePause, pausedBy, pausedSubjects, resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { peerId } from '../members/replication.ts';
-import type { DiskSpace } from '../nats-server/disk-space.ts';
+import { type DiskSpace, reserveBytes } from '../nats-server/disk-space.ts';
 import { describeStream, isUserStream, StoreAccounts, type StoredStream } from './inventory.ts';
 import type { PrivateStore } from './maintenance.ts';
 
 const MIB = 2 ** 20;
-const MAX_RESERVE_BYTES = 512 * MIB;
 /** Streams are resumed at this multiple of the reserve, so that they do not change with every message. */
 const RESUME_FACTOR = 1.125;
 /** The disk is measured again before publishers at this speed can reach the reserve. */
@@ -39,6 +38,8 @@ export class DiskGuard implements AsyncDisposable {
   readonly #done: Promise<void>;
   #accounts: StoreAccounts | undefined;
   #isFull = false;
+  /** As of the last round. Publishing does not change it. */
+  #reserve = 0;
   #lastRound = { nextAtMs: Number.NEGATIVE_INFINITY, freeBytes: 0 };
   #problem: { readonly sinceMs: number; logged?: string } | undefined;
 
@@ -72,17 +73,15 @@ export class DiskGuard implements AsyncDisposable {
   /** Resolves to the time until the next sample. */
   async #sample(): Promise<number> {
     const { clock } = this.#options.store;
-    const { freeBytes, totalBytes } = this.#options.measure();
-    const reserve = Math.min(MAX_RESERVE_BYTES, totalBytes / 2);
-    const wasFull = this.#isFull;
-    this.#isFull = freeBytes < reserve * (wasFull ? RESUME_FACTOR : 1);
-    const leftMs = (this.#isFull ? freeBytes / 2 : freeBytes - reserve) / BYTES_PER_MS;
+    const { freeBytes } = this.#options.measure();
+    const hasChanged = this.#isShort(freeBytes) !== this.#isFull;
+    const leftMs = () => (this.#isFull ? freeBytes / 2 : freeBytes - this.#reserve) / BYTES_PER_MS;
     // A stream may have been created since the last round.
     const isFilling = this.#isFull && freeBytes < this.#lastRound.freeBytes - MIB;
-    if (this.#isFull === wasFull && !isFilling && clock.monotonic() < this.#lastRound.nextAtMs)
-      return Math.min(ROUND_MS, Math.max(MIN_SAMPLE_MS, leftMs));
+    if (!hasChanged && !isFilling && clock.monotonic() < this.#lastRound.nextAtMs)
+      return Math.min(ROUND_MS, Math.max(MIN_SAMPLE_MS, leftMs()));
     this.#lastRound = { nextAtMs: clock.monotonic(), freeBytes };
-    const isAlert = (await this.#round()) || leftMs < ROUND_MS;
+    const isAlert = (await this.#round()) || leftMs() < ROUND_MS;
     this.#lastRound.nextAtMs = clock.monotonic() + (isAlert ? ROUND_MS : IDLE_ROUND_MS);
     // Connecting takes longer than pausing, so the connections stay open while space is short.
     if (isAlert) await Promise.all([this.#accounts?.admin('Application'), this.#accounts?.admin('Cluster')]);
@@ -90,12 +89,21 @@ export class DiskGuard implements AsyncDisposable {
     return 0;
   }
 
+  #isShort(freeBytes: number): boolean {
+    return freeBytes < this.#reserve * (this.#isFull ? RESUME_FACTOR : 1);
+  }
+
   /** Resolves to true if any stream was paused. */
   async #round(): Promise<boolean> {
-    const { store, server } = this.#options;
+    const { store, server, measure } = this.#options;
     this.#accounts ??= new StoreAccounts(store, [server.url]);
     const accounts = this.#accounts;
-    const streams = (await accounts.streamsOn(server.name)).filter(canFillDisk);
+    const stored = (await accounts.streamsOn(server.name)).filter(canFillDisk);
+    const usedBytes = stored.reduce((sum, { state }) => sum + state.bytes, 0);
+    const space = measure();
+    this.#reserve = reserveBytes(space, usedBytes);
+    this.#isFull = this.#isShort(space.freeBytes);
+    const streams = stored.filter(({ config }) => config.subjects?.length && !config.sealed);
     const paused = streams.filter(({ config }) => pausedBy(config.subjects));
     const own = paused.filter((stream) => this.#isResponsibleFor(stream));
     // The replies end first, so that no publisher is refused for a message that was stored.
@@ -161,10 +169,8 @@ export class DiskGuard implements AsyncDisposable {
   }
 }
 
-function canFillDisk(stream: StoredStream): boolean {
-  const { storage, subjects = [], sealed } = stream.config;
-  return isUserStream(stream) && storage === 'file' && subjects.length > 0 && !sealed;
-}
+const canFillDisk = (stream: StoredStream): boolean =>
+  isUserStream(stream) && stream.config.storage === 'file';
 
 const refusalKey = ({ account, name, config }: StoredStream): string =>
   [account, name, ...resumedSubjects(config.subjects)].join(' ');

@@ -176,7 +176,7 @@ test('a full disk on one member pauses its streams, until that member is down', 
   await m3.stopSupervisor();
   await using user = await connectUser(directory, url, 'Application');
   {
-    const measure = () => ({ freeBytes: 1e8, totalBytes: 1e10 });
+    const measure = () => ({ freeBytes: 1e7, totalBytes: 1e10 });
     await using _guard = new DiskGuard({ store: m3.store, server: { name: 'm3', url }, measure, log() {} });
     await untilState('later', 'DiskFull');
     await expect(user.request('later.1')).rejects.toThrow('almost full');

@@ -2,6 +2,7 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { reserveBytes } from '../../daemon/nats-server/disk-space.ts';
 import { readKeyFile, recordStoreKey, storeKey } from '../../daemon/nats-server/encryption.ts';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { checkCopy, folderOf } from '../../daemon/store/copy.ts';
@@ -21,6 +22,17 @@ import {
 
 jest.setTimeout(60_000);
 const MIB = 2 ** 20;
+
+test.each([
+  [10_000, 5_000, 0, 512],
+  [10_000, 400, 5_000, 512],
+  [10_000, 400, 0, 200],
+  [10_000, 150, 250, 200],
+  [10_000, 50, 0, 64],
+  [64, 60, 0, 32],
+])('a disk of %d MiB with %d free and %d in streams keeps %d for the store', (total, free, used, reserve) => {
+  expect(reserveBytes({ totalBytes: total * MIB, freeBytes: free * MIB }, used * MIB)).toBe(reserve * MIB);
+});
 
 describe.each([
   ['installed', process.env],
@@ -107,7 +119,7 @@ describe.each([
     await withServer(async ({ url }) => {
       await using own = await connectUser(directory, url, 'Cluster');
       await own.api('STREAM.CREATE.KV_troupe_spec', { name: 'KV_troupe_spec', subjects: ['own'] });
-      await using _guard = guard(url, 500 * MIB);
+      await using _guard = guard(url, 60 * MIB);
       await logged('accepts no messages');
       for (const account of ACCOUNTS) {
         await using user = await connectUser(directory, url, account);
@@ -118,7 +130,7 @@ describe.each([
     await withServer(async ({ url }) => {
       await using user = await connectUser(directory, url, 'Application');
       await expect(user.request('log.1')).rejects.toThrow('no responders');
-      await using _guard = guard(url, 600 * MIB);
+      await using _guard = guard(url, 100 * MIB);
       await logged('accepts messages again');
       expect(await readUserStreams(directory, url)).toEqual(expected);
       expect((await user.request('log.1')).seq).toBe(7);
