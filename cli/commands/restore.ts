@@ -1,4 +1,4 @@
-// `troupe restore FILE`: replaces the objects and streams of a stopped cluster, or of running members.
+// `troupe restore FILE`: replaces the objects of a stopped cluster or of running members, and restores their streams.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { chooseContext, DEFAULT_CLUSTER, defaultStateDirectory } from '../../daemon/context.ts';
@@ -37,6 +37,7 @@ interface RestoreFlags {
   readonly encryptionKeyFile?: string;
   readonly dryRun?: boolean;
   readonly streams?: boolean;
+  readonly replaceStreams?: boolean;
   readonly yes?: boolean;
 }
 
@@ -46,10 +47,15 @@ export const command: CommandDefinition<RestoreFlags> = {
       .argument('<file>', 'a file written by "troupe backup"')
       .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
       .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
-      .option('--no-streams', 'restore only the objects, and leave the live streams and buckets alone')
+      .option('--no-streams', 'restore only the objects, even if streams or buckets are missing')
+      .option('--replace-streams', 'also replace live streams and buckets, which lose their later messages')
       .option('--dry-run', 'only verify the file')
       .option('-y, --yes', 'on a member: do not ask for confirmation'),
-  run: async (session, [file], { directory, encryptionKeyFile, dryRun, streams: withStreams, yes }) => {
+  run: async (session, [file], flags) => {
+    const { directory, encryptionKeyFile, dryRun, streams: withStreams, replaceStreams, yes } = flags;
+    if (replaceStreams && withStreams === false)
+      throw new UsageError('--replace-streams cannot be used with --no-streams', 'restore');
+    const keepsLiveStreams = !replaceStreams;
     const { globals, io, clock } = session;
     const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
     const paths = statePaths(directory ?? defaultStateDirectory(named ?? DEFAULT_CLUSTER, io.env));
@@ -73,13 +79,20 @@ export const command: CommandDefinition<RestoreFlags> = {
     const target = external?.cluster ?? plan?.cluster ?? named ?? DEFAULT_CLUSTER;
     if (target !== cluster)
       throw new UsageError(`${file} is a backup of cluster "${cluster}", not "${target}"`, 'restore');
+    if (external && replaceStreams)
+      throw new UsageError(
+        '--replace-streams needs a private nats-server or members: delete the streams, and restore without it',
+        'restore',
+      );
+    if (replaceStreams && streams.length === 0)
+      session.warn(`WARNING: ${file} has no streams, so none is replaced`);
     const membership = external ? undefined : readMembership(paths.nats);
     if (membership?.replicated) {
       const store = { directory: paths.nats, cluster, clock, signal: io.signal };
       await checkQuorum(store, membership);
-      if (!yes) await confirmRestore(session, cluster, streams);
-      await withTransfer(session, 'restoring on all members', (transfer) =>
-        restoreMembers(store, membership, snapshot, transfer),
+      if (!yes) await confirmRestore(session, cluster, replaceStreams ? streams : []);
+      streams = await withTransfer(session, 'restoring on all members', (transfer) =>
+        restoreMembers(store, membership, snapshot, { ...transfer, keepsLiveStreams }),
       );
       if (keys) await applyKeys(session, paths, keys);
       return report('the members are starting their hosts again');
@@ -107,7 +120,9 @@ export const command: CommandDefinition<RestoreFlags> = {
       if (plan) await recoverStoreChange(store);
       if (isNew) await prepareStore(store, { encryptionKeyFile });
       if (keys) await applyKeys(session, paths, keys);
-      await withTransfer(session, 'restoring', (transfer) => restoreStore(store, snapshot, transfer));
+      streams = await withTransfer(session, 'restoring', (transfer) =>
+        restoreStore(store, snapshot, { ...transfer, keepsLiveStreams }),
+      );
     }
     // "troupe up" would adopt the store of an application, which cannot be undone.
     const next =

@@ -6,11 +6,19 @@ import { createServer } from 'node:net';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { retry } from '../../messaging/retry.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { diskSpace } from '../nats-server/disk-space.ts';
 import { syncTree } from '../nats-server/durable-file.ts';
 import { serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { usableCheckpoint } from '../store/checkpoint.ts';
 import { compareReplicas } from '../store/comparison.ts';
-import { checkCopy, checkIsComplete, copyStreams, failedCopy, streamsOnDisk } from '../store/copy.ts';
+import {
+  checkCopy,
+  checkHasRoom,
+  checkIsComplete,
+  copyStreams,
+  failedCopy,
+  streamsOnDisk,
+} from '../store/copy.ts';
 import { StoreAccounts, type StoredStream } from '../store/inventory.ts';
 import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
@@ -51,6 +59,7 @@ export function grow({ store, membership, memoryStreams }: Growth): Promise<void
       await checkIsIntact(store, await source.admin('Cluster'), previous);
       const streams = await source.inventory(1);
       checkIsComplete(directory, streamsOnDisk(previous), streams);
+      checkHasRoom(streams, diskSpace(directory).freeBytes);
       await using target = new StoreAccounts(store, [clustered.url]);
       await checkIsEmpty(store, target);
       for (const stream of memoryStreams) await createEmpty(store, target, stream);

@@ -5,8 +5,13 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Backup } from '../store/backup-file.ts';
 import { StoreAccounts } from '../store/inventory.ts';
 import { type PrivateStore, withConnection } from '../store/maintenance.ts';
-import { replaceStreams, verifyStreams } from '../store/restore-streams.ts';
-import type { Transfer } from '../store/saved-stream.ts';
+import {
+  missingStreams,
+  type RestoreOptions,
+  replaceStreams,
+  verifyStreams,
+} from '../store/restore-streams.ts';
+import type { SavedStream } from '../store/saved-stream.ts';
 import { loadSnapshot, refuseRunningHosts } from '../store/snapshot.ts';
 import { type Membership, serverUrls } from './list.ts';
 import { connectAdmin, credentialsFor, readList, unlessRefused, writeList } from './list-store.ts';
@@ -17,6 +22,7 @@ const LOAD_ATTEMPTS = 5;
 const LOAD_PAUSE_MS = 3_000;
 
 /**
+ * Returns the restored streams.
  * Errors: before any change, `SETUP` while a member is joining or for a stream that cannot be restored, and `CONFLICT`
  * while another host runs; those of the store.
  */
@@ -24,8 +30,8 @@ export async function restoreMembers(
   store: PrivateStore & { readonly signal: AbortSignal },
   membership: Membership,
   snapshot: Backup,
-  transfer: Transfer = { ...store, warn: () => {} },
-): Promise<void> {
+  transfer: RestoreOptions = { ...store, warn: () => {} },
+): Promise<readonly SavedStream[]> {
   const { directory, cluster, clock, signal } = store;
   const urls = serverUrls(membership);
   /** Resolves to the earlier mark. */
@@ -43,8 +49,16 @@ export async function restoreMembers(
       return list.restoring;
     });
   const servers = { url: urls.join(','), credentials: credentialsFor(directory, urls, 'admin') };
-  const { streams = [] } = snapshot;
+  let { streams = [] } = snapshot;
   await using accounts = new StoreAccounts(store, urls);
+  const omitLiveStreams = async () => {
+    if (!transfer.keepsLiveStreams || streams.length === 0) return;
+    streams = await retry(unlessRefused(clock, ELECTION_MS), signal, async () => {
+      const live = await accounts.inventory();
+      return missingStreams(streams, live, await accounts.offlineStreams(live), transfer);
+    });
+  };
+  await omitLiveStreams();
   if (streams.length > 0) await verifyStreams(store, streams, await accounts.inventory(), transfer);
   transfer.step?.update('stopping the hosts of all members');
   const wasInterrupted = await mark(true);
@@ -59,6 +73,8 @@ export async function restoreMembers(
     throw new TroupeError('CONFLICT', `a host of cluster "${cluster}" is still running: ${fix}`, { cause });
   }
   try {
+    // Publishers may have used an empty stream meanwhile.
+    await omitLiveStreams();
     await replaceStreams(accounts, streams, membership.list.members.length, transfer);
     transfer.step?.update('restoring the records on all members');
     // A load starts by emptying the bucket, so it can be repeated after an election.
@@ -70,4 +86,5 @@ export async function restoreMembers(
     throw new TroupeError('UNAVAILABLE', text, { cause });
   }
   await mark(undefined);
+  return streams;
 }

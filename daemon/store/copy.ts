@@ -50,6 +50,23 @@ export function checkIsComplete(
   );
 }
 
+/** Refuses a copy that cannot fit. The size of a compressed stream on disk is not known. Errors: `SETUP`. */
+export function checkHasRoom(
+  streams: readonly Pick<StoredStream, 'config' | 'state'>[],
+  freeBytes: number,
+): void {
+  const bytes = streams.reduce(
+    (sum, { config, state }) => sum + (config.compression === 's2' ? 0 : state.bytes),
+    0,
+  );
+  if (bytes <= freeBytes) return;
+  const [needed, free] = [Math.ceil(bytes / 2 ** 20), Math.floor(freeBytes / 2 ** 20)];
+  throw new TroupeError(
+    'SETUP',
+    `a copy of the messages needs at least ${needed} MiB, but the disk has ${free} MiB free`,
+  );
+}
+
 /** Copies each stream from a snapshot, which keeps its sequences and consumers. Errors: `SETUP`. */
 export async function copyStreams(
   streams: readonly StoredStream[],

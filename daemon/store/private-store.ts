@@ -2,11 +2,12 @@
 // encryption. A repair or restore first saves the intended contents as a journal, so the next start completes one that
 // was interrupted.
 import { existsSync } from 'node:fs';
-import { mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isReplicated } from '../members/list.ts';
 import { changeStore, startPrevious } from '../members/store-change.ts';
+import { diskSpace } from '../nats-server/disk-space.ts';
 import { syncPath, syncTree } from '../nats-server/durable-file.ts';
 import {
   type EncryptionKey,
@@ -17,6 +18,7 @@ import {
 } from '../nats-server/encryption.ts';
 import { serverPaths } from '../nats-server/index.ts';
 import { isServing } from '../nats-server/nats-server.ts';
+import { isAlive } from '../roles.ts';
 import { type Backup, readBackup, writeBackup } from './backup-file.ts';
 import {
   type Checkpoint,
@@ -26,14 +28,15 @@ import {
   writeCheckpoint,
 } from './checkpoint.ts';
 import { convertStore } from './conversion.ts';
-import { checkCopy, checkIsComplete, copyStreams, streamsOnDisk } from './copy.ts';
+import { checkCopy, checkHasRoom, checkIsComplete, copyStreams, streamsOnDisk } from './copy.ts';
 import { findLoss } from './damage.ts';
 import { readInventory, StoreAccounts, withStoreAccounts } from './inventory.ts';
 import { checkIsStandalone, type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
 import { clusterKey, existingBucket } from './object-stream.ts';
-import { replaceStreams, verifyStreams } from './restore-streams.ts';
+import { missingStreams, type RestoreOptions, replaceStreams, verifyStreams } from './restore-streams.ts';
 import { snapshotWithoutRevived } from './revived.ts';
-import type { Transfer } from './saved-stream.ts';
+import type { SavedStream, Transfer } from './saved-stream.ts';
+import { removeAbandonedChecks } from './scratch-directory.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from './snapshot.ts';
 
 export interface PrepareOptions {
@@ -67,6 +70,7 @@ export async function prepareStore(store: PrivateStore, options: PrepareOptions 
     );
   }
   const warnings: string[] = [];
+  await removeUnfinishedCopies(store);
   await convertStore(directory);
   if (existsSync(journalPath(directory))) {
     const transfer = { clock: store.clock, warn: (warning: string) => warnings.push(warning) };
@@ -90,12 +94,12 @@ export async function ensurePrepared(store: PrivateStore): Promise<string[]> {
   return warnings;
 }
 
-/** Replaces the contents of a stopped store, which may be damaged or absent. Errors: `SETUP`. */
+/** Replaces the contents of a stopped store, which may be damaged or absent. Returns the restored streams. Errors: `SETUP`. */
 export async function restoreStore(
   store: PrivateStore,
   snapshot: Backup,
-  transfer = unreported(store),
-): Promise<void> {
+  transfer: RestoreOptions = unreported(store),
+): Promise<readonly SavedStream[]> {
   const { directory, cluster } = store;
   checkIsStandalone(store);
   if (isServing(directory, store.environment))
@@ -104,13 +108,27 @@ export async function restoreStore(
   const revision = Math.max(snapshot.revision, typeof checkpoint === 'object' ? checkpoint.revision : 0);
   await mkdir(directory, { recursive: true, mode: 0o700 });
   await convertStore(directory);
-  if (snapshot.streams?.length) {
+  await removeUnfinishedCopies(store);
+  let { streams = [] } = snapshot;
+  if (streams.length > 0) {
     const live = await readInventory(store);
-    await verifyStreams(store, snapshot.streams, live, transfer);
+    if (transfer.keepsLiveStreams) streams = missingStreams(streams, live, [], transfer);
+    await verifyStreams(store, streams, live, transfer);
   }
   transfer.step?.update(`writing ${journalPath(directory)}`);
-  await writeBackup(journalPath(directory), { ...snapshot, revision }, storeKey(directory));
-  await applyJournal(store, { ...snapshot, revision }, transfer);
+  await writeBackup(journalPath(directory), { ...snapshot, revision, streams }, storeKey(directory));
+  await applyJournal(store, { ...snapshot, revision, streams }, transfer);
+  return streams;
+}
+
+/** A restore that is killed before it has a journal leaves these. Each can be as large as the streams. */
+async function removeUnfinishedCopies(store: PrivateStore): Promise<void> {
+  const { directory } = store;
+  await removeAbandonedChecks(store);
+  for (const name of existsSync(directory) ? await readdir(directory) : []) {
+    const [, pid] = /^pending\.backup\.(\d+)\.new$/.exec(name) ?? [];
+    if (pid && !isAlive(Number(pid))) await rm(join(directory, name), { force: true });
+  }
 }
 
 const unreported = ({ clock }: PrivateStore): Transfer => ({ clock, warn: () => {} });
@@ -175,6 +193,7 @@ async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
       await using source = new StoreAccounts(store, [plain.url]);
       const streams = await source.inventory(1);
       checkIsComplete(directory, streamsOnDisk(previous), streams);
+      checkHasRoom(streams, diskSpace(directory).freeBytes);
       await copyStreams(streams, source, target);
       return streams;
     });

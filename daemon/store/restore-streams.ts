@@ -6,18 +6,22 @@ import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { compareVersions } from '../../messaging/nats/features.ts';
 import { isJetStreamError, isNoLeaderError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
 import type { ConsumerInfo, StreamConfig, StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { resumedSubjects } from '../../messaging/paused-subjects.ts';
 import { poll, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { quorumOf } from '../members/list.ts';
 import { currentReplicas } from '../members/replication.ts';
+import { diskSpace } from '../nats-server/disk-space.ts';
 import { startNatsServer } from '../nats-server/index.ts';
+import { checkHasRoom } from './copy.ts';
 import { describeStream, type StoredStream } from './inventory.ts';
 import type { PrivateStore } from './maintenance.ts';
 import {
   isNatsError,
   type SavedConsumer,
   type SavedStream,
+  streamList,
   type Transfer,
   withProgress,
 } from './saved-stream.ts';
@@ -41,6 +45,39 @@ interface Accounts {
 
 const isTransient = (error: unknown) => hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || isNoLeaderError(error);
 
+type Name = Pick<StoredStream, 'account' | 'name'>;
+const isSame = (a: Name, b: Name) => a.account === b.account && a.name === b.name;
+
+export interface RestoreOptions extends Transfer {
+  /** Restores only the {@link missingStreams}. */
+  readonly keepsLiveStreams?: boolean;
+}
+
+/** The saved streams whose restore deletes no message. Warns of the others. */
+export function missingStreams(
+  saved: readonly SavedStream[],
+  live: readonly StoredStream[],
+  offline: readonly Name[],
+  { warn }: Transfer,
+): SavedStream[] {
+  const kept = live.filter(
+    (one) => !saved.some((stream) => isSame(stream, one) && replacesUnused(stream, one)),
+  );
+  const existing = saved.filter((stream) => [...kept, ...offline].some((one) => isSame(stream, one)));
+  if (existing.length > 0)
+    warn(`kept the live streams ${streamList(existing)}: --replace-streams replaces them with the backup's`);
+  return saved.filter((stream) => {
+    if (existing.includes(stream)) return false;
+    const overlap = overlapWith(stream, kept);
+    if (overlap) warn(cannotRestore(stream, overlap));
+    return !overlap;
+  });
+}
+
+/** A host or client creates a lost stream again, empty. */
+const replacesUnused = (saved: SavedStream, live: Pick<StreamInfo, 'state'>): boolean =>
+  live.state.last_seq === 0 && saved.state.last_seq > 0;
+
 /** Changes nothing in the store, whose streams are `live`. Errors: `SETUP`, which names the stream. */
 export async function verifyStreams(
   store: PrivateStore,
@@ -49,8 +86,8 @@ export async function verifyStreams(
   transfer: Transfer,
 ): Promise<void> {
   const { clock, environment } = store;
-  const isSame = (a: SavedStream, b: StoredStream) => a.account === b.account && a.name === b.name;
   const kept = live.filter((one) => !streams.some((stream) => isSame(stream, one)));
+  const { freeBytes } = diskSpace(store.directory);
   await withScratchDirectory(store, async (directory) => {
     const { url, credentials } = await startNatsServer({ directory, clock, environment, maintenance: true });
     const ports = { clock, random: systemRandom(), trace: silentTrace };
@@ -62,7 +99,9 @@ export async function verifyStreams(
     });
     for (const stream of streams) {
       try {
-        checkSubjectsAreFree(stream, kept);
+        const overlap = overlapWith(stream, kept);
+        if (overlap) throw overlap;
+        checkHasRoom([stream], freeBytes);
         checkCanRead(admin, stream);
         const policy = { ...TRANSFER, clock, retryIf: isTransient };
         const shortfall = await retry(policy, transfer.signal, async (attempt) => {
@@ -83,11 +122,12 @@ export async function verifyStreams(
 const cannotRestore = (stream: SavedStream, cause: unknown): string =>
   `cannot restore ${describeStream(stream)}: ${(cause as Error).message}`;
 
-function checkSubjectsAreFree({ account, config }: SavedStream, kept: readonly StoredStream[]): void {
+function overlapWith({ account, config }: SavedStream, kept: readonly StoredStream[]): Error | undefined {
   const overlaps = (subject: string) => config.subjects?.some((own) => subjectsOverlap(own, subject));
-  const other = kept.find((one) => one.account === account && one.config.subjects?.some(overlaps));
-  if (other)
-    throw new Error(`its subjects overlap those of stream "${other.name}", which is not in the backup`);
+  const other = kept.find(
+    (one) => one.account === account && resumedSubjects(one.config.subjects).some(overlaps),
+  );
+  return other && new Error(`its subjects overlap those of stream "${other.name}", which is kept`);
 }
 
 function checkCanRead({ connectedServer: { version } }: NatsAdmin, { serverVersion }: SavedStream): void {
@@ -148,7 +188,7 @@ export async function restoreMissingStreams(
     try {
       const admin = await accounts.admin(account);
       const live = await infoIfExists(admin, name);
-      if (live && (live.state.last_seq > 0 || state.last_seq === 0)) {
+      if (live && !replacesUnused(stream, live)) {
         const ends = `It ends at sequence ${live.state.last_seq}, and the backup's at ${state.last_seq}`;
         transfer.warn(
           `kept the live ${describeStream(stream)}. ${ends}: to replace it, delete it and restore again`,

@@ -18,26 +18,34 @@ export function checkDirectories(nats: string): string[] {
   return names.filter((name) => /^check-\d+$/.test(name)).map((name) => join(nats, name));
 }
 
+async function remove({ clock }: PrivateStore, path: string): Promise<void> {
+  await terminateProcesses(serverProcesses(path), { clock, withinMs: STOP_MS });
+  await rm(path, { recursive: true, force: true });
+}
+
+/** Removes the directories and servers of processes that have ended. */
+export async function removeAbandonedChecks(store: PrivateStore): Promise<void> {
+  for (const path of checkDirectories(store.directory))
+    if (!isAlive(Number(basename(path).slice(PREFIX.length)))) await remove(store, path);
+}
+
 /** Calls run one at a time. Afterwards, the directory and its servers are removed. */
 export function withScratchDirectory<T>(
-  { directory: nats, clock }: PrivateStore,
+  store: PrivateStore,
   work: (directory: string) => Promise<T>,
 ): Promise<T> {
+  const { directory: nats } = store;
   const directory = join(nats, `${PREFIX}${process.pid}`);
-  const remove = async (path: string) => {
-    await terminateProcesses(serverProcesses(path), { clock, withinMs: STOP_MS });
-    await rm(path, { recursive: true, force: true });
-  };
   const run = async (): Promise<T> => {
     try {
-      for (const path of checkDirectories(nats))
-        if (path === directory || !isAlive(Number(basename(path).slice(PREFIX.length)))) await remove(path);
+      await removeAbandonedChecks(store);
+      if (existsSync(directory)) await remove(store, directory);
       await mkdir(directory, { mode: 0o700 });
       if (existsSync(join(nats, 'encryption.json')))
         await copyFile(join(nats, 'encryption.json'), join(directory, 'encryption.json'));
       return await work(directory);
     } finally {
-      await remove(directory);
+      await remove(store, directory);
       if (uses.get(nats) === use) uses.delete(nats);
     }
   };

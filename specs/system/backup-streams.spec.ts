@@ -150,6 +150,38 @@ describe.each([
     expect(await orders()).toBe('ab-de');
   });
 
+  test('a restore that keeps live streams brings back those that are missing or were created again', async () => {
+    await serve(store, async (apps) => {
+      for (const name of ['KV_carts', 'NEWS', 'EMPTY']) await apps.streams.delete(name);
+      await apps.create('NEWS', '');
+      await apps.streams.update('LATER', { subjects: pausedSubjects(['EMPTY.y'], 's') });
+    });
+    const restored = await restoreStore(store, backup, { ...transfer, keepsLiveStreams: true });
+    expect(restored.map(({ name }) => name).sort()).toEqual(['KV_carts', 'NEWS']);
+    expect([await orders(), await serve(store, (apps) => apps.read('NEWS'))]).toEqual(['ab-de', '-bc']);
+    expect(warnings).toEqual([
+      expect.stringMatching(/kept the live streams .*"ORDERS".*--replace-streams/),
+      expect.stringMatching(/"EMPTY".* overlap those of stream "LATER"/),
+    ]);
+    await serve(store, async (apps) => {
+      await apps.streams.update('LATER', { subjects: ['LATER.>'] });
+      await apps.create('EMPTY', '');
+    });
+  });
+
+  test('a stream that is larger than the free space is refused before it is copied', async () => {
+    const streams = backup.streams!.map((one) => ({ ...one, state: { ...one.state, bytes: 2 ** 52 } }));
+    await expect(restoreStore(store, { ...backup, streams })).rejects.toThrow(/the disk has \d+ MiB free/);
+  });
+
+  test('the next start removes the copies of a restore that was killed', async () => {
+    const other = newStore();
+    fs.mkdirSync(join(other.directory, 'check-99999999'), { recursive: true });
+    fs.writeFileSync(`${journalPath(other.directory)}.99999999.new`, '');
+    await prepareStore(other);
+    expect(fs.readdirSync(other.directory)).toEqual(['checked']);
+  });
+
   test('nothing is deleted if a snapshot is unreadable or incomplete, or its subjects are taken', async () => {
     await expect(restoreStore(store, unreadable(backup))).rejects.toThrow(/cannot restore stream "ORDERS"/);
     const streams = backup.streams!.map((stream) => ({ ...stream, minMessages: 9 }));
@@ -261,6 +293,14 @@ test('a backup of three members restores on them, also with one down, and on a s
   await using admin = await connectAdmin(store, members.urls);
   expect((await readList(admin, cluster))!.list.restoring).toBeUndefined();
   await on(store, servers, checkAndChange);
+
+  const missing = await restoreMembers(store, m1!.membership, backup, {
+    ...transfer,
+    keepsLiveStreams: true,
+  });
+  expect(missing.map(({ name }) => name)).toEqual(['KV_carts']);
+  expect(await on(store, servers, (apps) => apps.read('ORDERS'))).toBe('ab-de');
+  expect(warnings.splice(0)).toEqual([expect.stringContaining('kept the live streams')]);
 
   await restoreMembers(store, m1!.membership, backup, transfer);
   await m3!.stop();

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { streamFolder } from '../../daemon/store/maintenance.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { type AccountClient, accountClient } from '../support/application-client.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { waitLimit } from '../support/load.ts';
 import { newerServer } from '../support/newer-server.ts';
@@ -38,23 +39,31 @@ const createSecret = (cluster: RealCluster, name: string) =>
 const secrets = (cluster: RealCluster) => succeeds(cluster.troupe('get', 'secrets', '-o', 'name'));
 const UP = ['up', '-d', '--cluster', 'spec', '--node', 'n1', '--runtime', 'simulated'];
 
-test('a restore brings deleted objects back, expires watches and runs pods', async () => {
+test('a restore brings deleted objects back, keeps live streams, expires watches and runs pods', async () => {
   const cluster = await startRealCluster({ runtime: 'simulated' });
   const { client, directory } = cluster;
   const run = (...args: string[]) => troupe([...args, '--directory', directory]);
   const running = (name: string) =>
     client.pod(name).until(({ status }) => status?.phase === 'Running', waitLimit(60_000));
+  const withStreams = async <T>(work: (apps: AccountClient) => Promise<T>) => {
+    const { server } = JSON.parse(fs.readFileSync(join(directory, 'context.json'), 'utf8'));
+    await using apps = await accountClient(join(directory, 'nats'), [server]);
+    return await work(apps);
+  };
   try {
     await createSecret(cluster, 'kept');
     await client.create(busybox('web', ['sleep', '1000']));
     const { uid, resourceVersion } = (await running('web')).metadata;
+    await withStreams((apps) => apps.create('ORDERS', 'a'));
     await succeeds(run('backup', file));
+    await withStreams((apps) => apps.publish('ORDERS', 'b'));
     await succeeds(cluster.troupe('delete', 'secret', 'kept'));
     await createSecret(cluster, 'later');
     await fails(run('restore', file), 'troupe stop');
     await succeeds(run('down', '--keep-data'));
     fs.writeFileSync(`${file}.cut`, fs.readFileSync(file).subarray(0, -1));
     await fails(run('restore', `${file}.cut`), 'checksum');
+    await fails(run('restore', file, '--replace-streams', '--no-streams'), 'cannot be used with');
     await succeeds(run('restore', file, '--dry-run'));
     await succeeds(cluster.up());
     expect(await secrets(cluster)).toBe('secret/later\n');
@@ -63,6 +72,7 @@ test('a restore brings deleted objects back, expires watches and runs pods', asy
     await succeeds(run('restore', file));
     await succeeds(cluster.up());
     expect(await secrets(cluster)).toBe('secret/kept\n');
+    expect(await withStreams((apps) => apps.read('ORDERS'))).toBe('ab');
     await until('the client reconnects', async () => cluster.nats.bus.status === 'connected' || undefined);
     expect((await running('web')).metadata.uid).toBe(uid);
     const path = `/api/v1/secrets?watch=1&timeoutSeconds=5&resourceVersion=${resourceVersion}`;

@@ -145,7 +145,7 @@ export const OPERATIONS: Record<string, Operation> = {
       // Several members keep running.
       const stopped = site.machines.length === 1 ? site.machines : [];
       await site.stop(stopped);
-      await site.troupe('restore', file, '--yes');
+      await site.troupe('restore', file, '--yes', ...(site.ownUrl ? [] : ['--replace-streams']));
       await site.start(stopped);
       // On the user's own server, a restore leaves the streams that exist.
       Object.assign(model, { records }, !site.ownUrl && { streams, usage });
