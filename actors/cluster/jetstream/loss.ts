@@ -12,17 +12,21 @@ export interface Reading {
     readonly last_seq?: number;
     readonly last_ts?: string;
   };
-  readonly delivered?: { readonly consumer_seq?: number };
+  readonly delivered?: { readonly consumer_seq?: number; readonly stream_seq?: number };
+  readonly created?: string;
 }
 
 /** Sequences are given out by the leader, so their times can go back by the difference between two servers' clocks. */
 const CLOCK_SKEW_MS = 2_000;
 
-/** A consumer's position says only whether it has delivered anything, so that it does not change with every message. */
-export function positionOf({ state, delivered }: Reading): Position {
-  if (!state) return { sequence: Math.min(1, delivered?.consumer_seq ?? 0) };
-  const at = Date.parse(state.last_ts ?? '');
-  return { sequence: state.last_seq ?? 0, ...(at > 0 && { at }) };
+/**
+ * A consumer's position says only when it was created and whether it has delivered anything, so that it does not change
+ * with every message.
+ */
+export function positionOf({ state, delivered, created }: Reading): Position {
+  const sequence = state ? (state.last_seq ?? 0) : Math.min(1, delivered?.consumer_seq ?? 0);
+  const at = Date.parse((state ? state.last_ts : created) ?? '');
+  return { sequence, ...(at > 0 && { at }) };
 }
 
 /** Completes a sentence about the stream or consumer. `now` is undefined if it no longer exists. */
@@ -31,8 +35,12 @@ export function lossSince(
   now: Reading | undefined,
   isConsumer: boolean,
 ): string | undefined {
-  const { sequence } = positionOf(now ?? {});
-  if (isConsumer) return sequence < before.sequence ? 'has lost its position, and starts again' : undefined;
+  const { sequence, at } = positionOf(now ?? {});
+  if (isConsumer) {
+    // A restore creates some consumers again at their position, and their count of deliveries starts from 0.
+    const isRestored = at && before.at && at > before.at + CLOCK_SKEW_MS && now?.delivered?.stream_seq;
+    return sequence < before.sequence && !isRestored ? 'has lost its position, and starts again' : undefined;
+  }
   if (!now)
     return before.sequence > 0
       ? `has lost its messages, which had reached sequence ${before.sequence}`

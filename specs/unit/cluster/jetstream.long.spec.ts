@@ -100,6 +100,16 @@ test.each([
   expect(lossSince(before, { state }, false)).toBe(loss);
 });
 
+test.each([
+  ['was restored at its position', '2026-01-02', 5, false],
+  ['was created again at the start', '2026-01-02', 0, true],
+  ['got an empty replica, on a stream that starts later', '2026-01-01', 2, true],
+])('the loss of a consumer that %s', (_what, created, stream_seq, isLost) => {
+  const before = positionOf({ created: '2026-01-01', delivered: { consumer_seq: 5, stream_seq: 5 } });
+  const loss = lossSince(before, { created, delivered: { consumer_seq: 0, stream_seq } }, true);
+  expect(loss !== undefined).toBe(isLost);
+});
+
 test('an object that is deleted right after its creation leaves no stream', async () => {
   await spec.cluster.apply(
     natsObject('Stream', 'orders', { subjects: ['orders.>'], deletionPolicy: 'Delete' }),
