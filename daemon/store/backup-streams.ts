@@ -92,7 +92,12 @@ async function saveStream(backup: StreamBackup, stream: ListedStream): Promise<I
     maxAttempts: BUSY_ATTEMPTS,
     retryIf: (error) => {
       if (!isJetStreamError(error, JS_ERROR.snapshotFailed)) failures += 1;
-      return failures < ATTEMPTS && isNatsError(error) && !hasCode(error, 'FORBIDDEN') && !isDeleted(error);
+      return (
+        failures < ATTEMPTS &&
+        isNatsError(error) &&
+        !hasCode(error, 'FORBIDDEN', 'SETUP') &&
+        !isDeleted(error)
+      );
     },
   };
   try {

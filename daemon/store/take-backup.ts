@@ -2,11 +2,12 @@
 
 import { dirname } from 'node:path';
 import type { EncryptionKey } from '../nats-server/encryption.ts';
-import type { NatsServer } from '../nats-server/index.ts';
+import { type NatsServer, serverPaths } from '../nats-server/index.ts';
 import type { ClusterPlan } from '../state-directory.ts';
 import { BackupAccounts } from './backup-accounts.ts';
 import { type FramedContents, writeBackup, writeFramedBackup } from './backup-file.ts';
 import type { BackupKeys } from './backup-keys.ts';
+import { leavingRoom } from './backup-room.ts';
 import { saveStreams, streamsToSave } from './backup-streams.ts';
 import { usableCheckpoint } from './checkpoint.ts';
 import { streamList, type Transfer } from './saved-stream.ts';
@@ -24,9 +25,10 @@ export interface BackupOptions extends Transfer {
 /** Errors: those of {@link takeVerifiedSnapshot} and {@link writeBackup}. */
 export async function takeBackup(path: string, options: BackupOptions): Promise<FramedContents> {
   const { cluster, servers, withStreams, keys, encryptionKey, warn } = options;
+  const { creds } = servers.credentials;
+  const store = creds && serverPaths(dirname(creds)).store;
   const takeRecords = async () => {
     options.step?.update('saving the records');
-    const { creds } = servers.credentials;
     const expected = creds ? await usableCheckpoint(dirname(creds), cluster) : undefined;
     const { snapshot, warnings } = await takeVerifiedSnapshot(options, servers, expected);
     for (const warning of warnings) warn(warning);
@@ -38,7 +40,10 @@ export async function takeBackup(path: string, options: BackupOptions): Promise<
   const streams = await streamsToSave(accounts, withStreams ? options : { ...options, warn: () => {} });
   if (withStreams && streams.length > 0)
     return await writeFramedBackup(path, encryptionKey, (append) =>
-      saveStreams({ ...options, accounts, append, takeRecords }, streams),
+      saveStreams(
+        { ...options, accounts, append: leavingRoom(append, dirname(path), store), takeRecords },
+        streams,
+      ),
     );
   if (streams.length > 0)
     warn(`the backup holds only objects, and lacks these streams: ${streamList(streams)}`);

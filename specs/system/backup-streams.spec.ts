@@ -9,6 +9,7 @@ import { readKeyFile } from '../../daemon/nats-server/encryption.ts';
 import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
 import { type Backup, readBackup, writeFramedBackup } from '../../daemon/store/backup-file.ts';
+import { leavingRoom } from '../../daemon/store/backup-room.ts';
 import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
 import { type PrivateStore, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
 import { clusterKey } from '../../daemon/store/object-stream.ts';
@@ -232,6 +233,21 @@ describe.each([
       );
       expect([streams[0]!.state.first_seq, streams[0]!.state.last_seq, rounds]).toEqual(expected);
     });
+  });
+
+  test("a stream that would fill the store's disk is named, and the rest is saved", async () => {
+    const file = newPath();
+    const measure = () => ({ freeBytes: 64 * 2 ** 20 + 50_000, totalBytes: 1e10 });
+    await serve(store, async (_apps, _own, servers) => {
+      await using accounts = new BackupAccounts(store, servers);
+      await writeFramedBackup(file, undefined, async (unlimited) => {
+        const append = leavingRoom(unlimited, root, store.directory, measure);
+        const streams = await streamsToSave(accounts, transfer);
+        return saveStreams({ ...transfer, accounts, append, takeRecords: async () => backup }, streams);
+      });
+    });
+    expect(warnings).toEqual([expect.stringMatching(/lacks stream "KV_carts".*fill the store's disk/)]);
+    expect((await readBackup(file)).streams!.map(({ name }) => name)).toContain('ORDERS');
   });
 
   test('a stream with a missing block is named, and the rest is saved', async () => {
