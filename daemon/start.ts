@@ -152,12 +152,12 @@ function checkPlan(
 }
 
 /** The other members know this one by its name and address. */
-function checkMemberPlan({ nats }: StateDirectory, plan: ClusterPlan): void {
+export function checkMemberPlan({ nats }: StateDirectory, plan: ClusterPlan): void {
   const membership = readMembership(nats);
   if (!membership?.replicated) return;
   const own = ownEntry(membership);
   if (!own) throw removedError(membership);
-  const { address, port = own.port } = plan.listen ?? {};
+  const { address = '127.0.0.1', port = own.port } = plan.listen ?? {};
   const changes = {
     '--node': plan.node !== own.name,
     '--listen': address !== own.address || port !== own.port,

@@ -1,10 +1,11 @@
 // `troupe member remove` and `troupe member reset`: the two ways in which members leave a cluster.
 
-import { type Membership, otherMembers } from '../../daemon/members/list.ts';
+import { isReplicated, type Membership, otherMembers, readMembership } from '../../daemon/members/list.ts';
 import { unlessRefused } from '../../daemon/members/list-store.ts';
 import { removeMember } from '../../daemon/members/removal.ts';
 import { sendRequest } from '../../daemon/members/requests.ts';
 import { checkIsOnlySurvivor, describeReset } from '../../daemon/members/reset.ts';
+import { previousDirectory, recoverStoreChange } from '../../daemon/members/store-change.ts';
 import { isAlive, SUPERVISE } from '../../daemon/roles.ts';
 import { supervisorPid } from '../../daemon/start.ts';
 import { spawnRole } from '../../daemon/supervised-process.ts';
@@ -48,6 +49,13 @@ export async function reset(
 ): Promise<void> {
   const { clock, io } = session;
   const { paths, plan } = local;
+  if (isReplicated(previousDirectory(paths.nats))) {
+    if (supervisorPid(paths.directory) !== undefined)
+      throw new TroupeError('CONFLICT', 'a reset is in progress: see up.log');
+    // An interrupted reset has already written its member list.
+    await recoverStoreChange(local.store);
+    return reset(session, local, readMembership(paths.nats)!, yes);
+  }
   if (!membership.replicated) throw new TroupeError('SETUP', 'this machine is already the only member');
   await checkIsOnlySurvivor(membership);
   const others = otherMembers(membership).map(({ name }) => name);

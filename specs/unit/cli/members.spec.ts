@@ -1,4 +1,6 @@
 // The parts of membership that need no server: the rules of the list, health, tokens, and crashes during a store change.
+
+import { once } from 'node:events';
 import {
   cpSync,
   existsSync,
@@ -9,14 +11,24 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { tokenRecord, withMemberUse } from '../../../actors/cluster/joining/token.ts';
+import { reset } from '../../../cli/members/remove.ts';
 import { failuresTolerated, healthOf } from '../../../daemon/members/health.ts';
-import { checkCanJoin, type MemberList, serverUrls, withRemoved } from '../../../daemon/members/list.ts';
+import {
+  checkCanJoin,
+  type MemberList,
+  serverUrls,
+  withRemoved,
+  writeMembership,
+} from '../../../daemon/members/list.ts';
 import { takeRequest } from '../../../daemon/members/requests.ts';
 import { changeStore, recoverStoreChange } from '../../../daemon/members/store-change.ts';
 import { readKeyFiles, saveKeyFiles } from '../../../daemon/nats-server/index.ts';
+import { checkMemberPlan } from '../../../daemon/start.ts';
+import { statePaths } from '../../../daemon/state-directory.ts';
 import type { ServerState } from '../../../messaging/nats/admin.ts';
 import type { StreamConfig } from '../../../messaging/nats/stream-api.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
@@ -156,6 +168,37 @@ describe('the server directory', () => {
       { action: 'reset' },
       undefined,
     ]);
+  });
+
+  test('a reset that was killed starts again from the replicated store', async () => {
+    await using other = createServer((socket) => socket.end('INFO {"version":"2.15.1"}\r\n')).listen(
+      0,
+      '127.0.0.1',
+    );
+    await once(other, 'listening');
+    const { address, port } = other.address() as AddressInfo;
+    await writeMembership(
+      directory,
+      membershipOf({ ...listOf(0), members: [member(1), { ...member(2), address, port }] }),
+    );
+    const alone = { ...membershipOf(listOf(1)), replicated: false };
+    const paths = statePaths(join(root, 'crashed'));
+    await changeStore(storeAt(directory), async () => {
+      await writeMembership(directory, alone);
+      cpSync(directory, paths.nats, { recursive: true });
+    });
+    const again = reset({} as any, { paths, store: storeAt(paths.nats) } as any, alone, true);
+    await expect(again).rejects.toThrow('member "m2" is still running');
+    expect(contents(paths.nats)).toContain('jetstream/data: old');
+  });
+
+  test('only a member on the default address starts without --listen', async () => {
+    const check = async (address: string) => {
+      await writeMembership(directory, membershipOf({ ...listOf(0), members: [{ ...member(1), address }] }));
+      checkMemberPlan(statePaths(root), { node: 'm1', privateServer: true } as any);
+    };
+    await check('127.0.0.1');
+    await expect(check('127.0.0.2')).rejects.toThrow('--listen cannot be changed');
   });
 
   test('only key files are sent and saved', async () => {
