@@ -139,7 +139,7 @@ describe('a stream that another process creates at the same time', () => {
   test('opens although the server first reports that it overlaps itself', async () => {
     script[CREATE] = [OVERLAP, STREAM];
     expect(await codeOf(nats.store.bucket('b'))).toBe('none');
-    script[CREATE] = [OVERLAP, STREAM];
+    script[CREATE] = [OVERLAP, { config: { ...STREAM.config, subjects: ['b'] } }];
     expect(await codeOf(jetStreamOf(nats.store).createStream('KV_b', ['b']))).toBe('none');
   });
 

@@ -11,6 +11,7 @@ function setup(newest: { seq: number | undefined; fails?: number }, pendingCount
   let deliver: (error: null, message: unknown) => void = () => {};
   let leaderQueries = 0;
   let delivered = 0;
+  const state = { last_seq: 0 };
   const link = {
     clock,
     random: seededRandom(1),
@@ -31,6 +32,7 @@ function setup(newest: { seq: number | undefined; fails?: number }, pendingCount
   };
   const api = {
     call: async () => ({ num_pending: pendingCount }),
+    info: async () => ({ state }),
     message: async (_: string, which: object) => {
       expect(which).toEqual({ last_by_subj: '$KV.b.>' });
       leaderQueries += 1;
@@ -56,6 +58,7 @@ function setup(newest: { seq: number | undefined; fails?: number }, pendingCount
     received.push('end');
   };
   const open = async (lastRevision: number) => {
+    state.last_seq = lastRevision;
     await consumer.open(undefined, { lastRevision, isCurrent: false, withinMs: 1_000 });
     void read();
     await clock.advance(0);
