@@ -40,6 +40,8 @@ const FIRST = [
   'charts-simulated',
   'lab-edge',
   'large-scale',
+  'backup-streams',
+  'member-repair',
   'faults-control',
   'faults-runtime',
   'faults-disk',

@@ -22,11 +22,15 @@ export const emptyModel = () => ({
     saved: 0,
     rings: 0,
     distantTimer: undefined as unknown,
-    /** The ConfigMaps whose creation is a stored fact. */
-    facts: [] as string[],
   },
   /** What a restore takes back if the backup has the streams. */
-  streams: { orders: [] as string[], acknowledged: 0, carts: {} as Record<string, string> },
+  streams: {
+    /** The ConfigMaps whose creation is a stored fact. */
+    facts: [] as string[],
+    orders: [] as string[],
+    acknowledged: 0,
+    carts: {} as Record<string, string>,
+  },
   usage: [] as number[],
   /** The outside world, which never goes back. */
   paymentKeys: [] as string[],
@@ -113,10 +117,11 @@ async function expectOnlyReady({ troupe }: Round) {
   }
 }
 
-async function expectReplicated({ streams }: JetStreamManager, name: string, members: number) {
-  await eventually(async () =>
-    expect((await streams.info(name)).config.num_replicas).toBeGreaterThanOrEqual(members),
-  );
+function expectReplicated({ streams }: JetStreamManager, name: string, members: number) {
+  return eventually(async () => {
+    const followers = (await streams.info(name)).cluster?.replicas ?? [];
+    expect(1 + followers.filter(({ current }) => current).length).toBe(Math.max(members, 1));
+  });
 }
 
 export const DATA: Record<string, Data> = {
@@ -144,13 +149,16 @@ export const DATA: Record<string, Data> = {
   },
 
   'request IDs': {
-    async write({ service, model: { records }, number }) {
-      // Enough of them to move the older ones out of the actor's record.
-      for (let count = 0; count < 20; count++) {
+    async write({ service, cluster, model: { records }, number }) {
+      // The first round has enough of them to move the older ones out of the actor's record.
+      for (let count = 0; count < (number === 1 ? 150 : 10); count++) {
         const requestId = `request-${number}-${count}`;
         await service.call('Account', 'main', 'ask', { type: 'add', amount: 1 }, { requestId });
-        records.replies[requestId] = ++records.accounts.main!;
+        records.accounts.main! += 1;
+        if (count % 10 === 0) records.replies[requestId] = records.accounts.main!;
       }
+      const pages = await cluster.streams.info(STORE, { subjects_filter: '$KV.troupe_dev.requestids.>' });
+      expect(pages.state.subjects).toBeDefined();
     },
     async compare({ service, model: { records } }) {
       const replies: Record<string, number> = {};
@@ -209,9 +217,9 @@ export const DATA: Record<string, Data> = {
   'stored facts': {
     needsCluster: true,
     async write({ model, number }) {
-      model.records.facts.push(`kept-${number}`);
+      model.streams.facts.push(`kept-${number}`);
     },
-    async compare({ cluster, model: { records } }) {
+    async compare({ cluster, model }) {
       await eventually(async () => {
         const facts = await messagesOf(
           cluster,
@@ -219,7 +227,7 @@ export const DATA: Record<string, Data> = {
           'troupe.dev.stored.configmaps.default.*.created',
         );
         const names = facts.map(({ subject }) => subject.split('.')[5]!);
-        expect(names.filter((name) => records.facts.includes(name))).toEqual(records.facts);
+        expect(names.filter((name) => name.startsWith('kept-'))).toEqual(model.streams.facts);
       });
     },
   },

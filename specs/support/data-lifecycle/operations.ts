@@ -1,4 +1,5 @@
 // Every operation on a store, with the commands of the manual. A new one gets an entry in OPERATIONS.
+import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { streamFolder } from '../../../daemon/store/maintenance.ts';
@@ -44,6 +45,10 @@ async function damage({ directory }: Machine): Promise<void> {
 
 const loseDisk = async ({ directory }: Machine) =>
   rmSync(join(directory, 'nats/jetstream'), { recursive: true });
+
+/** Looks for the first message of the declared stream in the server's files. */
+const hasPlaintext = ({ directory }: Machine) =>
+  spawnSync('grep', ['-rq', 'order-1-0', join(directory, 'nats')]).status === 0;
 
 export const OPERATIONS: Record<string, Operation> = {
   // Every sequence starts with it.
@@ -157,7 +162,9 @@ export const OPERATIONS: Record<string, Operation> = {
       !hasOwnServer && machines === 1 && !isEncrypted && { isEncrypted: true },
     async apply({ site }) {
       await site.stop(site.machines);
+      expect(hasPlaintext(site.machines[0]!)).toBe(true);
       await site.start(site.machines, ...newStoreKey(site.machines[0]!, 'first'));
+      expect(hasPlaintext(site.machines[0]!)).toBe(false);
       site.isEncrypted = true;
     },
   },

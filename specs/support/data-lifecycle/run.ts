@@ -24,7 +24,7 @@ export class Run {
   }
 
   /** Compares all that was written with the model, and then writes more of each sort of data. */
-  async round(): Promise<void> {
+  async round(names = Object.keys(DATA)): Promise<void> {
     const { site, model, random } = this;
     await site.startService();
     await using clients = await site.connect();
@@ -33,9 +33,10 @@ export class Run {
     const differences: string[] = [];
     const compare = (name: string) =>
       DATA[name]!.compare(round).catch(({ message }) => differences.push(`${name}: ${message}`));
-    await Promise.all([...this.#written].map(compare));
+    await Promise.all(names.filter((name) => this.#written.has(name)).map(compare));
     if (differences.length > 0) throw new Error(differences.join('\n\n'));
-    for (const [name, data] of Object.entries(DATA)) {
+    for (const name of names) {
+      const data = DATA[name]!;
       if (data.needsCluster && members === 0) continue;
       await data
         .write(round)
@@ -61,6 +62,8 @@ export class Run {
     const subjects_filter = '$KV.troupe_dev.*.default.gone-1';
     const subjects = async () =>
       (await cluster.streams.info(STORE, { subjects_filter })).state.subjects ?? {};
+    expect(await subjects()).not.toEqual({});
     await eventually(async () => expect(await subjects()).toEqual({}), COMPACTED_MS);
+    await this.round(['timers']);
   }
 }
