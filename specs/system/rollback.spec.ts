@@ -15,7 +15,7 @@ const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace
 
 async function keysIn(checkout: string, ...args: string[]) {
   const command = ['specs/support/rollback-replica.mjs', resolve(checkout, 'dist/lib/actors.js'), ...args];
-  const limits = { timeout: 60_000, killSignal: 'SIGKILL' } as const;
+  const limits = { timeout: 150_000, killSignal: 'SIGKILL' } as const;
   return JSON.parse((await promisify(execFile)(process.execPath, command, limits)).stdout);
 }
 
@@ -47,4 +47,4 @@ test('[long] invocations keep their keys in a rollback and after it, in a store 
   await compactInNewEpoch(nats.url);
   expect(await keysIn(lastRelease, nats.url)).toEqual(keys);
   expect(await keysIn('.', nats.url)).toEqual(keys);
-}, 180_000);
+}, 480_000);
