@@ -163,12 +163,10 @@ export class Invocations implements StepRuntime {
   private stopsMachine(report: Report): boolean {
     const { definition } = this.owner;
     const event = { type: eventTypeOf(report, ''), [REPORT]: { ...report, id: 'trial' } };
-    try {
+    return orElse(false, () => {
       const state = definition.layout.stateOf(this.current.record);
       return definition.stepper.step(state, event, this.host.world.clock.now()).machine?.status === 'error';
-    } catch {
-      return false;
-    }
+    });
   }
 
   private launch(run: Run, isRestart: boolean): void {

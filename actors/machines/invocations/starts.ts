@@ -113,13 +113,10 @@ export class Starts {
     const { count, strikes = 0 } = this.restartsOf(work);
     const excess = strikes - definition.invocations.crashLimit;
     if (excess < 0) return this.restartInTurn(work);
-    const [details, cause] = [
-      { crashes: count + 1 },
-      `its process died ${count + 1} times while it was running`,
-    ];
-    const value = new TroupeError('QUARANTINED', `"${work.name}" is not started again: ${cause}`, {
-      details,
-    });
+    const crashes = count + 1;
+    const cause = `its process died ${crashes} times while it was running`;
+    const text = `"${work.name}" is not started again: ${cause}`;
+    const value = new TroupeError('QUARANTINED', text, { details: { crashes } });
     const failure = { type: 'error', from: work.ref, value } as const;
     if (!stopsMachine(failure)) {
       report(failure);

@@ -7,7 +7,7 @@ import type { Bucket } from '../../../messaging/ports.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
-import type { ObjectWrite } from '../../machines/index.ts';
+import { bytesOf, type ObjectWrite } from '../../machines/index.ts';
 import {
   type ActorEvent,
   type ActorMessage,
@@ -100,7 +100,7 @@ function decisionOf({ object: written, event, headers }: ObjectWrite, message: A
   const object = { ...written, metadata };
   const { name, deletionTimestamp, finalizers } = object.metadata;
   const remove = deletionTimestamp !== undefined && !finalizers?.length;
-  if (!remove && Buffer.byteLength(JSON.stringify(object)) > MAX_EVENT_BYTES) {
+  if (!remove && bytesOf(object) > MAX_EVENT_BYTES) {
     throw new TroupeError(
       'TOO_LARGE',
       `events "${name}": an Event may have at most ${MAX_EVENT_BYTES} bytes`,

@@ -95,11 +95,8 @@ export class ActorControl implements RunningWork {
 
   /** A rollback needs the record in an earlier version, and any commit stores that. */
   private storeAgain({ id }: ActorMessage): Decision {
-    return storing(
-      this.owner.actor.versioned(
-        withFields(this.owner.actor.current!.record, { event: { id, type: UPGRADE } }),
-      ),
-    );
+    const { actor } = this.owner;
+    return storing(actor.versioned(withFields(actor.current!.record, { event: { id, type: UPGRADE } })));
   }
 
   private mustHold(message: ActorMessage): boolean {

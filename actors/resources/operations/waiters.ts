@@ -125,13 +125,9 @@ export class Waiters {
   }
 
   private versionIn(entry: Entry): LoadedRecord | undefined {
+    const { definition, actor } = this.owner;
     const record = recordIn(entry);
-    return (
-      record && {
-        record: inNewestVersion(record, this.owner.definition, this.owner.actor.key),
-        revision: entry.revision,
-      }
-    );
+    return record && { record: inNewestVersion(record, definition, actor.key), revision: entry.revision };
   }
 
   /** The oldest retained version in which the wait had ended. */
