@@ -173,6 +173,8 @@ export const OPERATIONS: Record<string, Operation> = {
     changes: ({ hasOwnServer }) => !hasOwnServer && {},
     async apply(run) {
       const { site } = run;
+      for (const { name } of site.formerMembers)
+        await site.troupe('credential', 'revoke', `host/${name}-host`);
       await site.troupe('keys', 'rotate', 'all');
       await site.endService();
       await site.troupe('keys', 'retire', 'all', '--force');

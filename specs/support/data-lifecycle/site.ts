@@ -67,6 +67,11 @@ export class Site implements AsyncDisposable {
     return machine;
   }
 
+  /** The members that a removal or a reset has left behind. */
+  get formerMembers(): Machine[] {
+    return this.#created.filter((machine) => !this.machines.includes(machine));
+  }
+
   /** Runs a command for the whole installation. */
   troupe(...args: string[]): Promise<string> {
     const words = [...(this.ownUrl ? ['--server', this.ownUrl] : []), ...args];
