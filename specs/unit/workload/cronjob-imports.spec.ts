@@ -7,6 +7,8 @@ const ROOT = posix.resolve(import.meta.dirname, '../../..');
 const FOLDER = 'actors/workload/cronjob';
 /** The CronJob's own schema: its codec, the cron syntax and the names of its annotations. */
 const SCHEMA = ['cron-job', 'schedule', 'well-known-keys'].map((name) => `schemas/workload/${name}.ts`);
+/** The package exports it behind a check of its options, from a folder that kinds may not import. */
+const DEFINE_KIND = 'actors/resources/index.ts#defineKind';
 const PEERS = ['xstate', 'io-ts'];
 
 /** The names that a file imports or re-exports, as `path#name`. The name of a whole module is `*`. */
@@ -23,7 +25,7 @@ function namesIn(path: string): string[] {
 }
 
 function privateImports(folder: string): string[] {
-  const exported = namesIn('index.ts');
+  const exported = [...namesIn('index.ts'), DEFINE_KIND];
   return readdirSync(`${ROOT}/${folder}`)
     .flatMap((file) => namesIn(`${folder}/${file}`))
     .filter((name) => {
