@@ -1,6 +1,7 @@
 // Runs the kinds of one replica of `serve` or `hostKinds`. If the store belongs to a cluster, the replica is one of its
 // services. Otherwise it is standalone, until a cluster adopts the store.
 import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { whileHosting } from '../../actors/cluster/definitions/kind-lifecycle.ts';
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
 import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
 import { type Host, serveHostMetrics } from '../../actors/resources/index.ts';
@@ -26,7 +27,7 @@ export class Replica {
     const standalone = options.credential ? undefined : await startStandalone(options);
     const replica = new Replica(options, standalone ?? (await joinCluster(options)));
     void standalone?.adopted.then(() => {
-      if (!replica.#stopped) replica.#rejoining = replica.#rejoin();
+      if (!replica.#stopped) replica.#rejoining = whileHosting(options, () => replica.#rejoin());
     });
     return replica;
   }

@@ -151,10 +151,10 @@ test('a cluster adopts the store while replicas run, and serve then acts as a se
       'only replicas of serve() run under the name "dev"',
     );
     await using cluster = await startCluster({ nats });
+    // A request waits for the replicas to join.
+    expect(await apps[1]!.actor(Counter, inShop).ask(ADD)).toBe(2);
     await expectPodRuns(cluster);
     expect((await cluster.get('namespaces', 'shop')).status).toEqual({ phase: 'Active' });
-    const retried = (app: App) => app.actor(Counter, inShop).ask(ADD, { requestId: 'second' });
-    expect(await until('a replica has joined', () => retried(apps[1]!).catch(() => undefined))).toBe(2);
     apps.push(await start(nats));
     expect(await addToEach(apps[2]!)).toEqual(each(2));
     await expect(apps[2]!.actor(Counter, { namespace: 'absent', id: 'a' }).ask(ADD)).rejects.toThrow(

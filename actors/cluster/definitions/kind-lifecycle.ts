@@ -20,16 +20,16 @@ export async function allFinished(work: readonly Promise<unknown>[]): Promise<vo
  * Answers the pings of every kind during `work`. One kind's actors can run before another's host has started, or after
  * it has stopped. Their requests must then wait, because a machine would store `NO_HOST` as the result of its work.
  */
-export async function whileHosting(
+export async function whileHosting<T>(
   { world, cluster, definitions }: Kinds,
-  work: () => Promise<void>,
-): Promise<void> {
+  work: () => Promise<T>,
+): Promise<T> {
   const { hosted } = subjectsOf(cluster);
   const pings = definitions.map(({ kind }) =>
     world.bus.subscribe(hosted(kind.plural).ping, (message) => message.respond(new Uint8Array())),
   );
   try {
-    await work();
+    return await work();
   } finally {
     for (const ping of pings) ping.unsubscribe();
   }
