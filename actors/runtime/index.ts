@@ -54,7 +54,7 @@ export { isHostResponding } from './sharding/unique-name.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
-export { markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
+export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
 export { Compactor } from './store/compactor.ts';
 export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';

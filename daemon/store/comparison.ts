@@ -1,4 +1,5 @@
 // Reads every replica of a bucket from the running servers, and compares them.
+import { MARK_KEY, type RecordOf } from '../../actors/runtime/index.ts';
 import type { NatsAdmin } from '../../messaging/nats/admin.ts';
 import type { Replica } from '../../messaging/nats/replica-reader.ts';
 import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
@@ -52,6 +53,8 @@ interface Reading {
   readonly replica: Replica;
   readonly unreadable: number;
   readonly isBehind: boolean;
+  /** The compaction mark, which was read after the replica. */
+  readonly compacted: number;
 }
 
 /** Errors: those of {@link NatsAdmin}; `UNAVAILABLE` if the stream has no leader. */
@@ -80,6 +83,7 @@ export async function compareReplicas(
     const newest = Math.max(...delivered.map(({ last }) => last));
     const end = Math.min(state.last_seq, newest);
     const states = await Promise.all(replicas.map(({ server }) => stateOn(access, stream, server)));
+    const compacted = replicas.length > 2 ? await compactedSequence(access, stream) : 0;
     const led = replicas.findIndex(({ server }) => server === leader);
     return replicas.map((replica, index) => {
       // A leader applies each write first, and its state was read last. So it can only be behind if it has lost writes.
@@ -90,13 +94,13 @@ export async function compareReplicas(
         states[index] || isBehind || led < 0
           ? countUnreadable(replica, states[index])
           : countUnreadable(replicas[led]!, states[led]) - countAdditional(replica, replicas[led]!);
-      return { replica, unreadable: Math.max(0, unreadable), isBehind };
+      return { replica, unreadable: Math.max(0, unreadable), isBehind, compacted };
     });
   };
-  const find = ({ replica }: Reading, readings: readonly Reading[]): Findings => {
+  const find = ({ replica, compacted }: Reading, readings: readonly Reading[]): Findings => {
     const others = readings.filter(({ isBehind }) => !isBehind).map((other) => other.replica);
     const lost = expected ? compareWithCheckpoint(replica, expected) : [];
-    return new Map([...compareWithOthers(replica, others, leader), ...lost]);
+    return new Map([...compareWithOthers(replica, others, leader, compacted), ...lost]);
   };
   const first = await read();
   const isClean = first.every((one) => !one.isBehind && one.unreadable === 0 && find(one, first).size === 0);
@@ -136,6 +140,13 @@ export function countUnreadable(
 function countAdditional({ revisions }: Replica, other: Replica): number {
   return [...revisions.keys()].filter((revision) => revision <= other.last && !other.revisions.has(revision))
     .length;
+}
+
+/** The mark is stored without the offset of its epoch. 0 if it is unreadable, since a damaged store must be compared. */
+async function compactedSequence({ admin }: ComparisonAccess, stream: string): Promise<number> {
+  const subject = `$KV.${stream.slice('KV_'.length)}.${MARK_KEY}`;
+  const mark = await admin.lastMessage(stream, subject).catch(() => undefined);
+  return (mark?.value as RecordOf<'compactions'> | undefined)?.object.status?.compactedRevision ?? 0;
 }
 
 async function stateOn(

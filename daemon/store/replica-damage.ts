@@ -19,16 +19,25 @@ export interface Damage {
   readonly revisions: number;
 }
 
-/** `replicas` must all have caught up recently, or they may have values that were deleted and compacted since. */
-export function compareWithOthers(replica: Replica, replicas: readonly Replica[], leader?: string): Findings {
+/**
+ * `replicas` must all have caught up recently, or they may have values that were deleted and compacted since.
+ * Compaction may have removed the old revisions up to `compacted`.
+ */
+export function compareWithOthers(
+  replica: Replica,
+  replicas: readonly Replica[],
+  leader: string,
+  compacted: number,
+): Findings {
   const findings: Findings = new Map();
   for (const revision of divergedRevisions(replica, replicas, leader)) findings.set(revision, undefined);
   const others = replicas.filter(
     (other) => other.server !== replica.server && divergedRevisions(other, replicas, leader).length === 0,
   );
-  // A crash can bring back removed revisions, so one other replica does not prove that an old revision is missing.
+  // A crash can bring back removed revisions, also on a majority. So an old revision is missing only if all the
+  // others have it, and compaction has not reached it.
   for (const revision of others.length > 1 ? others[0]!.revisions.keys() : []) {
-    const isMissing = revision <= replica.last && !replica.revisions.has(revision);
+    const isMissing = revision > compacted && revision <= replica.last && !replica.revisions.has(revision);
     if (isMissing && others.every(({ revisions }) => revisions.has(revision)))
       findings.set(revision, undefined);
   }

@@ -9,6 +9,7 @@ import { advanceMark } from '../../actors/runtime/store/compaction-mark.ts';
 import { encodeTombstone } from '../../actors/runtime/store/record.ts';
 import { type NatsServer, startNatsCluster, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { checkpointOf, writeCheckpoint } from '../../daemon/store/checkpoint.ts';
+import { compareReplicas } from '../../daemon/store/comparison.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
 import { prepareStore } from '../../daemon/store/private-store.ts';
 import { takeSnapshot } from '../../daemon/store/snapshot.ts';
@@ -261,15 +262,22 @@ describe.each([
   });
 });
 
-test('a key that is compacted while a replica is down stays deleted on every replica', async () => {
+async function startThree() {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-aged-'));
-  using _directory = { [Symbol.dispose]: () => rmSync(directory, { recursive: true }) };
   const nats = await startNatsCluster({ directory, environment: newerServer });
-  await using _nats = { [Symbol.asyncDispose]: () => nats.stop() };
   const ports = { clock, random: systemRandom(), trace: silentTrace };
   const options = { ...ports, ...nats.credentials, servers: nats.urls, name: 'spec' };
   world = { ...ports, ...(await connectNats(options)) };
-  await using _world = { [Symbol.asyncDispose]: () => world.close() };
+  const stop = async () => {
+    await world.close();
+    await nats.stop();
+    rmSync(directory, { recursive: true });
+  };
+  return { servers: nats.servers, options, [Symbol.asyncDispose]: stop };
+}
+
+test('a key that is compacted while a replica is down stays deleted on every replica', async () => {
+  await using nats = await startThree();
   const eventually = (what: string, work: () => Promise<unknown>) =>
     until(
       what,
@@ -288,7 +296,7 @@ test('a key that is compacted while a replica is down stays deleted on every rep
   expect(await bucket.history(GONE)).toEqual([]);
   for (const one of nats.servers.slice(0, 2)) await one.kill();
   await Promise.all(nats.servers.map((one) => one.restart()));
-  await using admin = await NatsAdmin.connect(options);
+  await using admin = await NatsAdmin.connect(nats.options);
   await eventually('no replica has the key', async () => {
     const { leader, replicas = [] } = (await admin.info('KV_troupe_spec')).cluster!;
     const read = await admin.replicas('KV_troupe_spec', [leader!, ...replicas.map(({ name }) => name)]);
@@ -296,4 +304,29 @@ test('a key that is compacted while a replica is down stays deleted on every rep
   });
   expect(await listed()).toEqual([LIVE]);
   expect((await bucket.get(GONE))?.operation).not.toBe('put');
+});
+
+test('a replica is not blamed for the compacted values that a crash brings back on the two others', async () => {
+  await using nats = await startThree();
+  await open();
+  await write(LIVE, 70);
+  await bucket.delete(GONE, await write(GONE, 70));
+  await compactStore(world, cluster);
+  await using admin = await NatsAdmin.connect(nats.options);
+  const compare = () =>
+    until(
+      'every replica is read',
+      async () => {
+        const found = await compareReplicas({ admin, clock }, 'KV_troupe_spec').catch(() => undefined);
+        return found?.verdicts.every(({ state }) => state !== 'behind') ? found.verdicts : undefined;
+      },
+      60_000,
+    );
+  await compare();
+  for (const one of nats.servers.slice(0, 2)) await one.kill();
+  await Promise.all(nats.servers.slice(0, 2).map((one) => one.restart()));
+  const verdicts = await compare();
+  const sizes = verdicts.map(({ replica }) => replica!.revisions.size);
+  expect(sizes.filter((size) => size > Math.min(...sizes))).toHaveLength(2);
+  expect(verdicts.map(({ state }) => state)).toEqual(['intact', 'intact', 'intact']);
 });

@@ -26,7 +26,7 @@ function replicaOf(log: string, server = ''): Replica {
 }
 
 /** `s1` leads, and counts `messages`. Each pass has one log for each server; the last pass repeats. */
-function compare(passes: string[][], messages = 0, keys?: [string, number][]) {
+function compare(passes: string[][], messages = 0, keys?: [string, number][], compactedRevision = 0) {
   const [logs] = passes as [string[]];
   const last = logs[0]!.split(' ').length;
   const admin = {
@@ -35,6 +35,7 @@ function compare(passes: string[][], messages = 0, keys?: [string, number][]) {
       state: { last_seq: last, messages },
       cluster: { leader: 's1', replicas: logs.slice(1).map((_, index) => ({ name: `s${index + 2}` })) },
     }),
+    lastMessage: async () => ({ value: { object: { status: { compactedRevision } } } }),
     replicas: async () =>
       (passes.length > 1 ? passes.shift()! : passes[0]!).map((log, index) => replicaOf(log, `s${index + 1}`)),
   } as unknown as NatsAdmin;
@@ -76,6 +77,18 @@ test.each([
   ],
 ])('%s', async (_title, logs, states) => {
   expect(await statesOf([logs])).toEqual(states);
+});
+
+test.each([
+  ['only compacted revisions', '_ b a c c', 'intact'],
+  ['a current record below the mark', '_ _ a c c', 'b 0'],
+  ['an old revision above the mark', '_ b a _ c', '1'],
+])('two replicas have a compacted revision back, and the third lacks %s', async (_title, log, state) => {
+  expect(await statesOf([['a b a c c', 'a b a c c', log]], 0, undefined, 3)).toEqual([
+    'intact',
+    'intact',
+    state,
+  ]);
 });
 
 test('a removal that reaches the replicas at different times is no damage', async () => {
