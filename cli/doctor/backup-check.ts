@@ -1,4 +1,5 @@
 // Checks that scheduled backups are being taken.
+import { existsSync } from 'node:fs';
 import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import { readPlan, statePaths } from '../../daemon/state-directory.ts';
 import {
@@ -7,6 +8,7 @@ import {
   CHOOSE_STREAMS,
   LACKS_STREAMS,
   latestBackup,
+  omissionsPath,
 } from '../../daemon/store/backup-schedule.ts';
 
 /** Allows for a backup in progress, and for the wait after a start. */
@@ -28,5 +30,9 @@ async function checkLatest(series: BackupSeries, log: string, now: number): Prom
   if (!latest) return warning('backups', `none in ${series.directory} yet`, fix);
   const found = `the latest is ${latest.path}`;
   const isOverdue = now > latest.takenAt + series.intervalMs + GRACE_MS;
-  return isOverdue ? warning('backups', `overdue: ${found}`, fix) : ok('backups', found);
+  if (isOverdue) return warning('backups', `overdue: ${found}`, fix);
+  const omissions = omissionsPath(latest.path);
+  return existsSync(omissions)
+    ? warning('backups', `${found}, and it lacks streams or consumers`, `see ${omissions} for the causes`)
+    : ok('backups', found);
 }

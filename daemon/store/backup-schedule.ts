@@ -1,7 +1,8 @@
 // Takes a backup at an interval and deletes the oldest ones. The file names are the only state, so the schedule
 // continues across restarts.
 import { execFile } from 'node:child_process';
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../messaging/ports.ts';
 import { programPath } from '../roles.ts';
@@ -15,6 +16,11 @@ const MAX_OUTPUT_BYTES = 16 * 2 ** 20;
 const PROGRESS_LINE = /^.* … \d+ s\n/gm;
 /** The part of a name after its prefix: the time in UTC, and the suffix of a file that is still being written. */
 const NAME = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.\d+\.new)?$/;
+/** Matches the warnings about streams that a backup should hold, unlike those in memory or of other accounts. */
+const OMISSION = /the backup lacks (?!these streams, because (?!they could not be read))/;
+
+/** The file beside a backup that has its warnings about omitted streams, if there were any. */
+export const omissionsPath = (backup: string): string => `${backup}.omitted`;
 
 export interface BackupSchedule {
   readonly intervalMs: number;
@@ -79,7 +85,8 @@ export interface ScheduleOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly log: (line: string) => void;
-  readonly backUp: (file: string) => Promise<void>;
+  /** Resolves to the warnings. */
+  readonly backUp: (file: string) => Promise<readonly string[]>;
 }
 
 /** Runs until `signal` is aborted. A failed backup is logged and retried, and deletes nothing. */
@@ -101,7 +108,9 @@ export async function runBackupSchedule(
     const file = join(series.directory, `${series.prefix}${time}.backup`);
     try {
       await mkdir(series.directory, { recursive: true, mode: 0o700 });
-      await backUp(file);
+      const warnings = await backUp(file);
+      for (const warning of warnings) log(warning);
+      await recordOmissions(file, warnings);
       log(`saved a backup to ${file}`);
       await prune(series, file);
     } catch (error) {
@@ -110,13 +119,33 @@ export async function runBackupSchedule(
   }
 }
 
-/** Also removes what interrupted backups left. */
+async function recordOmissions(file: string, warnings: readonly string[]): Promise<void> {
+  const omissions = warnings.filter((warning) => OMISSION.test(warning));
+  if (omissions.length === 0) return;
+  try {
+    await writeFile(omissionsPath(file), `${omissions.join('\n')}\n`, { mode: 0o600, flush: true });
+  } catch (error) {
+    // It would pass for a backup with all streams.
+    await remove(file);
+    throw error;
+  }
+}
+
+async function remove(backup: string): Promise<void> {
+  for (const path of [backup, omissionsPath(backup)]) await rm(path, { force: true });
+}
+
+/** Keeps the newest backup that has all streams, even beyond the retention. Removes what interrupted backups left. */
 async function prune(series: BackupSeries, newest: string): Promise<void> {
+  const isWhole = (path: string) => !existsSync(omissionsPath(path));
   let kept = 1;
+  let hasWhole = isWhole(newest);
   for (const { path, isComplete } of await filesOf(series)) {
     if (path === newest || (isComplete && !(await isBackup(path)))) continue;
-    if (isComplete && kept < series.retention) kept += 1;
-    else await rm(path, { force: true });
+    if (isComplete && (kept < series.retention || (!hasWhole && isWhole(path)))) {
+      kept += 1;
+      hasWhole ||= isWhole(path);
+    } else await remove(path);
   }
 }
 
@@ -124,7 +153,7 @@ async function prune(series: BackupSeries, newest: string): Promise<void> {
 export function backUpInChildProcess(
   paths: StateDirectory,
   { keys, streams }: BackupSchedule,
-  { signal, log }: Pick<ScheduleOptions, 'signal' | 'log'>,
+  { signal }: Pick<ScheduleOptions, 'signal'>,
 ): ScheduleOptions['backUp'] {
   const flags = [
     '--directory',
@@ -144,8 +173,7 @@ export function backUpInChildProcess(
         (error, _stdout, stderr) => {
           const output = stderr.replace(PROGRESS_LINE, '').trim();
           if (error) return reject(new Error(output || error.message));
-          for (const warning of output.split('\n').filter(Boolean)) log(warning);
-          resolve();
+          resolve(output.split('\n').filter(Boolean));
         },
       );
     });

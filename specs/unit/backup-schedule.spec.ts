@@ -6,7 +6,9 @@ import { backupChecks } from '../../cli/doctor/backup-check.ts';
 import { parseBackupFlags } from '../../cli/up/backup-flags.ts';
 import { type ClusterPlan, statePaths, writePlan } from '../../daemon/state-directory.ts';
 import { backupSeries, runBackupSchedule } from '../../daemon/store/backup-schedule.ts';
+import { saveStreams, streamsToSave } from '../../daemon/store/backup-streams.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 
 const MINUTE_MS = 60_000;
 const START = Date.parse('2030-01-01T00:00:00Z');
@@ -26,7 +28,11 @@ beforeEach(() => {
 afterEach(() => fs.rmSync(paths.directory, { recursive: true }));
 
 /** Runs the schedule between two minutes. Resolves to the minutes of its attempts. */
-async function run(from: number, to: number, { fails = false } = {}): Promise<number[]> {
+async function run(
+  from: number,
+  to: number,
+  { fails = false, warnings = [] as string[] } = {},
+): Promise<number[]> {
   let now = START + from * MINUTE_MS;
   const stop = new AbortController();
   const sleep = async (ms: number) => {
@@ -38,6 +44,7 @@ async function run(from: number, to: number, { fails = false } = {}): Promise<nu
     attempts.push((now - START) / MINUTE_MS);
     if (fails) throw new Error('no space left');
     fs.writeFileSync(file, CONTENT);
+    return warnings;
   };
   const clock = { now: () => now, sleep } as unknown as Clock;
   await runBackupSchedule(backupSeries(paths, plan)!, { clock, signal: stop.signal, log: () => {}, backUp });
@@ -56,6 +63,44 @@ test('a failed backup is retried each minute and deletes nothing', async () => {
   await run(0, 15);
   expect(await run(16, 23, { fails: true })).toEqual([21, 22, 23]);
   expect(files()).toEqual([nameAt(1), nameAt(11)]);
+});
+
+const refuse = () => Promise.reject(new TroupeError('FORBIDDEN', 'refused'));
+const oneStream = (storage: string) => async () => ({
+  streams: [{ account: 'Application', name: 'ORDERS', config: { storage } }],
+  excluded: [],
+});
+
+/** The warnings of a backup whose snapshots fail. */
+async function warningsOf(list: () => Promise<unknown>): Promise<string[]> {
+  const warnings: string[] = [];
+  const accounts = { list, admin: refuse } as never;
+  const backup = { accounts, warn: (line: string) => warnings.push(line), takeRecords: () => ({}) } as never;
+  await saveStreams(backup, await streamsToSave(accounts, backup));
+  expect(warnings).toHaveLength(1);
+  return warnings;
+}
+
+test.each([
+  ['read', oneStream('file')],
+  ['listed', refuse],
+])('keeps the last backup with all streams while they cannot be %s', async (_title, list) => {
+  writePlan(paths, plan);
+  await run(0, 15);
+  await run(16, 45, { warnings: await warningsOf(list) });
+  const partial = (minute: number) => [nameAt(minute), `${nameAt(minute)}.omitted`];
+  expect(files()).toEqual([nameAt(11), ...partial(31), ...partial(41)]);
+  expect(JSON.stringify(await backupChecks(paths.directory, START + 45 * MINUTE_MS))).toContain(
+    partial(41)[1],
+  );
+  await run(46, 55);
+  expect(files()).toEqual([...partial(41), nameAt(51)]);
+});
+
+test('a stream in memory does not change what is kept', async () => {
+  await run(0, 15);
+  await run(16, 35, { warnings: await warningsOf(oneStream('memory')) });
+  expect(files()).toEqual([nameAt(21), nameAt(31)]);
 });
 
 test('continues after the clock is set back, and keeps the backup that it just took', async () => {
