@@ -10,6 +10,7 @@ import { isUserStream, StoreAccounts, type StoredStream } from '../store/invento
 import type { PrivateStore } from '../store/maintenance.ts';
 import { streamName } from '../store/object-stream.ts';
 import type { Damage } from '../store/replica-damage.ts';
+import { holdAdvice, readHold } from './hold.ts';
 import { type ClusterMember, type Membership, nameOf, quorumOf, replicasFor, urlOf } from './list.ts';
 import { connectAdmin } from './list-store.ts';
 import { currentReplicas, metaLeader } from './replication.ts';
@@ -46,7 +47,11 @@ export async function checkQuorum(store: PrivateStore, membership: Membership): 
   const { members } = healthOf(store.cluster, membership, await surveyMembers(store, membership));
   const reachable = members.filter((one) => one.store !== 'unreachable').length;
   if (reachable >= quorumOf(members.length)) return;
-  const fix = 'start more members, or run "troupe member reset" on the one that is left';
+  const hold = readHold(store.directory);
+  const fix =
+    hold && !hold.isServerRunning
+      ? `on this member, ${hold.description}. ${holdAdvice(hold)}`
+      : 'start more members, or run "troupe member reset" on the one that is left';
   throw new TroupeError(
     'SETUP',
     `the cluster has lost quorum (${reachable} of ${members.length} members respond): ${fix}`,

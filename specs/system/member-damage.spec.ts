@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { startHost } from '../../actors/host.ts';
 import { type Client, clientOf } from '../../client/index.ts';
-import { failuresTolerated } from '../../daemon/members/health.ts';
+import { checkQuorum, failuresTolerated } from '../../daemon/members/health.ts';
 import { acceptDataLoss, readHold } from '../../daemon/members/hold.ts';
 import { connectAdmin } from '../../daemon/members/list-store.ts';
 import { damagedFolder, META_GROUP } from '../../daemon/members/rebuild.ts';
@@ -249,6 +249,7 @@ test('with no intact replica, the objects are named, a backup fails, and a resto
     await member.logged(/does not start/);
     expect([member.isServing, readHold(member.store.directory)?.objects]).toEqual([false, [KEY]]);
   }
+  await expect(checkQuorum(m1.store, m1.membership)).rejects.toThrow(/default\.r7.*--accept-data-loss/);
   for (const { store } of members.all) await acceptDataLoss(store.directory);
   await m1.logged(/No member has an intact replica/);
   const servers = { url: members.urls.join(','), credentials: members.credentials };
