@@ -18,7 +18,7 @@ import { streamName } from '../store/object-stream.ts';
 import { surveyMembers } from './health.ts';
 import { type Membership, nameOf, otherMembers, urlOf } from './list.ts';
 import { connectAdmin } from './list-store.ts';
-import { metaLeader } from './replication.ts';
+import { isServer, metaLeader } from './replication.ts';
 import { checkSource, type SourceRequest } from './source-check.ts';
 import { readStoppedReplicas } from './stopped-replica.ts';
 
@@ -166,7 +166,7 @@ async function checkOtherReplicas(
   await using system = await connectAdmin(store, urls, 'system');
   const access = { admin, system, clock: store.clock };
   const { leader, verdicts } = await compareReplicas(access, stream, { expected, down: [membership.self] });
-  const others = verdicts.filter(({ server }) => server !== membership.self);
+  const others = verdicts.filter(({ server }) => !isServer(server, membership.self));
   const behind = others.find(({ state }) => state === 'behind');
   if (behind) return `member "${nameOf(membership, behind.server)}" is behind`;
   const intact = others.filter(({ state }) => state === 'intact').map(({ server }) => server);

@@ -30,6 +30,7 @@ import {
 import { type Membership, nameOf, ownEntry, replicasFor, urlOf } from './list.ts';
 import { connectAdmin } from './list-store.ts';
 import { damagedFolder, holdersOf, META_GROUP, metaRebuild, saveGroup, startRebuild } from './rebuild.ts';
+import { isServer } from './replication.ts';
 import { serveSourceChecks } from './source-check.ts';
 import { checkedStreams, readStoppedReplicas } from './stopped-replica.ts';
 
@@ -169,7 +170,7 @@ export class ReplicaGuard {
     if (ownEntry(membership)?.joining) return false;
     if (list.members.length <= replicasFor(list)) return true;
     const holders = holdersOf(await surveyMembers(this.#store, membership), stream);
-    return holders.some(({ cluster }) => cluster?.replicas?.some(({ name }) => name === self));
+    return holders.some(({ cluster }) => cluster?.replicas?.some(({ name }) => isServer(name, self)));
   }
 
   async #rebuild(
