@@ -20,6 +20,7 @@ import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { BackupAccounts } from '../../daemon/store/backup-accounts.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
 import { type BackupKeys, restoreKeys } from '../../daemon/store/backup-keys.ts';
+import type { PrivateStore } from '../../daemon/store/maintenance.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
 import { restoreMissingStreams } from '../../daemon/store/restore-streams.ts';
@@ -106,19 +107,9 @@ export const command: CommandDefinition<RestoreFlags> = {
         );
         await loadSnapshot(access, snapshot, plan?.replicas);
       });
-      // Only the API's secret applies to servers that Troupe does not run.
-      if (keys?.['api.key'] && !keys['nats/trust.json'])
-        await applyKeys(session, createStateDirectory(paths.directory), keys);
-      else if (keys && !readSeeds(paths.nats))
-        session.print('the keys were not restored: the target is not a private nats-server');
+      if (keys) await applyApiKey(session, paths, keys);
     } else {
-      if (roleProcesses(paths.directory).length > 0)
-        throw new TroupeError('SETUP', `cluster "${cluster}" is running: run "troupe stop" first`);
-      if (!plan) checkNamesAreFree(paths.directory, {});
-      const isNew = !existsSync(paths.nats);
-      const store = { directory: createStateDirectory(paths.directory).nats, cluster, clock };
-      if (plan) await recoverStoreChange(store);
-      if (isNew) await prepareStore(store, { encryptionKeyFile });
+      const store = await stoppedStore(session, paths, cluster, encryptionKeyFile);
       if (keys) await applyKeys(session, paths, keys);
       streams = await withTransfer(session, 'restoring', (transfer) =>
         restoreStore(store, snapshot, { ...transfer, keepsLiveStreams }),
@@ -130,6 +121,32 @@ export const command: CommandDefinition<RestoreFlags> = {
     report(`start ${next}`);
   },
 };
+
+/** The store of the private nats-server, ready to be replaced. Errors: `SETUP` if the cluster is running. */
+async function stoppedStore(
+  { clock }: Session,
+  paths: StateDirectory,
+  cluster: string,
+  encryptionKeyFile?: string,
+): Promise<PrivateStore> {
+  const plan = readPlan(paths);
+  if (roleProcesses(paths.directory).length > 0)
+    throw new TroupeError('SETUP', `cluster "${cluster}" is running: run "troupe stop" first`);
+  if (!plan) checkNamesAreFree(paths.directory, {});
+  const isNew = !existsSync(paths.nats);
+  const store = { directory: createStateDirectory(paths.directory).nats, cluster, clock };
+  if (plan) await recoverStoreChange(store);
+  if (isNew) await prepareStore(store, { encryptionKeyFile });
+  return store;
+}
+
+/** Only the API's secret applies to servers that Troupe does not run. */
+async function applyApiKey(session: Session, paths: StateDirectory, keys: BackupKeys): Promise<void> {
+  if (keys['api.key'] && !keys['nats/trust.json'])
+    await applyKeys(session, createStateDirectory(paths.directory), keys);
+  else if (!readSeeds(paths.nats))
+    session.print('the keys were not restored: the target is not a private nats-server');
+}
 
 async function confirmRestore(
   { io }: Session,

@@ -107,7 +107,7 @@ export function stalePeers(servers: readonly ServerState[], { removed }: MemberL
   return removed.map(({ server }) => peerId(server)).filter((peer) => peers.includes(peer));
 }
 
-/** Whether a replica's reported name means `server`. Servers that have not seen it since their start give its peer ID. */
+/** Whether a reported name means `server`. Servers that have not seen it since their start give its peer ID. */
 export function isServer(reported: string, server: string): boolean {
   return reported === server || reported.includes(`(peerID: ${peerId(server)})`);
 }

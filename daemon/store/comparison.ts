@@ -142,7 +142,7 @@ function countAdditional({ revisions }: Replica, other: Replica): number {
     .length;
 }
 
-/** The mark is stored without the offset of its epoch. 0 if it is unreadable, since a damaged store must be compared. */
+/** The mark is stored without its epoch's offset. 0 if it is unreadable, since a damaged store must be compared. */
 async function compactedSequence({ admin }: ComparisonAccess, stream: string): Promise<number> {
   const subject = `$KV.${stream.slice('KV_'.length)}.${MARK_KEY}`;
   const mark = await admin.lastMessage(stream, subject).catch(() => undefined);

@@ -94,7 +94,10 @@ export async function ensurePrepared(store: PrivateStore): Promise<string[]> {
   return warnings;
 }
 
-/** Replaces the contents of a stopped store, which may be damaged or absent. Returns the restored streams. Errors: `SETUP`. */
+/**
+ * Replaces the contents of a stopped store, which may be damaged or absent. Returns the restored streams.
+ * Errors: `SETUP`.
+ */
 export async function restoreStore(
   store: PrivateStore,
   snapshot: Backup,

@@ -1,15 +1,8 @@
 // What the rest of the kernel uses of an activation's outbox.
 import type { AnyEventObject } from 'xstate';
-import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
-import type { Kind } from '../../../schemas/kind.ts';
 import type { Call, EventMessage } from '../../runtime/index.ts';
-
-/** An actor of a user's kind. An address without a namespace is in that of the sender. */
-export interface Target {
-  readonly kind: Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;
-  readonly address: ActorAddress;
-}
+import type { Target } from '../record/stored-outbox.ts';
 
 /**
  * Resolves to the receiver's object or to its declared reply. `invocation` is the run of an invocation; without it, the

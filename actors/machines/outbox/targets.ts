@@ -20,7 +20,7 @@ import type { Kind } from '../../../schemas/kind.ts';
 import { labelErrors } from '../../../schemas/names.ts';
 import { checkDefinition, checkedLater, fields, mandatory, ofType } from '../../../schemas/options.ts';
 import type { EventMessage, NewMessage, Publication } from '../../runtime/index.ts';
-import type { Target } from '../definition/outbox-protocol.ts';
+import type { Target } from '../record/stored-outbox.ts';
 import { PUBLISH } from '../xstate/protocol.ts';
 
 /** A subject that is built from a user's text must not reach the cluster's own API, its store or an inbox. */

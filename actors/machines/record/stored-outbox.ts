@@ -1,7 +1,15 @@
 // The outbox of an actor: the part of its record that holds the messages that it has committed and not yet delivered.
 // Pure.
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import type { Call, CallLog, NewMessage, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
+
+/** An actor of a user's kind. An address without a namespace is in that of the sender. */
+export interface Target {
+  readonly kind: Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;
+  readonly address: ActorAddress;
+}
 
 /** The size of an outbox at which events from clients and timers are refused. */
 const MAX_MESSAGES = 1_000;

@@ -2,7 +2,7 @@
 
 import type { AnyActorLogic, AnyEventObject, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
-import type { Target } from '../definition/outbox-protocol.ts';
+import type { Target } from '../record/stored-outbox.ts';
 import { type Chart, nodesOf } from './charts.ts';
 import { UNKNOWN } from './context-probe.ts';
 import { isMachine } from './internals.ts';

@@ -31,14 +31,12 @@ test("a kind does not take over a user's CustomResourceDefinition", async () => 
     { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } },
   ];
   await clock.until(
-    world
-      .client()
-      .create({
-        apiVersion: 'apiextensions.k8s.io/v1',
-        kind: 'CustomResourceDefinition',
-        metadata: { name: `lamps.${group}` },
-        spec: { group, scope: 'Namespaced', names: { plural: 'lamps', kind: 'Lamp' }, versions },
-      }),
+    world.client().create({
+      apiVersion: 'apiextensions.k8s.io/v1',
+      kind: 'CustomResourceDefinition',
+      metadata: { name: `lamps.${group}` },
+      spec: { group, scope: 'Namespaced', names: { plural: 'lamps', kind: 'Lamp' }, versions },
+    }),
   );
   const definitions = [defineKind({ group, kind: 'Lamp', machine: createMachine({}) })];
   const started = startKindHosts({ world: world.of('s1'), cluster, name: 's1', definitions });

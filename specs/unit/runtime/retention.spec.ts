@@ -93,7 +93,7 @@ test('a slow store is not reported as short of space', async () => {
   const { world, clock, bucket } = await start(undefined, { isStoreExternal: true });
   const prototype = Object.getPrototypeOf(await world.of('other').store.bucket(bucket.name));
   const { update } = prototype;
-  using _slow = jest.spyOn(prototype, 'update').mockImplementation(async function (this: unknown, ...args) {
+  jest.spyOn(prototype, 'update').mockImplementation(async function (this: unknown, ...args) {
     if (args[0] === 'reserves._.deletions') await clock.sleep(2_000);
     return update.apply(this, args);
   });
