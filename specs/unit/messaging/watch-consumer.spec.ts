@@ -6,7 +6,11 @@ import type { WatchEvent } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** A consumer on a scripted server, and a stream leader whose newest entry is `newest`. */
-function setup(newest: { seq: number | undefined; fails?: number }, pendingCount = 0, isClustered = true) {
+function setup(
+  newest: { seq: number | undefined; fails?: number; next?: number },
+  pendingCount = 0,
+  isClustered = true,
+) {
   const clock = new ManualClock();
   let deliver: (error: null, message: unknown) => void = () => {};
   let leaderQueries = 0;
@@ -34,6 +38,7 @@ function setup(newest: { seq: number | undefined; fails?: number }, pendingCount
     call: async () => ({ num_pending: pendingCount }),
     info: async () => ({ state }),
     message: async (_: string, which: object) => {
+      if ('next_by_subj' in which) return newest.next && { seq: newest.next };
       expect(which).toEqual({ last_by_subj: '$KV.b.>' });
       leaderQueries += 1;
       if (leaderQueries <= (newest.fails ?? 0)) throw new TroupeError('UNAVAILABLE', 'nobody leads');
@@ -105,6 +110,12 @@ test('does not wait for entries that were removed', async () => {
   const empty = setup({ seq: undefined });
   await empty.open(9);
   expect(empty.heard).toEqual(['current@9']);
+});
+
+test('is not current while a leader that cannot read its newest entry has an earlier one', async () => {
+  const { open, heard } = setup({ seq: undefined, next: 3 });
+  await open(9);
+  expect(heard).toEqual([]);
 });
 
 test('queries the leader again on each heartbeat while there is no leader', async () => {
