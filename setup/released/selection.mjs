@@ -4,7 +4,12 @@
  * Wrong results that this version corrects, as `{ name, reason }` with the name that the failure prints. An entry that
  * no longer differs fails too.
  */
-export const CORRECTED = [];
+export const CORRECTED = [
+  {
+    name: 'docs/guides/machines/1.ts',
+    reason: 'It prints an idempotency key. The counter in a key gave new work a used key after a restore.',
+  },
+];
 
 /** The spec files that run without a filter. Those of specs/system need only nats-server. */
 export const SPECS = [
