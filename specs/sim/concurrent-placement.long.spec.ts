@@ -68,11 +68,12 @@ async function scheduleConcurrently(seed: number, pods: readonly KubeObject[]): 
   );
   const { timeline, invariants } = cluster;
   await cluster.start();
-  await timeline.advance(10_000);
   const { world } = cluster.newProcess('users');
   const users = clientOf({ ...world, random: seededRandom(`users ${seed}`), cluster: CLUSTER });
   const all = (work: Promise<unknown>[]) => advanceUntilDone(timeline, work);
   const nodes = Array.from({ length: NODES }, (_, n) => `n${n}`);
+  const isRegistered = (name: string) => invariants.newest.has(`nodes._.${name}`);
+  while (!nodes.every(isRegistered) && timeline.elapsedMs < 60_000) await timeline.advance(10_000);
   await all(
     nodes.map((name) => {
       const hostname = { 'kubernetes.io/hostname': name };

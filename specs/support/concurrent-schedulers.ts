@@ -143,6 +143,7 @@ export class ConcurrentSchedulers {
             JSON.stringify({ object: entry.object, actor: { value: entry.value, context: {} } }),
           ),
         }));
+    const bucket = { history, lastRevision: async () => this.log.length, get: async () => undefined };
     const scope = {
       view: view.view,
       object,
@@ -150,7 +151,7 @@ export class ConcurrentSchedulers {
       uid,
       cluster: 'spec',
       self: { plural: 'pods', namespace, name },
-      world: { clock, store: { bucket: async () => ({ history }) } },
+      world: { clock, store: { bucket: async () => bucket } },
     };
     const { verdict } = await verifyBinding(scope as never, nodeName);
     const reservations = this.reservations.get(nodeName)!;

@@ -102,6 +102,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'actors ignore fences and accept a stale sender',
     expectedViolations: ['an actor rejects a sender with a stale fence'],
     withinSeeds: 10,
+    swarm: LATE_MESSAGES,
     plant: () => replaceMethod(Fences, 'check', () => () => {}),
   },
   {
@@ -167,6 +168,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'a write is acknowledged before the commit',
     expectedViolations: ['an acknowledged write is never lost', 'an acknowledged change is a stored change'],
     withinSeeds: 15,
+    swarm: { ...NO_FAULTS, counters: 3, rates: { ...NO_FAULTS.rates, lostRequest: 0.4 } },
     plant: () =>
       replaceMethod(
         Activation,
@@ -194,13 +196,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         replaceMethod(HostMembership, 'disownsShard', () => () => false),
         replaceMethod(
           Shards,
-          'startHandover',
-          (startHandover) =>
-            async function once(this: any, shard: number) {
+          'handOver',
+          (handOver) =>
+            async function once(this: any, shard: number, finished?: boolean) {
               this.given ??= new Set();
-              if (!this.held.has(shard) && this.given.has(shard)) return;
+              if (finished === undefined && !this.held.has(shard) && this.given.has(shard)) return;
               this.given.add(shard);
-              await startHandover.call(this, shard);
+              await handOver.call(this, shard, finished);
             },
         ),
       ),
