@@ -5,9 +5,10 @@ import type { ActorId } from '../../messaging/identity.ts';
 import type { Headers } from '../../messaging/ports.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
+import type { Completion, PendingRequest } from './ledger/pending.ts';
 import type { KeyRetention } from './ledger/receipts.ts';
 import type { ActorLimits } from './limits.ts';
-import type { ActorEvent, ActorMessage } from './message.ts';
+import type { ActorEvent, ActorMessage, ActorReply } from './message.ts';
 import type { ActorRecord, AnyObject, LoadedRecord, Quarantine } from './store/record.ts';
 import type { RecordCodec } from './store/versions.ts';
 
@@ -38,6 +39,10 @@ export interface Decision {
   readonly afterCommit?: readonly CommitListener[];
   /** The lifecycle fact to publish for this change. */
   readonly fact?: 'created' | 'changed' | 'deleting' | 'deleted';
+  /** With a record: the message is accepted, and its sender waits until a later decision `completes` it. */
+  readonly isPending?: boolean;
+  /** With a record: the outcomes of pending requests, which this commit stores. */
+  readonly completes?: readonly Completion[];
 }
 
 export interface Behavior {
@@ -47,8 +52,10 @@ export interface Behavior {
   readonly shardGroup?: string;
   readonly limits?: Partial<ActorLimits>;
   readonly codec?: RecordCodec;
-  /** How long callers' keys are remembered, with their replies. Default: for two minutes, and without them. */
+  /** How long callers' keys are remembered, with their replies. Default: for two minutes. */
   readonly keyRetention?: KeyRetention;
+  /** Receipts have the event type and reply, also without `keyRetention`. Set it if a reply depends on its event. */
+  readonly keepsReplies?: boolean;
   /** Logs and dead letters omit the text of its errors and the fields of its events. */
   readonly isConfidential?: boolean;
 
@@ -114,6 +121,10 @@ export interface Decider {
   fail?(message: ActorMessage, error: TroupeError): void;
   /** Reports an exception of `decide` that has failed its message, or has caused the `quarantine`. */
   onStepFailed?(record: ActorRecord, text: string, quarantine?: Quarantine): void;
+  /** The requests in `actor.current` that have no outcome yet. A copy of one waits for it. */
+  pending?(): readonly PendingRequest[];
+  /** False if the sender is answered when its request is accepted. Default: true. */
+  joins?(message: ActorMessage): boolean;
   readonly work?: RunningWork;
 }
 
@@ -149,6 +160,12 @@ export interface ActorHandle {
   versioned(record: ActorRecord): ActorRecord;
   /** The size of a decision's object as JSON. The object must not change before its commit. */
   bytesOf(object: unknown): number;
+  /** What the record must keep of a request in order to complete it. */
+  pendingRequest(message: ActorMessage, name?: string): PendingRequest;
+  /** The last outcome that was stored under this name for this event type. Errors: those of the store. */
+  outcomeOf(name: string, type: string): Promise<ActorReply | undefined>;
+  /** Keeps a reply that was computed from a committed record for `outcomeOf`. The next commit stores it, if it fits. */
+  remember(name: string, type: string, value: unknown): void;
   /** Publishes a message that was given up on. */
   deadLetter(to: ActorId, message: Pick<ActorMessage, 'event' | 'id' | 'from'>, error: TroupeError): void;
 }

@@ -14,8 +14,10 @@ export type {
 export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';
 export { checkedFactRetention, factSettingIn, factsIn, saveFactSetting } from './facts/stored-facts.ts';
 export type { DeliveryResult } from './ledger/deliveries.ts';
-export { OUTCOME_WINDOW_MS, outcomesAtRevision } from './ledger/outcomes.ts';
+export { DEFAULT_KEY_RETENTION, OUTCOME_WINDOW_MS, outcomesAtRevision } from './ledger/outcomes.ts';
+export type { Completion, PendingRequest } from './ledger/pending.ts';
 export type { KeyRetention } from './ledger/receipts.ts';
+export { digestOfJson } from './ledger/request-shape.ts';
 export { type ActorLimits, DEFAULT_LIMITS, RUNTIME_LIMITS, type RuntimeLimits } from './limits.ts';
 export {
   type ActorEvent,
@@ -28,6 +30,7 @@ export {
   DELETE,
   EFFECT_FAILED,
   FORGET,
+  hasKey,
   hostMessage,
   messageIdOf,
   type Origin,

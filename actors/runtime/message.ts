@@ -119,6 +119,13 @@ export function isAwaited(origin: Origin): origin is AwaitedOrigin {
   return origin.type === 'request' || origin.type === 'outbox' || origin.type === 'stream';
 }
 
+/** True for a request that its caller has given an ID. */
+export function hasKey({ type, identity }: Origin): boolean {
+  return (
+    type === 'request' && (identity === 'key' || (typeof identity === 'object' && identity.hasKey === true))
+  );
+}
+
 /** A message from the actor's own host. */
 export function hostMessage(
   id: string,

@@ -325,6 +325,10 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return this.hosts.hasRecentHeartbeat;
   }
 
+  get allKeepReceipts(): boolean {
+    return this.hosts.allKeepReceipts;
+  }
+
   get mayLoseSessions(): boolean {
     return this.hosts.mayLoseSessions;
   }

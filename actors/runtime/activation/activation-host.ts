@@ -39,6 +39,8 @@ export interface ActivationHost {
   onIdle(activation: { readonly id: ActorId }): void;
   /** The newest record version of a kind that every running host can read. */
   newestCommonVersion(plural: string): number;
+  /** False while a host is known to run that would drop receipts. */
+  readonly allKeepReceipts: boolean;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
   /** Errors: `UNAVAILABLE` if the store has left the epoch of the view, in which a write was decided. */

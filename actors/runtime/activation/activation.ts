@@ -19,7 +19,7 @@
 //
 // A request can arrive more than once. Its commit records it in the outcome table (ledger/), and a duplicate gets the
 // first reply again. Once a request has been retried, even a rejection is committed, so that the other copy cannot be
-// applied afterwards.
+// applied afterwards. A decision can also leave its request pending, and a later commit then stores the outcome.
 //
 // The host that committed a record may have crashed before its effects, so loading an unsettled one repeats them.
 // Each carries the record's revision as a fence, so receivers can reject late messages from a former owner.
@@ -35,6 +35,7 @@ import type { Behavior, Decider, Decision } from '../behavior.ts';
 import { ANNOUNCE } from '../facts/facts.ts';
 import { withFacts } from '../facts/stored-facts.ts';
 import type { CurrentRequest, GroupedRequest } from '../ledger/outcomes.ts';
+import { type PendingRequest, pendingRequestOf } from '../ledger/pending.ts';
 import {
   type ActorEvent,
   type ActorMessage,
@@ -152,6 +153,18 @@ export class Activation implements ActiveActor {
     return Buffer.byteLength(this.cache.encodeDecided(object));
   }
 
+  pendingRequest(message: ActorMessage, name?: string): PendingRequest {
+    return pendingRequestOf(message, this.decider.joins?.(message) !== false, name);
+  }
+
+  outcomeOf(name: string, type: string): Promise<ActorReply | undefined> {
+    return this.requests.receipts.outcomeOf(name, type);
+  }
+
+  remember(name: string, type: string, value: unknown): void {
+    this.requests.receipts.remember(name, type, value);
+  }
+
   deliver(message: ActorMessage): void {
     // A paused shard may have a new owner, so a full mailbox proves nothing about the message.
     if (this.closed || (!this.mailbox.hasRoomFor(message) && this.isPaused)) {
@@ -204,6 +217,7 @@ export class Activation implements ActiveActor {
   close(): void {
     this.closed = true;
     this.failedSteps.close();
+    this.requests.release('closed');
     this.decider.work?.close();
     for (const message of this.mailbox.takeAll())
       message.answer({ ok: false, error: actorMovedError(this.key) });
@@ -294,6 +308,7 @@ export class Activation implements ActiveActor {
     const revision = await this.cache.load();
     const { current } = this;
     this.observe(current?.record, revision);
+    this.requests.release('loaded');
     // No handover has run the effects of a quarantined actor. Those of an outdated one wait for its upgrade.
     this.wasLoaded ||= current?.record.actor.quarantine !== undefined;
     if (current && this.behavior.release?.isOutdated(current.record)) return;
@@ -330,7 +345,7 @@ export class Activation implements ActiveActor {
     if (preparing) await preparing;
     const earlier = requests.earlierReply(received);
     if (earlier) {
-      received.answer(await earlier);
+      if (earlier !== 'joined') received.answer(await earlier);
       return true;
     }
     if (requests.park(received)) return true;
@@ -442,8 +457,12 @@ export class Activation implements ActiveActor {
       cache.stage(change?.decision.record, outcome);
       requests.resumeParked();
     }
-    const others = outcomes.filter((_, index) => members[index] !== last);
-    const request = requests.entryFor(last.message, last.decision);
+    const others: GroupedRequest[] = [];
+    for (const [index, outcome] of outcomes.entries()) {
+      if (outcome.others) others.push(...outcome.others);
+      if (members[index] !== last) others.push(outcome.others ? { ...outcome, others: undefined } : outcome);
+    }
+    const request = requests.entryFor(last.message, { ...last.decision, completes: undefined });
     return { members, last, request: others.length > 0 ? { ...request, others } : request };
   }
 
@@ -502,6 +521,7 @@ export class Activation implements ActiveActor {
       else this.answerCommitted(member, revision);
       if (member !== members[0]) member.span?.end();
     }
+    if (this.decider.pending) this.requests.release('committed');
   }
 
   stored(record: ActorRecord | undefined, revision: number): void {
@@ -518,7 +538,9 @@ export class Activation implements ActiveActor {
   private answerCommitted({ message, decision }: Decided, revision: number): void {
     const { record, fact, remove } = decision;
     const { work } = this.decider;
-    message.answer(this.replyOf(decision, revision));
+    if (decision.completes) this.requests.complete(decision.completes);
+    if (decision.isPending) this.requests.join(message, message.id);
+    else message.answer(this.replyOf(decision, revision));
     if (!record) return;
     const effects = fact ? [{ type: ANNOUNCE, params: { fact } }, ...decision.effects] : decision.effects;
     const perform = () => this.perform(effects, { record, revision }, true);

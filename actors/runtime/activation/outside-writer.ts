@@ -5,6 +5,7 @@ import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
 import { type Outcomes, pruneOutcomes, requestLedger, smallestOutcomes } from '../ledger/outcomes.ts';
+import { storedTypeOf } from '../ledger/request-shape.ts';
 import type { ActorMessage } from '../message.ts';
 import { type ActorRecord, encodeRecord, encodeTombstone, recordIn } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
@@ -64,7 +65,8 @@ export class OutsideWriter {
     const { message, table } = this;
     const nowMs = this.host.world.clock.now();
     const entry = requestLedger.entry(message.origin.identity, message, {}, nowMs);
-    return { ...prune(table, nowMs), current: { ...entry, ...(isOutcomeOnly && { isOutcomeOnly }) } };
+    const type = entry.key && storedTypeOf(message.event);
+    return { ...prune(table, nowMs), current: { ...entry, type, ...(isOutcomeOnly && { isOutcomeOnly }) } };
   }
 
   private write(value: Uint8Array, send: (expected: number) => Promise<number>): Promise<number> {

@@ -4,20 +4,16 @@
 // Only committed receipts are moved, and a write keeps all that its page has, so a former owner that still moves some
 // does no harm. The keys of all pages are in memory, so a new request costs no read.
 
-import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
-import { asFinal } from '../../../messaging/outcome.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
-import { busyError, fromStatus, TroupeError } from '../../../schemas/errors.ts';
-import { bytesOf, type KeyRetention, type Receipt, type Receipts } from '../ledger/receipts.ts';
-import type { ActorMessage, ActorReply } from '../message.ts';
+import { bytesOf, extraBytesOf, type Receipt, type Receipts, supersedes } from '../ledger/receipts.ts';
 import { readPlainRecord, writePlainRecord } from '../store/plain-records.ts';
-import type { AnyObject } from '../store/record.ts';
 import { pageId, pageRecord } from '../store/request-pages.ts';
 import type { ActiveActor } from './cached-record.ts';
-import { repeatedReply } from './repeated-requests.ts';
 
 /** Receipts are moved when they take more than `recentBytes` in the record. */
 export const RECEIPT_LIMITS = { recentBytes: 4 * 1024, pageBytes: 64 * 1024 };
+/** Each move writes its page again. A kind with the default retention has few pages, so they can be smaller. */
+const BRIEF_PAGE_SHARE = 0.25;
 const PARALLEL_READS = 16;
 
 interface PageIndex {
@@ -25,6 +21,7 @@ interface PageIndex {
   readonly keys: ReadonlyMap<string, number>;
   readonly until: number;
   readonly bytes: number;
+  readonly extraBytes: number;
 }
 
 export class ReceiptPages {
@@ -32,6 +29,7 @@ export class ReceiptPages {
   /** By number, the pages that have not expired. They have every receipt up to `through`. */
   private readonly pages = new Map<number, PageIndex>();
   private through: string | undefined;
+  private reading: Promise<void> | undefined;
 
   constructor(actor: ActiveActor) {
     this.actor = actor;
@@ -46,19 +44,24 @@ export class ReceiptPages {
     return this.through === this.receipts?.pages?.through;
   }
 
-  /** Precedes each message. Errors, only for one with a key: `UNAVAILABLE`. */
-  prepare(hasKey: boolean): Promise<void> | undefined {
-    const mustMove = (this.receipts?.bytes ?? 0) > RECEIPT_LIMITS.recentBytes;
-    if (!mustMove && (this.isIndexed || !hasKey)) return undefined;
-    return this.update(mustMove).catch((cause: unknown) => {
-      const text = `the request IDs of "${this.actor.key}" are not available: ${asTroupeError(cause).message}`;
-      if (hasKey) throw new TroupeError('UNAVAILABLE', text, { cause });
-    });
+  get mustMove(): boolean {
+    return (this.receipts?.bytes ?? 0) > RECEIPT_LIMITS.recentBytes;
   }
 
-  private async update(mustMove: boolean): Promise<void> {
-    if (!this.isIndexed) await this.readAll();
-    if (mustMove) await this.move(this.receipts!);
+  /** Call it only in the turn of a message, since it changes the cached table. */
+  async update(): Promise<void> {
+    await this.indexed();
+    if (this.mustMove) await this.move(this.receipts!);
+  }
+
+  /** Reads the pages unless their keys are in memory. Concurrent callers share one read. */
+  async indexed(): Promise<void> {
+    while (!this.isIndexed) {
+      this.reading ??= this.readAll().finally(() => {
+        this.reading = undefined;
+      });
+      await this.reading;
+    }
   }
 
   private async readAll(): Promise<void> {
@@ -85,7 +88,12 @@ export class ReceiptPages {
 
   private index(page: number, receipts: readonly Receipt[]): void {
     const keys = new Map(receipts.map(([key, until]) => [key, until]));
-    this.pages.set(page, { keys, until: Math.max(0, ...keys.values()), bytes: bytesOf(receipts) });
+    this.pages.set(page, {
+      keys,
+      until: Math.max(0, ...keys.values()),
+      bytes: bytesOf(receipts),
+      extraBytes: extraBytesOf(receipts),
+    });
   }
 
   /** The next commit stores the shorter table. If none follows, the next owner moves the same receipts again. */
@@ -110,64 +118,60 @@ export class ReceiptPages {
   /** Adds as many receipts as fit, and resolves to the others. */
   private fill(page: number, receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
     const { bucket, limits, world } = this.actor.host;
-    const maxBytes = Math.min(RECEIPT_LIMITS.pageBytes, world.bus.maxPayloadBytes / 2);
+    const share = this.actor.kind.behavior.keyRetention ? 1 : BRIEF_PAGE_SHARE;
+    const maxBytes = Math.min(RECEIPT_LIMITS.pageBytes * share, world.bus.maxPayloadBytes / 2);
     const id = pageId(this.actor.id, page);
     return updateWithRetry(
       { maxAttempts: limits.commitAttempts, conflicts: ['STALE_REVISION'] },
       async () => {
-        const { receipts: all, revision } = await this.read(page);
-        const known = new Set(all.map(([key]) => key));
-        const left = receipts.filter(([key]) => !known.has(key));
-        let bytes = bytesOf(all);
+        const { receipts: stored, revision } = await this.read(page);
+        const byKey = new Map(stored.map((receipt) => [receipt[0], receipt]));
+        const left = receipts.filter((one) => !byKey.has(one[0]) || supersedes(one, byKey.get(one[0])!));
+        const missing = left.length;
+        let bytes = bytesOf(stored);
         while (left.length > 0) {
           bytes += bytesOf([left[0]!]);
-          if (bytes > maxBytes && all.length > 0) break;
-          all.push(left.shift()!);
+          if (bytes > maxBytes && byKey.size > 0) break;
+          byKey.set(left[0]![0], left.shift()!);
         }
-        if (all.some(([key]) => !known.has(key)))
-          await writePlainRecord(bucket, id, pageRecord(id, all), revision);
+        const all = [...byKey.values()];
+        if (left.length < missing) await writePlainRecord(bucket, id, pageRecord(id, all), revision);
         this.index(page, all);
         return left;
       },
     );
   }
 
-  /** The receipt for a key, or the number of its page. It needs {@link isIndexed}. */
+  /** The last receipt for a key, or the number of its page. It needs {@link isIndexed}. */
   find(key: string): Receipt | number | undefined {
     const nowMs = this.actor.host.world.clock.now();
-    const recent = this.receipts?.recent.find(([one, until]) => one === key && until > nowMs);
+    let recent: Receipt | undefined;
+    for (const receipt of this.receipts?.recent ?? [])
+      if (receipt[0] === key && receipt[1] > nowMs) recent = receipt;
     if (recent) return recent;
-    for (const [page, { keys }] of this.pages) if ((keys.get(key) ?? 0) > nowMs) return page;
-    return undefined;
+    let last: number | undefined;
+    for (const [page, { keys }] of this.pages)
+      if ((keys.get(key) ?? 0) > nowMs) last = Math.max(page, last ?? 0);
+    return last;
   }
 
-  /** Errors: `TOO_MANY_REQUESTS`. No receipt is ever dropped to make room. */
-  checkRoom({ maxBytes, retentionMs }: KeyRetention): void {
+  /** Like {@link find}, and reads the page. */
+  async get(key: string): Promise<Receipt | undefined> {
+    const found = this.find(key);
+    return typeof found === 'number'
+      ? (await this.read(found)).receipts.findLast(([one]) => one === key)
+      : found;
+  }
+
+  /** The size of all receipts, and the part of it that extra replies take. */
+  usage(): { bytes: number; extraBytes: number } {
     const nowMs = this.actor.host.world.clock.now();
-    let bytes = this.receipts?.bytes ?? 0;
-    for (const page of this.pages.values()) if (page.until > nowMs) bytes += page.bytes;
-    if (bytes < maxBytes) return;
-    const text = `"${this.actor.key}" remembers ${bytes} bytes of request IDs and replies`;
-    throw busyError(
-      `${text} from the last ${retentionMs / 1_000} s; try again later, or raise requestIds.maxBytes`,
-    );
-  }
-
-  /** The first reply to a request that {@link find} has found. */
-  async replyTo(message: ActorMessage, key: string, found: Receipt | number): Promise<ActorReply> {
-    const { actor } = this;
-    const receipt =
-      typeof found === 'number' ? (await this.read(found)).receipts.find(([one]) => one === key) : found;
-    if (!receipt) throw new TroupeError('UNAVAILABLE', `this request ID of "${actor.key}" has just expired`);
-    const [, , signed, reply] = receipt;
-    const revision = Math.abs(signed);
-    if (!reply) return repeatedReply(actor, message, { in: 'version', revision, isRefusal: signed < 0 });
-    const { object, objectRevision = revision, value = { kind: 'Reply' }, result, warning, refusal } = reply;
-    if (refusal) return { ok: false, error: asFinal(fromStatus(refusal)) };
-    return {
-      ok: true,
-      value: object ? (actor.kind.behavior.present?.(object as AnyObject, objectRevision) ?? object) : value,
-      headers: { [HEADER.result]: result ?? 'configured', ...(warning && { [HEADER.warning]: warning }) },
-    };
+    const total = { bytes: this.receipts?.bytes ?? 0, extraBytes: extraBytesOf(this.receipts?.recent ?? []) };
+    for (const page of this.pages.values()) {
+      if (page.until <= nowMs) continue;
+      total.bytes += page.bytes;
+      total.extraBytes += page.extraBytes;
+    }
+    return total;
   }
 }

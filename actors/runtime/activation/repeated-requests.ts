@@ -1,5 +1,6 @@
 // Answers a duplicate request with the original reply, rebuilt from the record version that the request stored. The
-// field `applied` of a version is the ID of the message that committed it.
+// field `applied` of a version is the ID of the message that committed it. A reply that can depend on its event is
+// rebuilt only if the duplicate has the same event.
 
 import { HEADER, type Reply, statusOf } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -7,7 +8,8 @@ import { appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
 import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import type { Behavior } from '../behavior.ts';
 import type { Duplicate } from '../ledger/ledger.ts';
-import type { CurrentRequest } from '../ledger/outcomes.ts';
+import type { CurrentRequest, GroupedRequest } from '../ledger/outcomes.ts';
+import { digestOfJson, formOf, refusalOfOtherType, SENT } from '../ledger/request-shape.ts';
 import { type ActorMessage, type ActorReply, CREATE, DELETE, REFUSED } from '../message.ts';
 import { type ActorRecord, decodeRecord, decodeTombstone, type LoadedRecord } from '../store/record.ts';
 import { inNewestVersion } from '../store/versions.ts';
@@ -51,20 +53,27 @@ export function repeatedReply(
 }
 
 async function replyInVersion(
-  { host, id, key, kind: { behavior } }: ActiveActor,
+  { host, id, key, decider, kind: { behavior } }: ActiveActor,
   message: ActorMessage,
   { revision, isRefusal }: Extract<Duplicate, { in: 'version' }>,
 ): Promise<ActorReply> {
   const event = message.event.type === REFUSED ? { type: String(message.event.eventType) } : message.event;
   const found = await versionAt(host, key, revision);
-  const grouped = found?.request?.others?.find((other) => other.id === message.id);
-  const { request = grouped, record } = found?.applied === message.id ? found : ({} as Version);
+  const grouped = found?.request?.others?.findLast((other) => other.id === message.id);
+  const isOwn = found?.applied === message.id && !grouped?.isCompletion;
+  const { request = grouped, record } = isOwn ? found : ({} as Version);
+  const refused = refusalOfOtherType((grouped ?? request)?.type, message);
+  if (refused) return refused;
   if (isRefusal)
     return refusalReply(request?.refusal, `an earlier request to "${key}" with this ID was refused`);
-  if (grouped && !behavior.groupCommit?.wantsObject(message)) {
-    const value: Reply = { kind: 'Reply', value: grouped.value };
-    return { ok: true, value, headers: { [HEADER.result]: grouped.result ?? 'configured' } };
-  }
+  if (request?.isPending && decider.joins?.(message) !== false) return unfinishedReply();
+  const wantsObject = behavior.groupCommit?.wantsObject(message);
+  if (grouped && (grouped.isCompletion || !wantsObject)) return groupedReply(grouped, formOf(message));
+  if (request?.body && !wantsObject && formOf(message) !== SENT && request.body !== digestOfJson(event))
+    return {
+      ok: false,
+      error: appliedWithoutResult('its reply is not stored, and this repeat has another body'),
+    };
   if (record) {
     const stored = { record: inNewestVersion(record, behavior.codec, key), revision };
     return storedReply(behavior, { event, options: message.options }, stored, request);
@@ -73,6 +82,30 @@ async function replyInVersion(
   const status = { apiVersion: 'v1', kind: 'Status', metadata: { name: id.name }, status: 'Success' };
   const value = behavior.present?.(status, revision) ?? status;
   return { ok: true, value, headers: { [HEADER.result]: 'configured' } };
+}
+
+/** The outcome of the completion whose receipt has this key and no reply. */
+export async function completionInVersion(
+  { host, key }: ActiveActor,
+  receiptKey: string,
+  revision: number,
+): Promise<ActorReply> {
+  const others = (await versionAt(host, key, revision))?.request?.others;
+  const entry = others?.findLast(({ receipt }) => receipt?.[0] === receiptKey);
+  return entry ? groupedReply(entry) : lostReply();
+}
+
+function groupedReply(entry: GroupedRequest, wanted?: string): ActorReply {
+  if (entry.refusal) return { ok: false, error: asFinal(fromStatus(entry.refusal)) };
+  const [, , reply, , form = wanted] = entry.receipt ?? [];
+  if (entry.isReplyDropped || !(entry.isCompletion || form === wanted || wanted === SENT)) return lostReply();
+  const value = reply?.value ?? ({ kind: 'Reply', value: entry.value } satisfies Reply);
+  return { ok: true, value, headers: { [HEADER.result]: entry.result ?? 'configured' } };
+}
+
+/** For a pending request that has left the record without being completed. */
+export function unfinishedReply(): ActorReply {
+  return { ok: false, error: appliedWithoutResult('it ended without a stored outcome') };
 }
 
 /** The reply to the message whose commit is `stored`. */

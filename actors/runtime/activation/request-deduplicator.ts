@@ -9,21 +9,22 @@ import { outboxLedger } from '../ledger/deliveries.ts';
 import type { Duplicate, Ledger, Result } from '../ledger/ledger.ts';
 import {
   type CurrentRequest,
-  digestOf,
   type GroupedRequest,
   type Outcomes,
   requestLedger,
 } from '../ledger/outcomes.ts';
 import { ParkedRequests } from '../ledger/parked-requests.ts';
-import { MAX_REPLY_BYTES, storedReplyOf } from '../ledger/receipts.ts';
+import { type Completion, completedEntry, isCopyOf, type PendingRequest } from '../ledger/pending.ts';
+import { MAX_REPLY_BYTES } from '../ledger/receipts.ts';
+import { refusalOfOtherType, storedTypeOf } from '../ledger/request-shape.ts';
 import { streamLedger } from '../ledger/stream-marks.ts';
-import { type ActorMessage, type ActorReply, type Origin, verbOf } from '../message.ts';
+import { type ActorMessage, type ActorReply, hasKey, type Origin, verbOf } from '../message.ts';
 import { RecentCache } from '../store/recent.ts';
-import { objectRevisionOf } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
 import type { ActiveActor } from './cached-record.ts';
-import { ReceiptPages } from './receipt-pages.ts';
-import { repeatedReply, storedRefusal } from './repeated-requests.ts';
+import { JoinedRequests, retryReply } from './joined-requests.ts';
+import { ReceiptBook } from './receipt-book.ts';
+import { repeatedReply, storedRefusal, unfinishedReply } from './repeated-requests.ts';
 import { stamped } from './stamp.ts';
 
 const UNSTORED_BYTES = 1024 * 1024;
@@ -42,11 +43,16 @@ function ledgerOf({ type }: Origin): Ledger<Identity | undefined, Outcomes, Curr
 export class RequestDeduplicator {
   private readonly actor: ActiveActor;
   private parked: ParkedRequests | undefined;
-  /** Created if the kind keeps receipts, or if an earlier release of it has. */
-  private receipts: ReceiptPages | undefined;
+  private book: ReceiptBook | undefined;
+  private joined: JoinedRequests | undefined;
 
   constructor(actor: ActiveActor) {
     this.actor = actor;
+  }
+
+  get receipts(): ReceiptBook {
+    this.book ??= new ReceiptBook(this.actor);
+    return this.book;
   }
 
   /** Returns true if the request must wait for its predecessor. {@link resumeParked} delivers it again. */
@@ -68,34 +74,61 @@ export class RequestDeduplicator {
 
   /** Precedes {@link earlierReply}. Returns a promise only if it needs the store. Errors: `UNAVAILABLE`. */
   prepare({ origin }: ActorMessage): Promise<void> | undefined {
-    if (this.actor.kind.behavior.keyRetention || this.actor.cache.outcomes?.receipts)
-      this.receipts ??= new ReceiptPages(this.actor);
-    return this.receipts?.prepare(hasKey(origin));
+    const isKeyed = hasKey(origin);
+    return isKeyed || this.book || this.actor.cache.outcomes?.receipts
+      ? this.receipts.prepare(isKeyed)
+      : undefined;
   }
 
-  /** Undefined if the request is new. Errors: those of {@link Ledger.find}. */
-  earlierReply(message: ActorMessage): ActorReply | Promise<ActorReply> | undefined {
-    const key = this.receiptKeyOf(message);
-    const receipt = key === undefined ? undefined : this.receipts!.find(key);
-    if (receipt !== undefined) return this.receipts!.replyTo(message, key!, receipt);
+  /** Undefined if the request is new; `joined` if it waits for its first copy. Errors: those of {@link Ledger.find}. */
+  earlierReply(message: ActorMessage): ActorReply | Promise<ActorReply> | 'joined' | undefined {
+    const { decider } = this.actor;
+    // A request can be pending for longer than the table remembers it.
+    const pending = decider.pending && this.pendingFor(message);
+    const refused = pending && refusalOfOtherType(storedTypeOf(pending), message);
+    if (refused) return refused;
+    if (pending && decider.joins?.(message) !== false) {
+      this.join(message, pending.id);
+      return 'joined';
+    }
+    const reply = this.book && hasKey(message.origin) && this.book.earlierReply(message);
+    if (reply) return reply;
+    if (pending) return { ok: true, value: { kind: 'Reply' } };
     const duplicate = this.findEarlier(message);
     return duplicate && repeatedReply(this.actor, message, duplicate);
   }
 
+  private pendingFor(message: ActorMessage): PendingRequest | undefined {
+    return this.actor.decider.pending?.().find((request) => isCopyOf(request, message));
+  }
+
+  /** Holds the sender until the pending request with this ID has its outcome. */
+  join(message: ActorMessage, id: string): void {
+    this.joined ??= new JoinedRequests();
+    this.joined.add(message, id);
+    if (this.actor.closed) this.release('closed');
+  }
+
+  /** Call it once the completions are committed. */
+  complete(completions: readonly Completion[]): void {
+    for (const completion of completions) this.joined?.complete(completion);
+  }
+
+  /** Answers the senders whose requests are no longer pending here. After a load, another host may have the outcome. */
+  release(after: 'committed' | 'loaded' | 'closed'): void {
+    if (!this.joined) return;
+    const pending = after === 'closed' ? [] : (this.actor.decider.pending?.() ?? []);
+    this.joined.keepOnly(pending, after === 'committed' ? unfinishedReply : retryReply);
+  }
+
   /** True if the request is no duplicate, and the table has room for it. */
   isNew(message: ActorMessage): boolean {
-    const key = this.receiptKeyOf(message);
-    if (key !== undefined && (!this.receipts!.isIndexed || this.receipts!.find(key) !== undefined))
-      return false;
+    if ((hasKey(message.origin) && this.receipts.mayHave(message)) || this.pendingFor(message)) return false;
     try {
       return !this.findEarlier(message);
     } catch {
       return false;
     }
-  }
-
-  private receiptKeyOf({ origin, id }: ActorMessage): string | undefined {
-    return this.receipts && hasKey(origin) ? digestOf(id) : undefined;
   }
 
   private findEarlier(message: ActorMessage): Duplicate | undefined {
@@ -111,8 +144,7 @@ export class RequestDeduplicator {
     if (isFirstAttempt(origin.identity) && unstoredByHost.get(host)?.has(id))
       throw new TroupeError('TIMEOUT', `this request to "${key}" was answered already`);
     if (this.mayRepeatFormerRefusal(message)) throw staleStamp(key, revision);
-    const { keyRetention } = this.actor.kind.behavior;
-    if (keyRetention && hasKey(origin)) this.receipts!.checkRoom(keyRetention);
+    if (this.book && hasKey(origin)) this.book.checkRoom();
     return undefined;
   }
 
@@ -133,18 +165,22 @@ export class RequestDeduplicator {
   /** The outcome entry to store with a decision; undefined if nothing is stored about the message. */
   entryFor(message: ActorMessage, result: Result & Partial<Decision>): CurrentRequest | undefined {
     const { origin, event } = message;
+    const others = result.completes?.flatMap((completion) => this.entriesOf(completion));
     if (!origin.identity && !verbOf(event) && !this.actor.kind.behavior.storesResult?.(message))
-      return undefined;
+      return others && { others };
     const nowMs = this.actor.host.world.clock.now();
-    const entry = ledgerOf(origin).entry(origin.identity, message, result, nowMs);
-    const { keyRetention } = this.actor.kind.behavior;
-    if (!keyRetention || !hasKey(origin)) return entry;
-    const { current } = this.actor.cache;
-    const objectRevision = result.record
-      ? result.record.actor.objectRevision
-      : current && objectRevisionOf(current);
-    const until = Math.ceil(nowMs + keyRetention.retentionMs);
-    return { ...entry, key: undefined, receipt: [entry.key!, until, storedReplyOf(result, objectRevision)] };
+    let entry = ledgerOf(origin).entry(origin.identity, message, result.isPending ? {} : result, nowMs);
+    if (entry.key && hasKey(origin)) entry = this.receipts.entryWith(entry, message, result);
+    return others || result.isPending
+      ? { ...entry, others, isPending: result.isPending || undefined }
+      : entry;
+  }
+
+  private entriesOf(completion: Completion): GroupedRequest[] {
+    const { request } = completion;
+    const entry = completedEntry(completion, this.actor.cache.outcomes, this.actor.host.world.clock.now());
+    if (request.hasKey || request.name !== undefined) return this.receipts.completionWith(entry, completion);
+    return request.stamp ? [entry] : [];
   }
 
   /** The entry of a request that shares its commit with later ones. A delivery and a receipt have the reply already. */
@@ -191,13 +227,6 @@ export class RequestDeduplicator {
     this.actor.stored(record, revision);
     return true;
   }
-}
-
-/** True for a request that its caller has given an ID. */
-function hasKey({ type, identity }: Origin): boolean {
-  return (
-    type === 'request' && (identity === 'key' || (typeof identity === 'object' && identity.hasKey === true))
-  );
 }
 
 function isFirstAttempt(identity: Identity | undefined): boolean {

@@ -6,22 +6,31 @@
 //
 // A session keeps only the numbers that its sender still waits for. Dropping a whole session raises `forgotten`, and a
 // request that was first sent before that revision is rejected. So sessions do not depend on clocks. Keys have no such
-// stamp: they are kept for a fixed time, and a full table rejects new ones. A kind can choose that time, and its keys
-// are then in receipts.ts.
+// stamp: they are kept for a fixed time, and a full table rejects new ones. Callers' keys are in receipts.ts.
+// `keys` has those of effects and of operations, which is where released hosts look for them.
 
 import { HEADER } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
 import type { Identity, Stamp } from '../../../messaging/session.ts';
-import { sha256 } from '../../../messaging/system/digest.ts';
 import { busyError, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, CREATE } from '../message.ts';
 import { type Deliveries, type DeliveryChange, deliveriesAfter, withoutResults } from './deliveries.ts';
 import type { Ledger } from './ledger.ts';
-import { type NewReceipt, pruneReceipts, type Receipts, receiptsAfter, withoutReplies } from './receipts.ts';
+import {
+  type KeyRetention,
+  type NewReceipt,
+  pruneReceipts,
+  type Receipts,
+  receiptsAfter,
+  withoutReplies,
+  withoutReply,
+} from './receipts.ts';
+import { digestOf } from './request-shape.ts';
 import { type MarkChange, marksAfter, type StreamMarks } from './stream-marks.ts';
 
 /** How long a caller's key, or an idle session, is remembered. Tombstones are kept for longer. */
 export const OUTCOME_WINDOW_MS = 120_000;
+export const DEFAULT_KEY_RETENTION: KeyRetention = { retentionMs: OUTCOME_WINDOW_MS, maxBytes: 8 * 2 ** 20 };
 /**
  * How long a create request from an effect is deduplicated. An actor repeats the request after any outage of its host,
  * and must not recreate an object that was deleted meanwhile.
@@ -50,6 +59,11 @@ export interface CurrentRequest extends DeliveryChange {
   readonly until?: number;
   /** Takes the place of `key`. */
   readonly receipt?: NewReceipt;
+  /** For a request with a caller's key: the type of its event, and the digest of the whole event. */
+  readonly type?: string;
+  readonly body?: string;
+  /** A later commit stores its outcome. */
+  readonly isPending?: true;
   readonly mark?: MarkChange;
   /** The headers of a successful reply. */
   readonly result?: string;
@@ -57,7 +71,7 @@ export interface CurrentRequest extends DeliveryChange {
   readonly refusal?: Status;
   /** The commit stores only this outcome. */
   readonly isOutcomeOnly?: true;
-  /** The other requests of a group commit. */
+  /** The other requests of a group commit, and the pending requests that the commit completes. */
   readonly others?: readonly GroupedRequest[];
 }
 
@@ -66,6 +80,9 @@ export interface GroupedRequest extends CurrentRequest {
   readonly id: string;
   /** The value of its declared reply. */
   readonly value?: unknown;
+  readonly isCompletion?: true;
+  /** The reply did not fit in the record. */
+  readonly isReplyDropped?: true;
 }
 
 export interface Outcomes {
@@ -154,7 +171,7 @@ function withRequest(table: Outcomes = {}, request: CurrentRequest, revision: nu
   const floor = Math.max(stamp[2], before?.floor ?? 0);
   // A busy actor runs this twice for each event of a group, with as many entries as there are events in flight.
   const done: (readonly [number, number])[] = [];
-  for (const entry of before?.done ?? []) if (entry[0] >= floor) done.push(entry);
+  for (const entry of before?.done ?? []) if (entry[0] >= floor && entry[0] !== sequence) done.push(entry);
   done.push([sequence, value]);
   return {
     sessions: { ...sessions, [session]: { until, floor, done } },
@@ -206,9 +223,19 @@ export function smallestOutcomes(table: Outcomes | undefined, nowMs: number): Ou
   };
 }
 
-/** The same for the request of the commit itself. */
+/** The same for the request of the commit itself, and for those that it completes. A group is split instead. */
 export function withoutReceiptReply(request: CurrentRequest | undefined): CurrentRequest | undefined {
-  return request?.receipt ? { ...request, receipt: [request.receipt[0], request.receipt[1], null] } : request;
+  if (!request) return undefined;
+  const shortened = ([key, until, ...content]: NewReceipt): NewReceipt => [
+    key,
+    until,
+    ...withoutReply(content),
+  ];
+  const others = request.others?.map((other): GroupedRequest => {
+    const receipt = other.receipt && shortened(other.receipt);
+    return other.isCompletion ? { ...other, receipt, value: undefined, isReplyDropped: true } : other;
+  });
+  return { ...request, receipt: request.receipt && shortened(request.receipt), others };
 }
 
 /** True for a pipelined request whose sender still waits for an earlier one that has no stored outcome. */
@@ -266,9 +293,4 @@ function sessionIn(table: Outcomes | undefined, session: string): SessionEntry |
 
 function newest({ done }: SessionEntry): number {
   return Math.abs(done.at(-1)![1]);
-}
-
-/** Returns a 72-bit digest of a request ID. */
-export function digestOf(id: string): string {
-  return Buffer.from(sha256(id).slice(0, 18), 'hex').toString('base64url');
 }

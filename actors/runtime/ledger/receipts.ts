@@ -1,18 +1,19 @@
-// The part of the outcome table for a kind that chooses how long callers' keys are remembered. Pure.
+// The part of the outcome table for requests that their callers have given an ID. Pure.
 //
-// History is too short to rebuild a reply hours later, so a receipt has the reply itself. A request's own commit stores
+// History is too short to rebuild the reply to a late repeat, so a receipt has it. A request's own commit stores
 // its receipt in the record. Older receipts move to pages (activation/receipt-pages.ts), so the record stays small.
 
 import { HEADER } from '../../../messaging/envelope.ts';
 import type { Status } from '../../../schemas/errors.ts';
 import type { Result } from './ledger.ts';
+import { COMPLETED } from './request-shape.ts';
 
-/** A larger reply is rebuilt from history, for as long as that is retained. */
+/** A kind that has chosen its retention keeps every reply up to this size, and counts it towards `maxBytes`. */
 export const MAX_REPLY_BYTES = 16 * 1024;
 
 export interface KeyRetention {
   readonly retentionMs: number;
-  /** The size of one actor's receipts at which it refuses new keys. */
+  /** The size of one actor's receipts at which it refuses new keys. Its extra replies may take as much again. */
   readonly maxBytes: number;
 }
 
@@ -27,11 +28,17 @@ export interface StoredReply {
   readonly refusal?: Status;
 }
 
-/** The revision of a refusal is negative. The reply is null if it was too large to store. */
-export type Receipt = readonly [key: string, until: number, revision: number, reply: StoredReply | null];
+/**
+ * The reply is null if it is only in history. request-shape.ts defines `type` and `form`, which built-in kinds and
+ * 0.4.0 omit. An extra reply is kept only if there is room, so its size never causes a request to be refused.
+ */
+type Content = readonly [reply: StoredReply | null, type?: string, form?: string, extraBytes?: number];
+
+/** The revision of a refusal is negative. */
+export type Receipt = readonly [key: string, until: number, revision: number, ...Content];
 
 /** The receipt of the current commit, whose revision is not known yet. */
-export type NewReceipt = readonly [key: string, until: number, reply: StoredReply | null];
+export type NewReceipt = readonly [key: string, until: number, ...Content];
 
 export interface Receipts {
   /** Oldest first. */
@@ -49,16 +56,26 @@ const EMPTY_REPLY = '{"kind":"Reply"}';
 export function storedReplyOf(
   { value, object, headers, refusal }: Result & { readonly object?: object },
   objectRevision: number | undefined,
-): StoredReply | null {
+): StoredReply {
   const result = headers?.[HEADER.result];
-  const text = JSON.stringify({
+  return {
     ...(object ? { object, objectRevision } : JSON.stringify(value) !== EMPTY_REPLY && { value }),
     result: result === 'configured' ? undefined : result,
     warning: headers?.[HEADER.warning],
     refusal,
-  });
-  // A copy, because the kind's code may modify the object later.
-  return Buffer.byteLength(text) <= MAX_REPLY_BYTES ? JSON.parse(text) : null;
+  };
+}
+
+export function extraBytesOf(receipts: readonly Receipt[]): number {
+  let bytes = 0;
+  for (const receipt of receipts) bytes += receipt[6] ?? 0;
+  return bytes;
+}
+
+/** For two receipts with one key. A completion replaces that of its pending request, whatever the clocks say. */
+export function supersedes(receipt: Receipt, other: Receipt): boolean {
+  if (receipt[5] !== COMPLETED) return false;
+  return other[5] !== COMPLETED || (receipt[1] - other[1] || Math.abs(receipt[2]) - Math.abs(other[2])) > 0;
 }
 
 export function bytesOf(receipts: readonly Receipt[]): number {
@@ -68,13 +85,18 @@ export function bytesOf(receipts: readonly Receipt[]): number {
 /** `revision` is negative for a refusal. */
 export function receiptsAfter(
   before: Receipts | undefined,
-  [key, until, reply]: NewReceipt,
+  [key, until, ...content]: NewReceipt,
   revision: number,
 ): Receipts {
-  const receipt: Receipt = [key, until, revision, reply];
+  const receipt: Receipt = [key, until, revision, ...content];
+  const recent = [...(before?.recent ?? [])];
+  let bytes = (before?.bytes ?? 0) + bytesOf([receipt]);
+  for (let at = receipt[5] === COMPLETED ? recent.length - 1 : -1; at >= 0; at -= 1)
+    if (recent[at]![0] === key) bytes -= bytesOf(recent.splice(at, 1));
+  recent.push(receipt);
   return {
-    recent: [...(before?.recent ?? []), receipt],
-    bytes: (before?.bytes ?? 0) + bytesOf([receipt]),
+    recent,
+    bytes,
     until: Math.max(before?.until ?? 0, until),
     pages: before?.pages,
   };
@@ -82,14 +104,20 @@ export function receiptsAfter(
 
 export function pruneReceipts(receipts: Receipts, nowMs: number): Receipts | undefined {
   if (receipts.until <= nowMs) return undefined;
+  // Each commit comes here. An expired receipt behind a live one is ignored by lookups, and dropped by a move.
+  if ((receipts.recent[0]?.[1] ?? Infinity) > nowMs) return receipts;
   const recent = receipts.recent.filter(([, until]) => until > nowMs);
-  return recent.length === receipts.recent.length
-    ? receipts
-    : { ...receipts, recent, bytes: bytesOf(recent) };
+  return { ...receipts, recent, bytes: bytesOf(recent) };
+}
+
+export function withoutReply([, type, form]: Content): Content {
+  return type === undefined ? [null] : [null, type, form];
 }
 
 /** For a record or a tombstone that is too large. The keys stay, so no request is applied again. */
 export function withoutReplies(receipts: Receipts): Receipts {
-  const recent = receipts.recent.map(([key, until, revision]): Receipt => [key, until, revision, null]);
+  const recent = receipts.recent.map(
+    ([key, until, revision, ...content]): Receipt => [key, until, revision, ...withoutReply(content)],
+  );
   return { ...receipts, recent, bytes: bytesOf(recent) };
 }

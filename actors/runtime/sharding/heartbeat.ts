@@ -20,6 +20,8 @@ export interface HostHeartbeat extends HostIncarnation {
   readonly holds?: readonly number[];
   // COMPAT(0.2.0): absent from a host that drops the header `Troupe-Session` when it forwards a write.
   readonly sessions?: true;
+  // COMPAT(0.4.0): absent from its hosts. Those that announce a `release` keep receipts, and those of 0.3.0 do not.
+  readonly receipts?: true;
   /** In a shard group, the release of its kind that the host runs. */
   readonly release?: string;
   readonly moves?: ShardMoves;

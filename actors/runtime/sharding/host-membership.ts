@@ -176,6 +176,13 @@ export class HostMembership {
     return Math.min(...all.map((reads) => reads[plural] ?? 1));
   }
 
+  /** False while a host is known to run that may drop receipts. */
+  get allKeepReceipts(): boolean {
+    for (const { beat } of this.peers.values())
+      if (!beat.receipts && beat.release === undefined && beat.state !== 'gone') return false;
+    return true;
+  }
+
   /** The record versions that a host can read; undefined if it has no current heartbeat. */
   readableVersionsOf(host: string): ReadableVersions | undefined {
     return host === this.options.host ? this.options.reads() : this.peers.get(host)?.beat.reads;
@@ -267,6 +274,7 @@ export class HostMembership {
       reads: reads(),
       holds,
       sessions: true,
+      receipts: true,
       ...this.options.release?.(),
     };
     try {

@@ -1,7 +1,7 @@
 // Each request of a client has exactly one outcome, even if its attempts are lost, delayed or duplicated, or hosts crash.
 import * as t from 'io-ts';
 import { assign, createMachine } from 'xstate';
-import { OUTCOME_LIMITS, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
+import { DEFAULT_KEY_RETENTION, OUTCOME_WINDOW_MS } from '../../../actors/runtime/ledger/outcomes.ts';
 import { defineKind, startCluster } from '../../../index.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
@@ -266,12 +266,12 @@ describe('a caller-supplied request ID', () => {
   });
 
   test.each([
-    ['3 keys', { keys: 3 }],
-    ['the default size [long]', {}],
+    ['120 bytes', { maxBytes: 120 }],
+    ['20 KiB [long]', { maxBytes: 20_480 }],
   ])(
     'gets 429 from a full outcome table of %s, which evicts nothing and does not block a delete',
     async (_size, limits) => {
-      injectLimits(OUTCOME_LIMITS, limits);
+      injectLimits(DEFAULT_KEY_RETENTION, limits);
       const { world, client, run } = await started();
       await run(client.create(map('m')));
       const bus = world.network.bus('raw');
@@ -282,8 +282,10 @@ describe('a caller-supplied request ID', () => {
           (await run(bus.request(subject, encode({ data: { n: `${n}` } }), options))).data,
         ) as any;
       };
-      for (let n = 0; n < OUTCOME_LIMITS.keys; n += 1) await patch(n);
-      expect(await patch(OUTCOME_LIMITS.keys)).toMatchObject({ code: 429 });
+      let n = 0;
+      while (n < 3_000 && ((await patch(n)) as any).code === undefined) n += 1;
+      expect(n).toBeGreaterThan(limits.maxBytes / 50);
+      expect(await patch(n)).toMatchObject({ code: 429 });
       await run(client.delete('configmaps', 'm'));
       await run(client.create(map('m', { n: 'new' })));
       await patch(0);
