@@ -89,6 +89,8 @@ export interface Behavior {
 export interface GroupCommit {
   /** The decision on such a message must be synchronous. */
   accepts(message: ActorMessage): boolean;
+  /** True for another message that may be the first member of a group. */
+  startsWith?(message: ActorMessage): boolean;
   /** True if the state after this decision must be visible. */
   endsWith(decision: Decision): boolean;
   /** True if the reply to the message is the object, which is not stored for a member in the middle of a group. */
@@ -108,6 +110,8 @@ export interface Release {
 
 /** The part of a behavior that belongs to one activation. */
 export interface Decider {
+  /** Replaces a message before it is queued, and so also sees the reply to a duplicate. Never throws. */
+  receive?(message: ActorMessage): ActorMessage;
   /** Replaces a message before it is decided. An exception counts as one of `decide`. */
   prepare?(message: ActorMessage): ActorMessage;
   /**
@@ -154,6 +158,8 @@ export interface ActorHandle {
   /** True once it is deactivated. */
   readonly closed: boolean;
   deliver(message: ActorMessage): void;
+  /** Puts a message that has waited elsewhere at the front of the mailbox. Not while a group is being decided. */
+  deliverNext(message: ActorMessage): void;
   /** Counts an effect as running until the returned function is called. */
   begin(): () => void;
   /** Returns the record to store next: one whose object is unchanged keeps the revision of that object. */

@@ -173,7 +173,13 @@ export class Activation implements ActiveActor {
     }
     this.usedAt = this.host.world.clock.monotonic();
     const logged = this.host.messageLog?.received(this.key, message, this);
-    if (this.mailbox.push(logged ?? message) && !this.isProcessing) void this.drainMailbox();
+    const received = this.decider.receive?.(logged ?? message) ?? logged ?? message;
+    if (this.mailbox.push(received) && !this.isProcessing) void this.drainMailbox();
+  }
+
+  deliverNext(message: ActorMessage): void {
+    if (this.isProcessing && !this.closed) this.mailbox.putBack([message]);
+    else this.deliver(message);
   }
 
   deadLetter(
@@ -431,7 +437,8 @@ export class Activation implements ActiveActor {
   private startsGroup({ message, decision }: Decided): boolean {
     const { groupCommit } = this.behavior;
     if (!groupCommit || (this.mailbox.depth === 0 && !this.requests.hasParked)) return false;
-    return groupCommit.accepts(message) && !groupCommit.endsWith(decision);
+    const mayStart = groupCommit.accepts(message) || groupCommit.startsWith?.(message) === true;
+    return mayStart && !groupCommit.endsWith(decision);
   }
 
   /** Returns the group that starts with `first`, which changes the record. Takes the other members from the mailbox. */

@@ -12,8 +12,12 @@ import type { CommittedFact, LoadedRecord } from '../store/record.ts';
 /** The effect that publishes a fact. Its parameters are a {@link CommittedFact}. */
 export const ANNOUNCE = 'announce';
 
-/** Identifies a fact within its commit. A machine can emit several events of one type, so each has a number. */
-export function factName({ fact, emitted }: CommittedFact): string {
+/**
+ * Identifies a fact within its commit. A machine can emit several events of one type, so each has a number. The end of
+ * a handler's call can share its commit with the start of the next.
+ */
+export function factName({ fact, emitted, endsCall }: CommittedFact): string {
+  if (endsCall) return `${fact}/returned`;
   return typeof emitted === 'number' ? `${fact}/${emitted}` : fact;
 }
 
