@@ -7,11 +7,15 @@ export interface WaitTicket {
   readonly uid: string;
   /** By state, the number of the visit that ends the wait. */
   readonly visits: Readonly<Record<string, number>>;
+  /** Only if the ask has a request ID: the digest of the event that was applied. A repeat can have another. */
+  readonly body?: string;
+  /** That event, if it has a declared reply and is small enough to store. */
+  readonly event?: { readonly type: string };
 }
 
 export interface WaitRequest {
   readonly ticket: WaitTicket;
-  /** The event that was asked, from which a declared reply is computed. */
+  /** The event that was asked, from which a declared reply is computed unless the ticket has an event. */
   readonly event: { readonly type: string };
 }
 
@@ -26,7 +30,7 @@ export function checkedWait(body: unknown): WaitRequest {
   const { ticket, event } = (body ?? {}) as Partial<WaitRequest>;
   const visits = isPlainObject(ticket?.visits) ? Object.values(ticket.visits) : [];
   const hasVisits = visits.length > 0 && visits.every(Number.isInteger);
-  if (hasVisits && typeof ticket?.uid === 'string' && typeof event?.type === 'string')
-    return { ticket, event };
+  const hasEvent = typeof event?.type === 'string' && typeof (ticket?.event ?? event).type === 'string';
+  if (hasVisits && typeof ticket?.uid === 'string' && hasEvent) return { ticket, event };
   throw new TroupeError('BAD_REQUEST', 'wait needs the "event" of an ask with until, and its "ticket"');
 }

@@ -56,6 +56,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
     attach: (actor) => new DurableActor(definition, rules, host, actor),
+    keepsReplies: true,
     repeatReply: (request, record) => replyTo(definition, request, record),
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
     effectsToResume: (record) => stepper.resume(layout.stateOf(record)).effects,

@@ -11,7 +11,7 @@ export {
   withoutDeadline,
 } from './decisions/decide.ts';
 export { isUserEvent } from './decisions/decide-durable.ts';
-export { isQuery, replyTo } from './decisions/replies.ts';
+export { isQuery, replyToWait } from './decisions/replies.ts';
 export {
   type MachineDecider,
   type ObjectWrite,

@@ -2,11 +2,18 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { Reply } from '../../../messaging/envelope.ts';
+import type { WaitRequest, WaitTicket } from '../../../messaging/state-wait.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { plainJson, taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isOrdinary } from '../../../schemas/json.ts';
-import type { ActorMessage, ActorRecord, Decision } from '../../runtime/index.ts';
+import {
+  type ActorMessage,
+  type ActorRecord,
+  type Decision,
+  digestOfJson,
+  hasKey,
+} from '../../runtime/index.ts';
 import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
 import { bytesOf } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
@@ -15,8 +22,10 @@ import type { DurableTurn } from './turn.ts';
 
 /** A reply to another actor is stored in the records of both. */
 const MAX_REPLY_BYTES = 16 * 1024;
+/** A ticket is stored in the receipt of its request. */
+const MAX_TICKET_EVENT_BYTES = 8 * 1024;
 
-type Request = Pick<ActorMessage, 'event' | 'options'>;
+type Request = Pick<ActorMessage, 'event' | 'options'> & Partial<Pick<ActorMessage, 'origin'>>;
 
 export function withReply(decision: Decision, { definition, message, before }: DurableTurn): Decision {
   const after = decision.record ?? before;
@@ -42,14 +51,40 @@ export function wantsObject(definition: MachineDefinition, { event, options }: R
   return !options?.mustHandle || !declaresReply(definition, event);
 }
 
+function appliedEvent(
+  definition: MachineDefinition,
+  event: AnyEventObject,
+): Pick<WaitTicket, 'body' | 'event'> {
+  const isKept = declaresReply(definition, event) && bytesOf(event) <= MAX_TICKET_EVENT_BYTES;
+  return { body: digestOfJson(event), ...(isKept && { event }) };
+}
+
+/**
+ * The reply to a wait that `record` has ended; undefined if the caller gets the object. Errors: `INVALID` if the reply
+ * needs the event that was applied, and the wait has another.
+ */
+export function replyToWait(
+  definition: DurableDefinition,
+  wait: WaitRequest,
+  record: ActorRecord,
+): Reply | undefined {
+  const { body, event } = wait.ticket;
+  if (body && !event && declaresReply(definition, wait.event) && body !== digestOfJson(wait.event))
+    throw new TroupeError('INVALID', 'this request ID was used with another body; repeat it with the first');
+  return replyTo(definition, { event: event ?? wait.event, options: { mustHandle: true } }, record);
+}
+
 /** The reply to an event that led to `record`; undefined if the sender gets the object. Errors: `TOO_LARGE`. */
 export function replyTo(
   definition: DurableDefinition,
-  { event, options }: Request,
+  { event, options, origin }: Request,
   record: ActorRecord,
 ): Reply | undefined {
   if (wantsObject(definition, { event, options })) return undefined;
-  if (options?.until) return { kind: 'Reply', value: ticketOf(record, options), isTicket: true };
+  if (options?.until) {
+    const applied = origin && hasKey(origin) && appliedEvent(definition, event);
+    return { kind: 'Reply', value: { ...ticketOf(record, options), ...applied }, isTicket: true };
+  }
   if (options?.wants === 'nothing' || !declaresReply(definition, event)) return { kind: 'Reply' };
   const state = {
     ...definition.layout.stateOf(record),

@@ -1,7 +1,7 @@
 // The `requestIds` option of a user's kind.
 
 import { parseDuration } from '../../../schemas/time.ts';
-import { type KeyRetention, OUTCOME_WINDOW_MS } from '../../runtime/index.ts';
+import { DEFAULT_KEY_RETENTION, type KeyRetention, OUTCOME_WINDOW_MS } from '../../runtime/index.ts';
 
 export interface RequestIdOptions {
   /** Milliseconds, or a text such as `24h`. At least two minutes. */
@@ -10,7 +10,6 @@ export interface RequestIdOptions {
   readonly maxBytes?: number;
 }
 
-const DEFAULT_BYTES = 8 * 2 ** 20;
 /** An actor reads all of its pages before it accepts an ID, which must take less time than a request may. */
 export const ALLOWED_BYTES = { min: 16 * 1024, max: 64 * 2 ** 20 };
 
@@ -19,7 +18,7 @@ export function keyRetentionOf(
   refuse: (text: string) => Error,
 ): KeyRetention | undefined {
   if (given === undefined) return undefined;
-  const { retention, maxBytes = DEFAULT_BYTES } = given;
+  const { retention, maxBytes = DEFAULT_KEY_RETENTION.maxBytes } = given;
   const retentionMs = typeof retention === 'string' ? parseDuration(retention) : retention;
   if (retentionMs === undefined || !Number.isFinite(retentionMs) || retentionMs < OUTCOME_WINDOW_MS)
     throw refuse(

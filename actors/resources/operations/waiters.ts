@@ -1,5 +1,6 @@
 // The callers that wait for a state of one activation. Each is held outside the mailbox until a commit ends its wait,
 // or for at most `HOLD_MS`. Nothing about them is stored: a caller repeats its request, also to the next owner.
+// The reply to an ask with a request ID is remembered, so that a repeat gets it after its commit has left the history.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
 import type { Entry, Timer } from '../../../messaging/ports.ts';
@@ -12,12 +13,13 @@ import {
   messageOf,
   reachableStates,
   reachedIn,
-  replyTo,
+  replyToWait,
 } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorReply,
   actorMovedError,
+  digestOfJson,
   inNewestVersion,
   type LoadedRecord,
   recordIn,
@@ -84,13 +86,15 @@ export class Waiters {
     const { wait } = waiter.event;
     const reached = current && reachedIn(current.record, wait.ticket);
     const revision = reached && this.recent?.revisionOf(wait.ticket, current.record);
+    // The actor can be in the state again, or still, long after the visit that answered the first attempt.
+    const isNow = reached === 'now' && !(wait.ticket.body && hasLaterVisit(current!, wait));
     if (revision && revision !== current.revision)
-      this.answer(waiter, async () => this.replyAt((await this.versionAt(revision)) ?? current, wait));
-    else if (revision || reached === 'now') this.answer(waiter, () => this.replyAt(current!, wait));
+      this.answerLate(waiter, async () => this.replyAt((await this.versionAt(revision)) ?? current, wait));
+    else if (revision || isNow) this.answer(waiter, () => this.replyAt(current!, wait));
     else if (reached)
-      this.answer(waiter, async () => this.replyAt((await this.visit(wait)) ?? current, wait));
+      this.answerLate(waiter, async () => this.replyAt((await this.visit(wait)) ?? current, wait));
     else if (current?.record.object.metadata.uid !== wait.ticket.uid)
-      this.answer(waiter, () => this.afterDeletion(wait));
+      this.answerLate(waiter, () => this.afterDeletion(wait));
     else if (!this.mayReach(current, wait)) {
       const { value, machine } = current.record.actor;
       const until = Object.keys(wait.ticket.visits);
@@ -101,6 +105,13 @@ export class Waiters {
         return this.unreachable(wait, `it ${error} in ${JSON.stringify(value)}`, value);
       });
     }
+  }
+
+  /** For a wait that ended before the current commit, and so may have been answered before. */
+  private answerLate(waiter: Waiter, rebuild: () => Promise<ActorReply>): void {
+    const { wait } = waiter.event;
+    const remembered = async () => (await this.owner.actor.outcomeOf(...nameOf(wait))) ?? rebuild();
+    this.answer(waiter, wait.ticket.body ? remembered : rebuild);
   }
 
   private answer(waiter: Waiter, reply: () => ActorReply | Promise<ActorReply>): void {
@@ -153,9 +164,10 @@ export class Waiters {
     return visit ? this.replyAt(visit, wait) : this.unreachable(wait, 'it was deleted');
   }
 
-  private replyAt({ record, revision }: LoadedRecord, { event }: WaitRequest): ActorReply {
-    const reply = replyTo(this.owner.definition, { event, options: { mustHandle: true } }, record);
-    return { ok: true, value: reply ?? presentRecord(record, revision) };
+  private replyAt({ record, revision }: LoadedRecord, wait: WaitRequest): ActorReply {
+    const value = replyToWait(this.owner.definition, wait, record) ?? presentRecord(record, revision);
+    if (wait.ticket.body) this.owner.actor.remember(...nameOf(wait), value);
+    return { ok: true, value };
   }
 
   private pending(): ActorReply {
@@ -169,4 +181,15 @@ export class Waiters {
     const text = `"${event.type}" was applied, but ${name} can no longer reach ${states.join(' or ')}: ${why}`;
     return { ok: false, error: new TroupeError('UNREACHABLE', text, { details: { applied: true, state } }) };
   }
+}
+
+/** It covers all that the reply is computed from, so a made-up ticket cannot replace the reply to another. */
+function nameOf({ ticket, event }: WaitRequest): [name: string, type: string] {
+  return [`\nwait ${digestOfJson(ticket)}`, (ticket.event ?? event).type];
+}
+
+function hasLaterVisit({ record }: LoadedRecord, { ticket }: WaitRequest): boolean {
+  return Object.entries(ticket.visits).some(
+    ([path, visit]) => (record.actor.visits?.[path]?.count ?? 0) > visit,
+  );
 }
