@@ -85,9 +85,10 @@ export class ActorRef<
     event: Event & { readonly type: Type },
     options?: AskOptions<State>,
   ): Promise<ClientReply<Replies, Type, Own>> {
+    const isQuery = this.#kind.functions?.get(event?.type) === 'query';
     const value =
       options?.until === undefined
-        ? (await this.#rawClient.ask('ask', this.id, { body: event, options })).value
+        ? (await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery })).value
         : await askUntil(this.#rawClient.requester, this.id, event, options);
     if (isReply(value) && value.isTicket)
       throw appliedWithoutResult('its first attempt had until; repeat it with that');

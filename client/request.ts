@@ -51,6 +51,8 @@ export interface ApiRequest {
   readonly acceptsBatch?: boolean;
   /** For an event: the reply needs no body, so the event can share a commit with later ones. */
   readonly isMinimal?: boolean;
+  /** @internal For an event that only reads: it does not wait for earlier ones, and no request ID is stored for it. */
+  readonly isQuery?: boolean;
 }
 
 export interface ApiResponse {
@@ -88,6 +90,8 @@ export function requestHeaders(
  * outcome is unknown.
  */
 export function callApi(requester: Requester, request: ApiRequest): Promise<ApiResponse> {
+  if (request.isQuery)
+    return sendRequest(requester, { ...request, options: { ...request.options, requestId: undefined } });
   const isEvent = request.verb === 'send' || request.verb === 'ask';
   return isEvent ? sendEvent(requester, request) : sendRequest(requester, request);
 }

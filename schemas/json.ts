@@ -46,3 +46,12 @@ export function isOrdinary(value: unknown, depth = 0): boolean {
   for (const inner of Object.values(value)) if (!isOrdinary(inner, depth + 1)) return false;
   return true;
 }
+
+/** JSON with sorted keys. */
+export function stableText(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(stableText).join()}]`;
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
+  fields.sort(([left], [right]) => (left < right ? -1 : 1));
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stableText(field)}`).join()}}`;
+}

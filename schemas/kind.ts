@@ -66,6 +66,8 @@ export interface Kind<Plural extends string = string, Own = any> {
   readonly nameErrors?: (name: string) => readonly string[];
   /** A user's kind whose IDs never start with a namespace: `a/b` is one ID. */
   readonly hasOpaqueIds?: true;
+  /** @internal For a kind from `defineHandlers`: what each type of event calls. */
+  readonly functions?: ReadonlyMap<string, 'handler' | 'query'>;
   /** Sets defaults in place, in the caller's decoded copy. */
   readonly defaults?: (object: Own) => Own;
   /** Reports values that are not allowed. Runs on decoded objects with defaults. An update passes `stored`. */

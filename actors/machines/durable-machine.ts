@@ -25,7 +25,7 @@ import type {
 } from './decisions/turn.ts';
 import { Deferrals } from './deferral/deferrals.ts';
 import type { DurableDefinition, MachineHost } from './definition/definition.ts';
-import type { CallActor } from './definition/outbox-protocol.ts';
+import type { CallActor, HandlerMessages, HandlerRun } from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
@@ -33,7 +33,9 @@ import { StuckTracker } from './failures/stuck.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
+import { PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
+import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { outboxOf, wantedInvocations } from './record/stored-machine.ts';
@@ -166,6 +168,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
+    if (effect.type === PROBE) return void this.outbox?.openCycles().receive(effect.params);
     if (effect.type !== LOCAL) return this.effects.perform(effect, stored);
     this.retried?.exited(effect);
     const invocations = this.openInvocations();
@@ -184,6 +187,10 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor {
     return callsOf(this, this.outbox ?? this.openOutbox(), record, effect, traceparent);
+  }
+
+  handlerMessages(run: HandlerRun): HandlerMessages {
+    return handlerMessages(this, this.outbox ?? this.openOutbox(), run);
   }
 
   get isRunning(): boolean {

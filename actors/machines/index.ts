@@ -32,7 +32,7 @@ export {
 } from './definition/definition.ts';
 export { type InvocationOptions, invocationLimitsOf } from './definition/invocation-limits.ts';
 export { type LifecycleOptions, lifecycleOf } from './definition/lifecycle-options.ts';
-export type { OutboxFailed } from './definition/outbox-protocol.ts';
+export type { HandlerMessages, HandlerSend, OutboxFailed } from './definition/outbox-protocol.ts';
 export {
   checkedSubscriptions,
   consumerOf,
@@ -47,6 +47,7 @@ export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { type ActorTarget, actorOf, defer, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
 export type { StreamFitness } from './outbox/destinations.ts';
+export { messagesOfInvocation } from './outbox/handler-messages.ts';
 export { republish } from './outbox/publisher.ts';
 export { targetOf } from './outbox/targets.ts';
 export { READ, Transport } from './outbox/transport.ts';

@@ -42,6 +42,6 @@ export {
   type HandlersKind,
   type HandlersOptions,
 } from './handlers/define-handlers.ts';
-export type { HandlerContext } from './handlers/machine.ts';
+export type { HandlerContext, HandlerScope, QueryContext } from './handlers/types.ts';
 export type { ServeOptions } from './options.ts';
 export { serve } from './serve.ts';

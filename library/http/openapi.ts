@@ -2,7 +2,7 @@
 import type * as t from 'io-ts';
 import { type ActorDefinition, statechartOf } from '../../actors/resources/index.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
-import { isStandardSchema } from '../../schemas/custom/standard-schema.ts';
+import { embeddedJsonSchema, isStandardSchema } from '../../schemas/custom/standard-schema.ts';
 import { type Description, describe } from '../../schemas/describe.ts';
 import { ERRORS } from '../../schemas/errors.ts';
 import { pluralOf } from './options.ts';
@@ -109,18 +109,9 @@ function schemasOf(definition: ActorDefinition): Record<string, Schema> {
 function eventSchemaOf(definition: ActorDefinition): Schema {
   const { eventCodec, machine, replies = {}, kind } = definition;
   if (eventCodec && !isStandardSchema(eventCodec)) return schemaOf(describe(eventCodec as t.Mixed));
-  try {
-    const given =
-      isStandardSchema(eventCodec) && eventCodec['~standard'].jsonSchema?.input({ target: 'draft-2020-12' });
-    // A reference inside the schema is relative to its root, which is now a component.
-    const root = `#/components/schemas/${kind.kind}Event`;
-    if (given)
-      return JSON.parse(JSON.stringify({ ...given, $schema: undefined }), (key, value) =>
-        key === '$ref' && typeof value === 'string' ? value.replace(/^#/, root) : value,
-      );
-  } catch {
-    // The library cannot describe this schema, so only the types are listed.
-  }
+  const given =
+    isStandardSchema(eventCodec) && embeddedJsonSchema(eventCodec, `#/components/schemas/${kind.kind}Event`);
+  if (given) return given;
   const types = [...new Set<string>([...machine.events, ...Object.keys(replies)])].filter(
     (type) => type !== '' && !RESERVED_EVENT.test(type),
   );

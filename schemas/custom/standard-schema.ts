@@ -1,5 +1,5 @@
 // Reads values with a Standard Schema (https://standardschema.dev), which zod, valibot and ArkType implement.
-import { TroupeError } from '../errors.ts';
+import { orElse, TroupeError } from '../errors.ts';
 import { child, type Findings } from '../findings.ts';
 import { isPlainObject, sameJson } from '../json.ts';
 import { meta } from '../meta.ts';
@@ -29,7 +29,7 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
   return typeof (value as StandardSchema | undefined)?.['~standard']?.validate === 'function';
 }
 
-function validate<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Result<Output> {
+export function validate<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Result<Output> {
   const result = schema['~standard'].validate(value);
   if (!('then' in result)) return result;
   result.then(undefined, () => {});
@@ -98,6 +98,20 @@ function reportDropped(given: unknown, kept: unknown, path: string, findings: Fi
     if (Object.hasOwn(kept, name)) reportDropped(field, kept[name], child(path, name), findings);
     else if (field !== undefined) findings.unknownField(child(path, name));
   }
+}
+
+/** The JSON Schema for the place `pointer` in a larger document. Undefined if the library cannot describe it. */
+export function embeddedJsonSchema(
+  schema: StandardSchema,
+  pointer: string,
+): Record<string, unknown> | undefined {
+  return orElse(undefined, () => {
+    const given = schema['~standard'].jsonSchema?.input({ target: 'draft-2020-12' });
+    if (!given) return undefined;
+    return JSON.parse(JSON.stringify({ ...given, $schema: undefined }), (key, value) =>
+      key === '$ref' && typeof value === 'string' ? value.replace(/^#/, pointer) : value,
+    );
+  });
 }
 
 /** The structure for OpenAPI and `explain`. It accepts any value if the library cannot describe the schema. */

@@ -17,6 +17,7 @@ import { SCENARIO_OPTIONS } from '../../lab/scenarios/parse.ts';
 import { REPLAY_OPTIONS } from '../../lab/sim/replay.ts';
 import { SEED_OPTIONS } from '../../lab/sim/run.ts';
 import { SIMULATE_OPTIONS } from '../../lab/sim/simulate.ts';
+import { CALL_OPTIONS, SEND_OPTIONS } from '../../library/actors/handlers/context.ts';
 import { HANDLERS_OPTIONS } from '../../library/actors/handlers/define-handlers.ts';
 import { SERVE_OPTIONS } from '../../library/actors/options.ts';
 import * as blocks from '../../library/building-blocks.ts';
@@ -75,6 +76,16 @@ const SECTIONS: readonly Section[] = [
     title: 'defineHandlers',
     table: HANDLERS_OPTIONS,
     types: ['library/actors/handlers/define-handlers.ts HandlersOptions', ...KIND],
+  },
+  {
+    title: 'call in a handler',
+    table: CALL_OPTIONS,
+    types: ['library/actors/handlers/types.ts ScopeCallOptions'],
+  },
+  {
+    title: 'send in a handler',
+    table: SEND_OPTIONS,
+    types: ['library/actors/handlers/types.ts ScopeSendOptions'],
   },
   { title: 'withRetry', table: RETRY_OPTIONS, types: ['actors/machines/invocations/retry.ts RetryPolicy'] },
   { title: 'askActor', table: ASK_INPUT, types: ['actors/machines/outbox/ask-actor.ts AskInput'] },

@@ -27,6 +27,7 @@ import { isMark } from '../failures/stuck.ts';
 import { withKernelTimers } from '../lifecycle/kernel-timers.ts';
 import { isOutdated, releaseOf } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
+import { cycleError, PROBE } from '../outbox/call-cycles.ts';
 import { READ } from '../outbox/transport.ts';
 import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
@@ -63,10 +64,12 @@ const COMMIT_STAGES: readonly Stage<DurableTurn>[] = [withSentMessages, withAsks
 /** Errors: also `UNAVAILABLE`, if the message is left to another release. */
 export function decideStep(turn: DurableTurn): Decision {
   const { message, before, memory } = turn;
-  memory.deferrals?.checkTurn(message);
   try {
+    memory.deferrals?.checkTurn(message);
     return (turn.write ? undefined : decideInKernel(turn)) ?? stepMachine(turn);
   } catch (error) {
+    if (isDeferral(error) && message.options?.refuseIfBusy)
+      throw cycleError(String(message.options.refuseIfBusy));
     checkUnhandled(turn, message, before, error);
     throw error;
   }
@@ -84,6 +87,7 @@ function decideInKernel(turn: DurableTurn): Decision | undefined {
   if (event.type === PROGRESS) return decideProgress(turn, stepMachine);
   if (event.type === READ) {
     if (!before) throw notFound(turn.actor.id);
+    if (event.probe) return { ...noChange(), effects: [{ type: PROBE, params: event.probe }] };
     return { ...noChange(), object: before.object };
   }
   if (before && origin.type === 'timer') {
@@ -157,8 +161,9 @@ function decideByOrigin(turn: DurableTurn): Decision {
   }
 }
 
-/** True if a client or another actor has caused the turn. */
-function isActivity({ message, write }: DurableTurn): boolean {
+/** True if a client or another actor has caused the turn. A query of `defineHandlers` must not commit. */
+function isActivity({ message, write, definition }: DurableTurn): boolean {
+  if (definition.kind.functions?.get(message.event.type) === 'query') return false;
   return write ? message.from === 'api' : isUserEvent(message);
 }
 

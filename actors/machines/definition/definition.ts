@@ -21,7 +21,7 @@ import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
 import type { LifecycleOptions } from './lifecycle-options.ts';
-import type { CallActor } from './outbox-protocol.ts';
+import type { CallActor, HandlerMessages, HandlerRun } from './outbox-protocol.ts';
 import type { StreamSubscription } from './subscription.ts';
 
 /** A Kubernetes Event to be shown by `describe`. */
@@ -67,6 +67,8 @@ export interface EffectScope<Own = KubeObject> {
   ): Promise<unknown>;
   /** @internal Sends an event through the outbox. Only for a user's kind. */
   readonly callActor?: CallActor;
+  /** @internal Only for a user's kind. */
+  readonly handlerMessages?: (run: HandlerRun) => HandlerMessages;
   /** Records a Kubernetes Event about this object. */
   recordEvent(details: EventDetails): void;
   // COMPAT(0.2.0): the former name of `recordEvent`.

@@ -24,6 +24,32 @@ export interface Run {
 export interface NewCall {
   readonly message: EventMessage & { readonly call: Call };
   readonly isResumed: boolean;
+  /** For a handler: the names of the calls that this run of it has made (outbox/handler-calls.ts). */
+  readonly made?: ReadonlySet<string>;
+  readonly onStored?: () => void;
+}
+
+export interface HandlerRun {
+  readonly uid: string;
+  /** The same for all runs and attempts of the handler. */
+  readonly run: string;
+  readonly signal: AbortSignal;
+  readonly traceparent?: string;
+}
+
+export interface HandlerSend {
+  readonly to: Target;
+  readonly event: AnyEventObject;
+  readonly delayMs?: number;
+}
+
+/** The messages of one attempt of a handler. */
+export interface HandlerMessages {
+  /** Resolves to the receiver's reply. `key` identifies the call in place of the event's fields. */
+  call(to: Target, event: AnyEventObject, key?: string): Promise<unknown>;
+  send(send: HandlerSend): void;
+  /** Resolves to the sends, if there are any, once the calls are stored. Errors: `TOO_LARGE`. */
+  end(): Promise<readonly HandlerSend[] | undefined>;
 }
 
 /** A message of `sendTo` or `publish` was refused or is undeliverable. */

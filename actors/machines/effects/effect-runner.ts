@@ -14,7 +14,7 @@ import {
   type Origin,
 } from '../../runtime/index.ts';
 import type { CommonDefinition, EffectScope, EventDetails, MachineHost } from '../definition/definition.ts';
-import type { CallActor } from '../definition/outbox-protocol.ts';
+import type { CallActor, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 
 /** What a durable machine adds to its effects. */
@@ -24,6 +24,7 @@ export interface EffectHooks {
   /** Returns a function for the signal that decides whether the result of an entry effect counts. */
   started(effect: Effect, signal: AbortSignal): () => AbortSignal;
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor;
+  handlerMessages(run: HandlerRun): HandlerMessages;
 }
 
 export class EffectRunner {
@@ -117,6 +118,7 @@ export class EffectRunner {
         });
       },
       callActor: this.hooks?.callsOf(record, effect, traceparent),
+      handlerMessages: this.hooks && ((run) => this.hooks!.handlerMessages({ ...run, traceparent })),
       recordEvent,
       note: recordEvent,
     };

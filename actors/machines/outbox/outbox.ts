@@ -21,6 +21,7 @@ import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callOf, laneOf } from '../record/stored-outbox.ts';
+import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
 import { type Receipt, Transport } from './transport.ts';
@@ -57,6 +58,8 @@ export class Outbox {
   /** The latest start of each entry effect that is active. */
   private readonly runs = new Map<string, Run>();
   private outbox: StoredOutbox | undefined;
+  private record: ActorRecord | undefined;
+  private cycles: CallCycles | undefined;
   private uid = '';
   private revision = 0;
 
@@ -69,7 +72,9 @@ export class Outbox {
   }
 
   observe(record: ActorRecord | undefined, revision: number): void {
+    this.record = record;
     this.outbox = outboxOf(record);
+    if (!this.outbox?.messages) this.cycles?.stop();
     this.uid = record?.object.metadata.uid ?? '';
     this.revision = revision;
     for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
@@ -94,6 +99,26 @@ export class Outbox {
     return this.writer.call(uid, call);
   }
 
+  openCycles(): CallCycles {
+    this.cycles ??= new CallCycles(this.actor, this.host, {
+      waiting: () => this.waitingCalls(),
+      probe: (to, probe) => this.transport.probe(to, probe),
+      refuseIfBusy: (call, reason) => {
+        const lane = this.lanes.get(call.to);
+        // The lane's own copy gets the same outcome. If this one fails, the next probe repeats it.
+        if (lane && this.head(lane) === call) this.deliver(lane, call, reason).catch(() => {});
+      },
+    });
+    return this.cycles;
+  }
+
+  /** The first call in each lane in which running work waits for one. It can be that of work which has ended. */
+  private waitingCalls(): Waiting[] {
+    const calls = (this.outbox?.messages ?? []).filter((one): one is Waiting => callOf(one) !== undefined);
+    const awaited = new Set(calls.filter(({ call }) => isRunActive(this.record!, call!.run)).map(laneOf));
+    return calls.filter(({ to }) => awaited.delete(to));
+  }
+
   private head({ name }: Lane): OutboxMessage | undefined {
     return this.outbox?.messages?.find((message) => laneOf(message) === name);
   }
@@ -115,7 +140,10 @@ export class Outbox {
       }
     }
     this.lanes.delete(lane.name);
-    if (this.actor.closed) this.writer.close();
+    if (this.actor.closed) {
+      this.writer.close();
+      this.cycles?.stop();
+    }
     end();
   }
 
@@ -134,11 +162,11 @@ export class Outbox {
       this.onBlocked(head.sequence, `cannot deliver to ${'to' in head ? head.to : head.subject}: ${message}`);
   }
 
-  private async deliver(lane: Lane, message: OutboxMessage): Promise<void> {
+  private async deliver(lane: Lane, message: OutboxMessage, refuseIfBusy?: string): Promise<void> {
     const { uid } = this;
     const missing = isCheckDue(lane) && (await this.transport.missingDestination(message));
     // A server can map a subject to another, so the configuration of a stream alone does not prove a failure.
-    const receipt = await this.send(lane, message, uid).catch((error: unknown): Receipt => {
+    const receipt = await this.send(lane, message, uid, refuseIfBusy).catch((error: unknown): Receipt => {
       if (!missing) throw error;
       return { isHeld: false, refusal: missing };
     });
@@ -149,7 +177,12 @@ export class Outbox {
     await this.writer.update(uid, { delivered: message.sequence, isHeld, result }, callOf(message), receipt);
   }
 
-  private async send(lane: Lane, message: OutboxMessage, uid: string): Promise<Receipt> {
+  private async send(
+    lane: Lane,
+    message: OutboxMessage,
+    uid: string,
+    refuseIfBusy?: string,
+  ): Promise<Receipt> {
     const { confirmed } = lane;
     const isCurrent = uid === this.uid && this.head(lane)?.sequence === message.sequence;
     const since = Math.max(
@@ -157,7 +190,7 @@ export class Outbox {
       confirmed?.message === message ? confirmed.revision : 0,
     );
     try {
-      return await this.transport.send(message, uid, since, this.outbox?.isDeleted);
+      return await this.transport.send(message, uid, since, this.outbox?.isDeleted, refuseIfBusy);
     } catch (error) {
       const horizon = staleStampRevision(error);
       if (horizon === undefined) throw error;
@@ -168,7 +201,7 @@ export class Outbox {
         throw error;
       }
       lane.confirmed = { message, revision };
-      return this.transport.send(message, uid, revision, this.outbox?.isDeleted);
+      return this.transport.send(message, uid, revision, this.outbox?.isDeleted, refuseIfBusy);
     }
   }
 
@@ -198,8 +231,9 @@ export class Outbox {
   /** Stored and published before the commit, so a crash can repeat a dead letter but not skip it. */
   private async deadLetter(message: OutboxMessage, uid: string, { refusal }: Receipt): Promise<void> {
     const error = fromStatus(refusal!);
-    // A refusal is an ordinary answer to a caller that waits.
-    if (callOf(message) && error.code === 'CONFLICT') return;
+    // A refusal, or what a handler has thrown, is an ordinary answer to a caller that waits.
+    const isThrown = error.code === 'STEP_FAILED' && error.details.name !== undefined;
+    if (callOf(message) && (error.code === 'CONFLICT' || isThrown)) return;
     const { actor } = this;
     const { sequence, ...publication } = message;
     const [to, event] =

@@ -20,6 +20,9 @@ import { callId, callLogOf, callOf } from '../record/stored-outbox.ts';
 import { MAX_CALL_BYTES, maxRecordBytesOn, type Progress, type Update, type Verdict } from './progress.ts';
 import type { Receipt, Transport } from './transport.ts';
 
+/** The response to a call with the verdict `unrepeated`. */
+export const UNREPEATED = Symbol('unrepeated');
+
 const MAX_BATCH = 100;
 const FIRST_RETRY_MS = 20;
 const MAX_RETRY_MS = 2_000;
@@ -98,7 +101,7 @@ export class ProgressWriter {
       const { uid } = this.updates[0] ?? this.unstored[0]!;
       const updates = leading(this.updates, (one, at) => one.uid === uid && !isRefusal(this.updates[at - 1]));
       const callers = leading(this.unstored, (one) => one.uid === uid);
-      const calls = callers.map(({ message, isResumed }) => ({ message, isResumed }));
+      const calls = callers.map(({ message, isResumed, made }) => ({ message, isResumed, made }));
       const maxRecordBytes = maxRecordBytesOn(this.host.world.bus);
       const verdicts = await this.commit({
         uid,
@@ -136,9 +139,12 @@ export class ProgressWriter {
   }
 
   private onVerdict(caller: Caller, verdict: Verdict): void {
-    if (verdict === 'stored') this.waiting.add(caller);
+    if (verdict === 'stored') {
+      this.waiting.add(caller);
+      caller.onStored?.();
+    } else if (verdict === 'unrepeated') caller.resolve(UNREPEATED);
     else if (verdict === 'gone') caller.resolve(this.transport.sendDirectly(caller.message));
-    else caller.resolve(Promise.reject(verdictError(verdict)));
+    else caller.resolve(Promise.reject(verdictError(verdict, caller)));
   }
 
   private answerCallers(): void {
@@ -195,10 +201,19 @@ function isRefusal(pending: PendingUpdate | undefined): boolean {
   return pending !== undefined && 'delivered' in pending.update && !!pending.update.result?.refusal;
 }
 
-function verdictError(verdict: Verdict): TroupeError {
+function verdictError(verdict: Verdict, { made }: NewCall): TroupeError {
   if (verdict === 'tooLarge')
     return new TroupeError('TOO_LARGE', "the event does not fit in the sender's record");
-  if (verdict === 'abandoned') return new TroupeError('GONE', 'the state that started this effect was left');
+  if (verdict === 'abandoned')
+    return new TroupeError(
+      'GONE',
+      made ? 'the handler has ended' : 'the state that started this effect was left',
+    );
+  if (made)
+    return new TroupeError(
+      'TOO_LARGE',
+      `the calls and results of one handler exceed ${MAX_CALL_BYTES} bytes`,
+    );
   const text = `the calls and replies of this state's effects exceed ${MAX_CALL_BYTES} bytes; re-enter the state`;
   return new TroupeError('TOO_LARGE', text);
 }

@@ -54,9 +54,9 @@ export interface Progress {
 /**
  * `stored`: the message is in the outbox, or was delivered before. `gone`: the object was deleted. `abandoned`: the
  * resumed effect's state was left, and its earlier calls are forgotten. `tooMany`: see {@link MAX_CALL_BYTES}.
- * `tooLarge`: the record would exceed the NATS message limit.
+ * `tooLarge`: the record would exceed the NATS message limit. `unrepeated`: see {@link mayReplaceEarlier}.
  */
-export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge';
+export type Verdict = 'stored' | 'gone' | 'abandoned' | 'tooMany' | 'tooLarge' | 'unrepeated';
 
 export interface Applied {
   readonly outbox: StoredOutbox | undefined;
@@ -118,10 +118,22 @@ function withResult(
     : outbox;
 }
 
+/** True if an earlier run of a handler has made a call of the same group, which this run has not repeated yet. */
+function mayReplaceEarlier(
+  outbox: StoredOutbox | undefined,
+  { run, name }: Call,
+  made: ReadonlySet<string>,
+): boolean {
+  const group = name.slice(0, name.indexOf('.') + 1);
+  return Object.entries(outbox?.calls?.[run] ?? {}).some(
+    ([other, { results }]) => other.startsWith(group) && !made.has(other) && !results?.[0]?.refusal,
+  );
+}
+
 /** Undefined if the outbox is full. `room` returns the number of bytes that the record has for it. */
 function withCall(
   outbox: StoredOutbox | undefined,
-  { message, isResumed }: NewCall,
+  { message, isResumed, made }: NewCall,
   isActive: boolean,
   room: () => number,
 ): StoredOutbox | Verdict | undefined {
@@ -133,6 +145,7 @@ function withCall(
   if (skipped.some(([from, before]) => from <= call.index && call.index < before)) return 'tooLarge';
   if (call.index < count || outbox?.messages?.map(callOf).some(isQueued)) return 'stored';
   if (isResumed && !isActive) return 'abandoned';
+  if (made && mayReplaceEarlier(outbox, call, made)) return 'unrepeated';
   if (isActive && bytesOf(outbox?.calls) > MAX_CALL_BYTES) return 'tooMany';
   const added = withMessages(outbox, [message]);
   if (!fits(added, ACTOR_HEADROOM)) return undefined;

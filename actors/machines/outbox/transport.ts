@@ -55,14 +55,20 @@ export class Transport {
   }
 
   /** `since` is a revision that the store had reached while the message was still in the outbox of `uid`. */
-  async send(message: OutboxMessage, uid: string, since: number, isDeleted?: true): Promise<Receipt> {
+  async send(
+    message: OutboxMessage,
+    uid: string,
+    since: number,
+    isDeleted?: true,
+    refuseIfBusy?: string,
+  ): Promise<Receipt> {
     const id = `${uid}-${message.sequence}`;
     try {
       if (!('to' in message)) return { isHeld: false, refusal: await publishOnce(this.host, message, id) };
       const how = {
         ...this.numbered(uid, message.sequence, since),
         id: eventId(message, uid),
-        options: deliveryOptions(message, isDeleted),
+        options: { ...deliveryOptions(message, isDeleted), refuseIfBusy },
       };
       const { to, event, traceparent } = message;
       const { value } = await this.host.router.ask(idOfKey(to), event, { ...how, traceparent });
@@ -104,6 +110,20 @@ export class Transport {
   async read(to: string): Promise<unknown> {
     const how = { from: this.sender.key, hasShardGroup: true, options: deliveryOptions({ wants: 'object' }) };
     return (await this.host.router.ask(idOfKey(to), { type: READ }, how)).value;
+  }
+
+  /** Sends a probe of call-cycles.ts once. A lost one is followed by the next. */
+  probe(to: string, probe: object): void {
+    const { host, sender } = this;
+    const how = {
+      from: sender.key,
+      hasShardGroup: true,
+      callerRetries: true,
+      withinMs: host.limits.attemptTimeoutMs,
+    };
+    host.router
+      .ask(idOfKey(to), { type: READ, probe }, { ...how, options: deliveryOptions({}) })
+      .catch(() => {});
   }
 
   /** The refusal to report if the cluster confirms that the message cannot be delivered. Never rejects. */

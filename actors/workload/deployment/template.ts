@@ -1,6 +1,7 @@
 // Builds the ReplicaSet for a Deployment's pod template, with its name and annotations, and compares templates. Pure.
 
 import { hashOf } from '../../../messaging/identity.ts';
+import { stableText } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
@@ -30,15 +31,6 @@ export function canonicalTemplate(template: PodTemplate): string {
 function literalText({ metadata = {}, spec }: PodTemplate): string {
   const { [HASH_LABEL]: _hash, ...labels } = metadata.labels ?? {};
   return stableText({ metadata: { ...metadata, labels }, spec });
-}
-
-/** JSON with sorted keys. */
-export function stableText(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(stableText).join()}]`;
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-  fields.sort(([left], [right]) => (left < right ? -1 : 1));
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stableText(field)}`).join()}}`;
 }
 
 /** `salt` distinguishes hashes of the same template, for example after a name collision. */

@@ -1,6 +1,6 @@
 // Keeps the templates of DaemonSets and StatefulSets as ControllerRevisions, for `rollout undo`.
 
-import { sameJson } from '../../../schemas/json.ts';
+import { sameJson, stableText } from '../../../schemas/json.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import {
@@ -18,7 +18,6 @@ import {
   summarize,
 } from '../../resources/index.ts';
 import type { ViewEntry } from '../../runtime/index.ts';
-import { stableText } from '../deployment/template.ts';
 import { hashLabel, revisionName } from './hash.ts';
 import type { ControllerContext } from './plan.ts';
 

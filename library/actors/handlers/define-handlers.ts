@@ -14,6 +14,7 @@ import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { systemRandom } from '../../../messaging/system/index.ts';
 import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
+import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
@@ -23,18 +24,34 @@ import {
   checkedLater,
   fields,
   mandatory,
+  mapOf,
   must,
   ofType,
   type Rule,
 } from '../../../schemas/options.ts';
+import { eventsSchemaOf } from './inputs.ts';
 import {
   type CallEvent,
   type CallResult,
-  type HandlerFunction,
   type HandlersContext,
   handlersMachine,
   RETURNED,
 } from './machine.ts';
+import { queryReplies } from './queries.ts';
+import type {
+  Callable,
+  HandlerCalls,
+  HandlerFunction,
+  HandlerScope,
+  InputOf,
+  None,
+  OutputOf,
+  QueryContext,
+  QueryFunction,
+  Schemas,
+  Validated,
+  WithInputs,
+} from './types.ts';
 
 /** The options that are passed on to `defineKind`. */
 const SHARED = ['kind', 'group', 'plural', 'requestIds', 'concurrency', 'crashLimit', 'expireAfter'] as const;
@@ -45,6 +62,8 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   handlers: mandatory(
     must('an object with at least one function', (all) => Object.keys(all ?? {}).length > 0),
   ),
+  queries: mapOf(ofType('function')),
+  inputs: mapOf(must('a Standard Schema', isStandardSchema)),
   retry: checkedLater('the options of withRetry'),
   publicState: ofType('function'),
   ...(Object.fromEntries(SHARED.map((name) => [name, KIND_OPTIONS.fields[name]])) as Record<Shared, Rule>),
@@ -52,11 +71,20 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
 
 type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, unknown, unknown>, Shared>;
 
-export interface HandlersOptions<State, Handlers, Public = object> extends KindOptions {
+export interface HandlersOptions<State, Handlers, Public = object, Queries = None, Inputs = None>
+  extends KindOptions {
   /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
   readonly state: State;
   /** Each takes at most one input. An actor runs one at a time. */
-  readonly handlers: Handlers & Readonly<Record<string, HandlerFunction<NoInfer<State>>>>;
+  readonly handlers: Handlers &
+    Readonly<Record<string, HandlerFunction<NoInfer<State>>>> &
+    Validated<HandlerScope<NoInfer<State>>, NoInfer<Inputs>>;
+  /** Synchronous functions that read the committed state. They do not wait for a running handler. */
+  readonly queries?: Queries &
+    Readonly<Record<string, QueryFunction<NoInfer<State>>>> &
+    Validated<QueryContext<NoInfer<State>>, NoInfer<Inputs>>;
+  /** A Standard Schema for the input of each handler or query with that name. Default: inputs are not checked. */
+  readonly inputs?: Inputs;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
   /** How long a call's `requestId` prevents a second run. It does not keep results longer. Default: two minutes. */
@@ -64,9 +92,6 @@ export interface HandlersOptions<State, Handlers, Public = object> extends KindO
   /** What callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
   readonly publicState?: (state: NoInfer<State>) => Public;
 }
-
-type InputOf<Handler> = Handler extends (context: never, ...input: infer Input) => unknown ? Input : never;
-type OutputOf<Handler> = Handler extends (...args: never) => infer Output ? Plain<Awaited<Output>> : never;
 
 export type CallOptions = Omit<AskOptions, 'until'>;
 
@@ -87,17 +112,24 @@ type EventOf<Handlers> = {
   >;
 }[keyof Handlers & string];
 type RepliesOf<Handlers> = { [Name in keyof Handlers]: () => Partial<CallResult<OutputOf<Handlers[Name]>>> };
+type AnswersOf<Queries> = { [Name in keyof Queries]: () => OutputOf<Queries[Name]> };
 type ObjectOf<State> = KubeObject<unknown, unknown> & { status: { phase: Phase; state: Plain<State> } };
 
-export type HandlersKind<State, Handlers, Public = object> = ActorDefinition &
-  TypedKind<ObjectOf<State>, EventOf<Handlers>, RepliesOf<Handlers>, Phase | typeof RETURNED> & {
+export type HandlersKind<State, Handlers, Public = object, Queries = None> = ActorDefinition &
+  Callable<Handlers, Queries> &
+  TypedKind<
+    ObjectOf<State>,
+    EventOf<Handlers> | EventOf<Queries>,
+    RepliesOf<Handlers> & AnswersOf<Queries>,
+    Phase | typeof RETURNED
+  > & {
     /** For the types of `remoteActor` only. It has no value. */
     readonly '~public'?: PublicTypes<Phase, Plain<Public>, never>;
     /**
      * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
      * `details.name`; and those of `ask` with `until`.
      */
-    of(app: Pick<Client, 'actor'>, id: ActorAddress): Methods<Handlers>;
+    of(app: Pick<Client, 'actor'>, id: ActorAddress): Methods<Handlers> & HandlerCalls<Queries>;
   };
 
 /**
@@ -116,21 +148,31 @@ export function defineHandlers<
   State extends object,
   Handlers extends Record<string, HandlerFunction<State>>,
   Public extends object = object,
->(options: HandlersOptions<State, Handlers, Public>): HandlersKind<State, Handlers, Public> {
+  Queries extends object = None,
+  Inputs extends Schemas = None,
+>(
+  options: HandlersOptions<State, Handlers, Public, Queries, Inputs>,
+): HandlersKind<State, WithInputs<Handlers, Inputs>, Public, WithInputs<Queries, Inputs>> {
   checkOptions(options);
-  const { state, handlers, retry = {}, publicState, ...kindOptions } = options;
+  const { state, handlers, queries = {}, inputs, retry = {}, publicState, ...kindOptions } = options;
   const byName = <Value>(make: (name: string) => Value) =>
     Object.fromEntries(Object.keys(handlers).map((name) => [name, make(name)]));
+  const names = Object.keys({ ...handlers, ...queries });
   const stateOf = (context: HandlersContext) => ({ ...state, ...context.state });
   const resultOf = ({ context, event }: { context: HandlersContext; event: CallEvent }) =>
     context.results.find(({ call }) => call === event.call) ?? {};
-  const definition = defineKind({
+  const made = defineKind({
     ...kindOptions,
     machine: handlersMachine(state, handlers, retry),
     status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),
-    replies: byName(() => resultOf),
+    events: inputs && eventsSchemaOf(names, inputs),
+    replies: { ...byName(() => resultOf), ...queryReplies(queries, stateOf) },
     publicContext: ({ context }) => publicState?.(stateOf(context)) ?? {},
   }) as ActorDefinition;
+  const functions = new Map(
+    names.map((name) => [name, Object.hasOwn(queries, name) ? 'query' : 'handler'] as const),
+  );
+  const definition = { ...made, kind: { ...made.kind, functions } };
   const of = (app: Pick<Client, 'actor'>, id: ActorAddress) => {
     const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
     const random = systemRandom();
@@ -139,7 +181,8 @@ export function defineHandlers<
       const reply = await actor.ask({ type, input, call }, { ...callOptions, until: RETURNED });
       return outputOf(reply as Partial<CallResult>);
     });
-    return methods as Methods<Record<string, HandlerFunction<State>>> as Methods<Handlers>;
+    for (const type of Object.keys(queries)) methods[type] = (input) => actor.ask({ type, input });
+    return methods as never;
   };
   return { ...definition, of };
 }
@@ -150,7 +193,13 @@ function outputOf({ call, output, error }: Partial<CallResult>): unknown {
   return output;
 }
 
-function checkOptions(options: { kind: string; state: unknown; handlers: object }): void {
+function checkOptions(options: {
+  kind: string;
+  state: unknown;
+  handlers: object;
+  queries?: object;
+  inputs?: object;
+}): void {
   checkDefinition(HANDLERS_OPTIONS, options, options?.kind ?? 'defineHandlers');
   const refuse = (text: string) => new TroupeError('INVALID', `${options.kind}: ${text}`);
   try {
@@ -158,11 +207,20 @@ function checkOptions(options: { kind: string; state: unknown; handlers: object 
   } catch (error) {
     throw refuse((error as Error).message);
   }
-  for (const [name, handler] of Object.entries(options.handlers)) {
-    if (typeof handler !== 'function') throw refuse(`the handler "${name}" must be a function`);
-    // With a method `then`, awaiting the result of `of` would call it.
-    if (!/^[A-Za-z_]\w*$/.test(name) || name === 'then') throw refuse(`"${name}" cannot name a handler`);
-    if (handler.length > 2)
-      throw refuse(`the handler "${name}" takes several inputs; pass them as one object`);
+  const { handlers, queries = {}, inputs = {} } = options;
+  for (const [what, functions] of Object.entries({ handler: handlers, query: queries }))
+    for (const [name, run] of Object.entries(functions)) {
+      if (typeof run !== 'function') throw refuse(`the ${what} "${name}" must be a function`);
+      // With a method `then`, awaiting the result of `of` would call it.
+      if (!/^[A-Za-z_]\w*$/.test(name) || name === 'then') throw refuse(`"${name}" cannot name a ${what}`);
+      if (run.length > 2) throw refuse(`the ${what} "${name}" takes several inputs; pass them as one object`);
+    }
+  for (const [name, query] of Object.entries(queries)) {
+    if (Object.hasOwn(handlers, name)) throw refuse(`"${name}" names both a handler and a query`);
+    if (query[Symbol.toStringTag] === 'AsyncFunction')
+      throw refuse(`the query "${name}" cannot be async; work that waits belongs in a handler`);
   }
+  for (const name of Object.keys(inputs))
+    if (!Object.hasOwn(handlers, name) && !Object.hasOwn(queries, name))
+      throw refuse(`inputs has a schema for "${name}", which is neither a handler nor a query`);
 }

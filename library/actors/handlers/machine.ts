@@ -1,30 +1,24 @@
 // The state machine behind `defineHandlers`. It is idle, or runs one handler as an invocation and defers other calls.
-import { type AnyActorRef, type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
-import { defer, invocationOf, type RetryPolicy, toJson, withRetry } from '../../../actors/machines/index.ts';
+import { type AnyActorRef, type AnyStateMachine, assign, enqueueActions, fromPromise, setup } from 'xstate';
+import {
+  defer,
+  type HandlerSend,
+  invocationOf,
+  messagesOfInvocation,
+  type RetryPolicy,
+  toJson,
+  withRetry,
+} from '../../../actors/machines/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { OtherActors } from './context.ts';
+import type { HandlerFunction, HandlerScope } from './types.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
 const MAX_VALUE_BYTES = 256 * 1024;
 /** Results before the last one are kept for callers that reconnect. Each commit writes them again. */
 const MAX_EARLIER_RESULTS_BYTES = 8 * 1024;
 const MAX_MESSAGE_LENGTH = 1_000;
-
-/** What a handler gets before its input. */
-export interface HandlerContext<State> {
-  /** A copy of the actor's state. Changes to it are committed when the handler returns, and dropped if it throws. */
-  readonly state: State;
-  /** The ID of the actor. */
-  readonly id: string;
-  /** The idempotency key of this call. It is the same when the handler runs again. */
-  readonly key: string;
-  /** Starts at 1, and counts the attempts of `retry`. A run after a crash continues the same attempt. */
-  readonly attempt: number;
-  /** Aborted when the attempt times out, or the actor is deleted or moves to another replica. */
-  readonly signal: AbortSignal;
-}
-
-export type HandlerFunction<State> = (context: HandlerContext<State>, input: never) => unknown;
 
 /** `call` is the name under which the result is kept. */
 export interface CallEvent<Type extends string = string, Input = unknown> {
@@ -51,18 +45,22 @@ export interface HandlersContext<State = object> {
 export const RETURNED = 'returned';
 
 type Handlers = Readonly<Record<string, HandlerFunction<never>>>;
+type Returned = { readonly state: object; readonly output: unknown; readonly sends?: readonly HandlerSend[] };
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 
 export function handlersMachine(initial: object, handlers: Handlers, retry: RetryPolicy): AnyStateMachine {
   // The input names the actor in place of its state, because an invocation's input is stored.
-  const handler = fromPromise<{ state: object; output: unknown }, Run>(async ({ input, self, signal }) => {
+  const handler = fromPromise<Returned, Run>(async ({ input, self, signal }) => {
     const { actor, event } = input;
     if (!Object.hasOwn(handlers, event.type))
       throw new TroupeError('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
     const state = structuredClone({ ...initial, ...actor.getSnapshot().context.state });
-    const context = Object.freeze({ state, id: actor.id, signal, ...invocationOf(self) });
-    const output = await handlers[event.type]!(context as HandlerContext<never>, event.input as never);
-    return { state: storable(state, 'state'), output: storable(plainJson(output), 'the result') };
+    const others = new OtherActors(() => messagesOfInvocation(self, signal));
+    const { call, send } = others;
+    const context = Object.freeze({ state, id: actor.id, signal, call, send, ...invocationOf(self) });
+    const output = await handlers[event.type]!(context as HandlerScope<never>, event.input as never);
+    const sends = await others.end();
+    return { sends, state: storable(state, 'state'), output: storable(plainJson(output), 'the result') };
   });
   const on = (transition: object) =>
     Object.fromEntries(Object.keys(handlers).map((name) => [name, transition]));
@@ -83,10 +81,14 @@ export function handlersMachine(initial: object, handlers: Handlers, retry: Retr
           input: ({ self, event }) => ({ actor: self, event }),
           onDone: {
             target: RETURNED,
-            actions: assign(({ context, event: { output } }) => ({
-              state: output.state,
-              results: resultsAfter(context, { output: output.output }),
-            })),
+            actions: enqueueActions(({ context, event: { output }, enqueue }) => {
+              enqueue.assign({
+                state: output.state,
+                results: resultsAfter(context, { output: output.output }),
+              });
+              for (const { to, event, delayMs } of output.sends ?? [])
+                enqueue.sendTo(() => to as unknown as AnyActorRef, event, { delay: delayMs });
+            }),
           },
           onError: {
             target: RETURNED,

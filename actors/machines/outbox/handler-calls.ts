@@ -1,0 +1,108 @@
+// The calls that one run of a handler makes to other actors. The outbox stores each with its outcome until the handler
+// ends, so a later run gets that outcome and sends nothing, however much later it starts.
+//
+// A call is identified by its receiver and its event, because concurrent calls start in any order. An event that no
+// earlier run has sent is therefore either a further call, or an earlier one with another input. It is known to be a
+// further call once this run has repeated all earlier calls with that receiver and type, and it waits until then.
+import type { AnyEventObject } from 'xstate';
+import { isReply } from '../../../messaging/envelope.ts';
+import { withValues } from '../../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { stableText } from '../../../schemas/json.ts';
+import type { EventMessage } from '../../runtime/index.ts';
+import type { DurableOwner } from '../definition/definition.ts';
+import type { HandlerRun, NewCall } from '../definition/outbox-protocol.ts';
+import { checkMessagesFit, type Target } from '../record/stored-outbox.ts';
+import { digestOf } from '../xstate/slots.ts';
+import { cycleError, cycleText, describeActor } from './call-cycles.ts';
+import { callName } from './calls.ts';
+import type { Outbox } from './outbox.ts';
+import { UNREPEATED } from './progress-writer.ts';
+import { eventMessage } from './targets.ts';
+
+/** How long a call waits for the run to repeat the next of its earlier calls. */
+const REPEAT_WITHIN_MS = 30_000;
+
+export class HandlerCalls {
+  private readonly owner: DurableOwner;
+  private readonly outbox: Outbox;
+  private readonly run: HandlerRun;
+  /** The names of this run's calls. */
+  private readonly made = new Set<string>();
+  /** Each ends the wait of one call for the next to be made. */
+  private readonly waits: AbortController[] = [];
+  private readonly unstored = new Set<Promise<void>>();
+
+  constructor(owner: DurableOwner, outbox: Outbox, run: HandlerRun) {
+    this.owner = owner;
+    this.outbox = outbox;
+    this.run = run;
+  }
+
+  async call(to: Target, event: AnyEventObject, key?: string): Promise<unknown> {
+    const { actor } = this.owner;
+    const { run, traceparent } = this.run;
+    const given = eventMessage(to, event, actor.id);
+    if (given.to === actor.key) throw cycleError(cycleText(event.type, [actor.key]));
+    const call = { run, name: this.nameOf(given, key), index: 0 };
+    const message = { ...given, wants: 'reply', traceparent, call } as const;
+    checkMessagesFit([message]);
+    this.made.add(call.name);
+    for (const wait of this.waits.splice(0)) wait.abort();
+    let settle!: () => void;
+    const stored = new Promise<void>((resolve) => {
+      settle = resolve;
+    }).then(() => void this.unstored.delete(stored));
+    this.unstored.add(stored);
+    const onStored = () => {
+      this.outbox.openCycles().watch();
+      settle();
+    };
+    const response = await this.ask({ message, isResumed: true, made: this.made, onStored }).finally(settle);
+    return isReply(response) ? withValues(response.value) : undefined;
+  }
+
+  /** Resolves when the outbox has all calls, which it then delivers also if the handler has not awaited them. */
+  async stored(): Promise<void> {
+    await Promise.all(this.unstored);
+  }
+
+  /** `GROUP.INPUT.NUMBER`. The number tells equal calls apart. */
+  private nameOf(message: EventMessage, key: string | undefined): string {
+    const group = callName(message);
+    const name =
+      key === undefined ? `${group}.${digestOf(stableText(message.event))}` : `${digestOf(group + key)}.`;
+    let number = 0;
+    while (this.made.has(`${name}.${number}`)) number += 1;
+    return `${name}.${number}`;
+  }
+
+  private async ask(call: NewCall): Promise<unknown> {
+    const { uid, signal } = this.run;
+    // Not retry(): it is repeated when the run has made another call.
+    for (;;) {
+      signal.throwIfAborted();
+      const count = this.made.size;
+      const response = await this.outbox.call(uid, call);
+      if (response !== UNREPEATED) return response;
+      if (this.made.size === count) await this.nextCall();
+      if (this.made.size === count && !signal.aborted) throw changedInput(call.message);
+    }
+  }
+
+  private async nextCall(): Promise<void> {
+    const wait = new AbortController();
+    this.waits.push(wait);
+    await this.owner.host.world.clock.sleep(
+      REPEAT_WITHIN_MS,
+      AbortSignal.any([wait.signal, this.run.signal]),
+    );
+  }
+}
+
+function changedInput({ to, event }: EventMessage): TroupeError {
+  const text =
+    `an earlier run of this handler called "${event.type}" of ${describeActor(to)} with another input, so this call ` +
+    'is not sent; if the input differs between runs, identify the call with call(Kind, id, { key })';
+  return new TroupeError('CONFLICT', text);
+}

@@ -1,0 +1,103 @@
+// `call` and `send` in the context of a handler: methods that turn into events for other actors.
+import type { AnyEventObject } from 'xstate';
+import { type HandlerMessages, type HandlerSend, targetOf } from '../../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../../actors/resources/index.ts';
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { isPlainObject } from '../../../schemas/json.ts';
+import { checkArgument, fields, must, text } from '../../../schemas/options.ts';
+import { parseDuration } from '../../../schemas/time.ts';
+import type { AnyKind, HandlerScope, ScopeCallOptions, ScopeSendOptions } from './types.ts';
+
+const MAX_DELAY_MS = 100 * 365 * 24 * 3_600_000;
+
+const msOf = (delay: unknown) => (typeof delay === 'string' ? parseDuration(delay) : delay);
+
+export const CALL_OPTIONS = fields<ScopeCallOptions>({ key: text });
+export const SEND_OPTIONS = fields<ScopeSendOptions>({
+  delay: must('milliseconds or a duration such as "90s" or "24h", of at most 100 years', (delay) => {
+    const ms = msOf(delay);
+    return typeof ms === 'number' && ms >= 0 && ms <= MAX_DELAY_MS;
+  }),
+});
+
+/** Belongs to one attempt of a handler. */
+export class OtherActors {
+  private readonly open: () => HandlerMessages;
+  private messages: HandlerMessages | undefined;
+  private hasEnded = false;
+
+  constructor(open: () => HandlerMessages) {
+    this.open = open;
+  }
+
+  readonly call: HandlerScope<unknown>['call'] = (kind, id, options = {}) => {
+    checkArgument(CALL_OPTIONS, options, 'call');
+    const to = targetFor(kind, id);
+    const ask = async (type: string, args: unknown[]) => {
+      const reply = await this.use('call').call(to, eventOf(kind, type, args), options.key);
+      return kind.kind.functions?.get(type) === 'handler' ? (reply as { output?: unknown }).output : reply;
+    };
+    return methods((type, args) => {
+      const result = ask(type, args);
+      // The handler may await it later or never, which must not end the process.
+      result.catch(() => {});
+      return result;
+    });
+  };
+
+  readonly send: HandlerScope<unknown>['send'] = (kind, id, options = {}) => {
+    checkArgument(SEND_OPTIONS, options, 'send');
+    const to = targetFor(kind, id);
+    return methods((type, args) => {
+      if (kind.kind.functions?.get(type) === 'query')
+        throw new TroupeError('BAD_REQUEST', `"${type}" is a query of ${kind.kind.kind}, so use call for it`);
+      const event = eventOf(kind, type, args);
+      // The receiver would refuse it only after this handler has committed.
+      (kind as Partial<ActorDefinition>).decodeEvent?.(taggedJson(event));
+      this.use('send').send({ to, event, delayMs: (msOf(options.delay) as number | undefined) || undefined });
+    });
+  };
+
+  /** Call it when the handler has returned. Resolves to what it has sent. Errors: `TOO_LARGE`. */
+  end(): Promise<readonly HandlerSend[] | undefined> | undefined {
+    this.hasEnded = true;
+    return this.messages?.end();
+  }
+
+  private use(what: string): HandlerMessages {
+    if (this.hasEnded) throw new TroupeError('GONE', `a handler cannot ${what} after it has returned`);
+    this.messages ??= this.open();
+    return this.messages;
+  }
+}
+
+function targetFor(kind: AnyKind, id: ActorAddress): HandlerSend['to'] {
+  if (kind?.kind?.plural) return targetOf(kind, id);
+  throw new TroupeError('BAD_REQUEST', 'call and send take a kind from defineHandlers or defineKind');
+}
+
+/** A method for every name, since a machine can handle events with a wildcard. */
+function methods(run: (type: string, args: unknown[]) => unknown): never {
+  const get = (_: object, name: string | symbol) =>
+    typeof name === 'symbol' || name === 'then' || name === 'toJSON'
+      ? undefined
+      : (...args: unknown[]) => run(name, args);
+  return new Proxy({}, { get }) as never;
+}
+
+function eventOf(
+  { kind: { kind, functions } }: AnyKind,
+  type: string,
+  [input, more]: unknown[],
+): AnyEventObject {
+  const refuse = (problem: string) => new TroupeError('BAD_REQUEST', `${kind}: ${problem}`);
+  if (isPlainObject(more)) throw refuse(`"${type}" takes one input; options follow the ID of the actor`);
+  if (functions) {
+    if (functions.has(type)) return { type, input };
+    throw refuse(`"${type}" is neither a handler nor a query`);
+  }
+  if (input === undefined || isPlainObject(input)) return { ...input, type };
+  throw refuse(`"${type}" takes the fields of the event, as an object`);
+}

@@ -1,0 +1,25 @@
+// The `queries` of `defineHandlers`. Each is the reply to an event that has no transition, so it takes no turn.
+import { plainJson } from '../../../schemas/custom/tagged-values.ts';
+import type { QueryFunction } from './types.ts';
+
+interface Asked<Context> {
+  readonly id: string;
+  readonly context: Context;
+  readonly event: { readonly input?: unknown };
+}
+
+export function queryReplies<Context, State>(
+  queries: Readonly<Record<string, QueryFunction<State>>>,
+  stateOf: (context: Context) => State,
+): Record<string, (asked: Asked<Context>) => unknown> {
+  const replyOf =
+    (name: string) =>
+    ({ id, context, event }: Asked<Context>) => {
+      // A copy, because even `state.items.sort()` would change what the next commit stores.
+      const result = queries[name]!({ id, state: structuredClone(stateOf(context)) }, event.input as never);
+      if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return plainJson(result);
+      Promise.resolve(result).catch(() => {});
+      throw new TypeError(`the query "${name}" returned a promise; work that waits belongs in a handler`);
+    };
+  return Object.fromEntries(Object.keys(queries).map((name) => [name, replyOf(name)]));
+}

@@ -1,0 +1,130 @@
+// The types of what handlers and queries get, and of the methods that call them.
+import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
+import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts';
+import type { Plain } from '../../../schemas/custom/tagged-values.ts';
+
+/** The state and the identity of a call. A handler that also uses `call` or `send` takes a {@link HandlerScope}. */
+export interface HandlerContext<State> {
+  /** A copy of the actor's state. Changes to it are committed when the handler returns, and dropped if it throws. */
+  readonly state: State;
+  /** The ID of the actor. */
+  readonly id: string;
+  /** The idempotency key of this call. It is the same when the handler runs again. */
+  readonly key: string;
+  /** Starts at 1, and counts the attempts of `retry`. A run after a crash continues the same attempt. */
+  readonly attempt: number;
+  /** Aborted when the attempt times out, or the actor is deleted or moves to another replica. */
+  readonly signal: AbortSignal;
+}
+
+/** What a handler gets before its input. */
+export interface HandlerScope<State> extends HandlerContext<State> {
+  /**
+   * Methods that call another actor and resolve to its result. A call is applied once, also if this handler runs again,
+   * and is not undone if it throws. Errors: those of the receiver; `CONFLICT` if actors would wait for each other, or
+   * if an earlier run gave the call another input.
+   */
+  readonly call: <Kind extends AnyKind>(
+    kind: Kind,
+    id: ActorAddress,
+    options?: ScopeCallOptions,
+  ) => Calls<Kind>;
+  /** Methods that send to any actor, without a result. The messages are committed with the handler's changes. */
+  readonly send: <Kind extends AnyKind>(
+    kind: Kind,
+    id: ActorAddress,
+    options?: ScopeSendOptions,
+  ) => Sends<Kind>;
+}
+
+export interface ScopeCallOptions {
+  /** Identifies the call in place of its input, when the handler runs again. For an input that differs in each run. */
+  readonly key?: string;
+}
+
+export interface ScopeSendOptions {
+  /** The time from the handler's commit until the message is sent. Default: none. */
+  readonly delay?: number | string;
+}
+
+/** What a query gets before its input. */
+export interface QueryContext<State> {
+  /** A copy of the committed state. */
+  readonly state: Readonly<State>;
+  /** The ID of the actor. */
+  readonly id: string;
+}
+
+export type HandlerFunction<State> = (context: HandlerScope<State>, input: never) => unknown;
+export type QueryFunction<State> = (context: QueryContext<State>, input: never) => unknown;
+
+export type None = Record<never, never>;
+export type AnyKind = Pick<TypedKind<unknown, unknown>, 'kind'>;
+export type Schemas = Readonly<Record<string, StandardSchema>>;
+
+export type InputOf<Handler> = Handler extends (context: never, ...input: infer Input) => unknown
+  ? Input
+  : never;
+export type OutputOf<Handler> = Plain<Awaited<ResultOf<Handler>>>;
+type ResultOf<Handler> = Handler extends (...args: never) => infer Result ? Result : never;
+
+type TypeIn<Schema, Side extends 'input' | 'output'> = Schema extends StandardSchema
+  ? NonNullable<Schema['~standard']['types']>[Side]
+  : never;
+
+/** A function that has a schema gets the schema's output. */
+export type Validated<Context, Inputs> = {
+  readonly [Name in keyof Inputs]?: (context: Context, input: TypeIn<Inputs[Name], 'output'>) => unknown;
+};
+
+/** The functions as their callers see them: one that has a schema takes the schema's input. */
+export type WithInputs<Functions, Inputs> = [keyof Inputs] extends [never]
+  ? Functions
+  : {
+      [Name in keyof Functions]: Name extends keyof Inputs
+        ? (context: never, ...input: Argument<TypeIn<Inputs[Name], 'input'>>) => ResultOf<Functions[Name]>
+        : Functions[Name];
+    };
+
+type Argument<Input> = undefined extends Input ? [input?: Input] : [input: Input];
+
+export interface Callable<Handlers, Queries> {
+  /** For the types of `call` and `send` only. It has no value. */
+  readonly '~functions'?: { readonly handlers: Handlers; readonly queries: Queries };
+}
+
+type FunctionsOf<Kind, Part extends 'handlers' | 'queries'> =
+  Kind extends Callable<unknown, unknown> ? NonNullable<Kind['~functions']>[Part] : never;
+
+type Calls<Kind> = '~functions' extends keyof Kind
+  ? HandlerCalls<FunctionsOf<Kind, 'handlers'> & FunctionsOf<Kind, 'queries'>>
+  : Kind extends TypedKind<unknown, infer Event, infer Replies>
+    ? {
+        readonly [Type in TypeOf<Event>]: (
+          ...fields: FieldsOf<Event, Type>
+        ) => Promise<ReplyTo<Replies, Type, undefined>>;
+      }
+    : never;
+
+type Sends<Kind> = '~functions' extends keyof Kind
+  ? HandlerSends<FunctionsOf<Kind, 'handlers'>>
+  : Kind extends TypedKind<unknown, infer Event>
+    ? { readonly [Type in TypeOf<Event>]: (...fields: FieldsOf<Event, Type>) => void }
+    : never;
+
+export type HandlerCalls<All> = {
+  readonly [Name in keyof All]: (...input: InputOf<All[Name]>) => Promise<OutputOf<All[Name]>>;
+};
+type HandlerSends<All> = { readonly [Name in keyof All]: (...input: InputOf<All[Name]>) => void };
+
+type TypeOf<Event> = Event extends { readonly type: infer Type extends string } ? Type : never;
+
+/** The method for an event of a machine takes the event's other fields. */
+type FieldsOf<Event, Type> = Event extends unknown
+  ? Type extends TypeOf<Event>
+    ? None extends Omit<Event, 'type'>
+      ? [fields?: Omit<Event, 'type'>]
+      : [fields: Omit<Event, 'type'>]
+    : never
+  : never;
