@@ -1,14 +1,14 @@
 // Sends an event, and waits until its actor reaches a state. The event is answered at its commit, so the wait does not
-// hold up the client's later events to that actor.
+// hold up the client's later events to that actor. A handler that returns soon has its result in that answer.
 
 import { asTroupeError, decodeReply, encode, HEADER, type Reply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
-import { appliedWithoutResult } from '../messaging/outcome.ts';
+import { appliedWithoutResult, isFinal, wasApplied, withoutFinal } from '../messaging/outcome.ts';
 import { HOLD_MS, PENDING, type WaitRequest, type WaitTicket } from '../messaging/state-wait.ts';
 import { taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { callApi, clientBackoffMs, type Requester, requestHeaders } from './request.ts';
+import { type ApiRequest, callApi, clientBackoffMs, type Requester, requestHeaders } from './request.ts';
 import { combineSignals, unlessAborted } from './signals.ts';
 import type { AskOptions } from './types.ts';
 
@@ -21,6 +21,7 @@ export async function askUntil(
   id: ActorId,
   event: WaitRequest['event'],
   { withinMs = CLIENT_LIMITS.untilMs, signal, ...options }: AskOptions,
+  isCall = false,
 ): Promise<unknown> {
   if (typeof withinMs !== 'number' || !(withinMs > 0))
     throw new TroupeError('BAD_REQUEST', 'withinMs: must be a positive number of milliseconds');
@@ -29,7 +30,9 @@ export async function askUntil(
   const copy = taggedJson(event ?? null);
   const ending = combineSignals(requester.signal, signal);
   try {
-    const ticket = await sendEvent({ ...requester, signal: ending.signal }, id, copy, options, withinMs);
+    const request = { verb: 'ask', id, body: copy, options, isCall };
+    const ticket = await sendEvent({ ...requester, signal: ending.signal }, request, withinMs);
+    if (ticket.result) return { kind: 'Reply', value: ticket.result } satisfies Reply;
     return await waitFor(requester, id, { ticket, event: copy }, withinMs, ending.signal);
   } finally {
     ending.release();
@@ -37,13 +40,7 @@ export async function askUntil(
 }
 
 /** An event that its actor defers is repeated for `withinMs`, in place of the client's timeout. */
-async function sendEvent(
-  requester: Requester,
-  id: ActorId,
-  body: unknown,
-  options: object,
-  withinMs: number,
-): Promise<WaitTicket> {
+async function sendEvent(requester: Requester, request: ApiRequest, withinMs: number): Promise<WaitTicket> {
   const { clock, signal } = requester;
   const endsAt = clock.monotonic() + withinMs;
   const isDeferred = (error: unknown) =>
@@ -55,11 +52,14 @@ async function sendEvent(
   // Not retry(): each call has its own back-off, and the actor holds each attempt.
   for (;;) {
     try {
-      const asked = callApi({ ...requester, onRetry }, { verb: 'ask', id, body, options });
+      const asked = callApi({ ...requester, onRetry }, request);
       asked.catch(() => {});
       const reply = await unlessAborted(asked, signal);
       if (!reply)
-        throw new TroupeError('TIMEOUT', `the request to "${id.name}" was aborted, and may be applied`);
+        throw new TroupeError(
+          'TIMEOUT',
+          `the request to "${request.id.name}" was aborted, and may be applied`,
+        );
       const ticket = (reply.value as Reply).value as WaitTicket | undefined;
       if (ticket?.visits) return ticket;
       throw appliedWithoutResult('its first attempt had no until, or the service runs a Troupe without it');
@@ -78,7 +78,7 @@ async function waitFor(
 ): Promise<unknown> {
   const { bus, clock, random, subjects } = requester;
   const data = encode(wait);
-  const endsAt = clock.monotonic() + withinMs;
+  const endsAt = clock.monotonic() + withinMs - (wait.ticket.heldMs ?? 0);
   let last = '';
   // Not retry(): a request that the actor has held is repeated at once, and resets the back-off.
   for (let failures = 0; !signal.aborted && clock.monotonic() < endsAt; ) {
@@ -93,7 +93,8 @@ async function waitFor(
       last = `; it was last in ${JSON.stringify((value as Reply).value)}`;
       failures = 0;
     } catch (error) {
-      if (hasCode(error, 'UNREACHABLE')) throw error;
+      if (isFinal(error)) throw withoutFinal(error as TroupeError);
+      if (hasCode(error, 'UNREACHABLE') || wasApplied(error)) throw error;
       const { code, message } = asTroupeError(error);
       if (!['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS', 'NO_HOST'].includes(code))
         throw appliedWithoutResult(`the wait for its state failed: ${message}`);

@@ -85,11 +85,12 @@ export class ActorRef<
     event: Event & { readonly type: Type },
     options?: AskOptions<State>,
   ): Promise<ClientReply<Replies, Type, Own>> {
-    const isQuery = this.#kind.functions?.get(event?.type) === 'query';
+    const called = this.#kind.functions?.get(event?.type);
+    const [isQuery, isCall] = [called === 'query', called === 'handler'];
     const value =
       options?.until === undefined
-        ? (await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery })).value
-        : await askUntil(this.#rawClient.requester, this.id, event, options);
+        ? (await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })).value
+        : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
     if (isReply(value) && value.isTicket)
       throw appliedWithoutResult('its first attempt had until; repeat it with that');
     return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;

@@ -44,7 +44,7 @@ export class RawClient {
 
   /** Sends a request, retrying while no host responds. Throws the error that the cluster returns. */
   ask(verb: string, id: ActorId, request: Omit<ApiRequest, 'verb' | 'id'> = {}): Promise<ApiResponse> {
-    const { body, options, isMinimal, isQuery, acceptsBatch } = request;
+    const { body, options, isMinimal, isQuery, isCall, acceptsBatch } = request;
     const needsTags = (verb === 'send' || verb === 'ask') && !isOrdinary(body);
     return callApi(this.#requester, {
       verb,
@@ -53,6 +53,7 @@ export class RawClient {
       options,
       isMinimal,
       isQuery,
+      isCall,
       acceptsBatch,
     });
   }

@@ -53,6 +53,8 @@ export interface ApiRequest {
   readonly isMinimal?: boolean;
   /** @internal For an event that only reads: it does not wait for earlier ones, and no request ID is stored for it. */
   readonly isQuery?: boolean;
+  /** @internal For the call of a handler: later events do not wait for its reply, which can take long. */
+  readonly isCall?: boolean;
 }
 
 export interface ApiResponse {
@@ -106,9 +108,8 @@ async function sendEvent(requester: Requester, request: ApiRequest): Promise<Api
     traceparent: () => traceparent,
     routes: isDirect ? requester.routes : undefined,
   };
-  return inSendOrder(requester.session, keyOf(request.id), (turn) =>
-    sendRequest(traced, request, turn, data),
-  );
+  const send = (turn: Turn) => sendRequest(traced, request, turn, data);
+  return inSendOrder(requester.session, keyOf(request.id), send, request.isCall);
 }
 
 async function sendRequest(

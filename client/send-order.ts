@@ -22,10 +22,16 @@ interface Line {
 
 const linesBySession = new WeakMap<Session, Map<string, Line>>();
 
-export function inSendOrder<T>(session: Session, key: string, send: (turn: Turn) => Promise<T>): Promise<T> {
+/** With `mustPipeline`, the event does not go alone even if it is the first of its line. */
+export function inSendOrder<T>(
+  session: Session,
+  key: string,
+  send: (turn: Turn) => Promise<T>,
+  mustPipeline = false,
+): Promise<T> {
   const lines = linesBySession.get(session) ?? new Map<string, Line>();
   linesBySession.set(session, lines);
-  const isPipelined = lines.has(key);
+  const isPipelined = mustPipeline || lines.has(key);
   const line = lines.get(key) ?? { inFlight: [], waiting: [] };
   lines.set(key, line);
   const { inFlight, waiting } = line;

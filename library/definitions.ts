@@ -43,7 +43,16 @@ const SHARED = {
   limits: kernel.KIND_OPTIONS.fields.limits,
   // Troupe sets these, and a program can spread one definition into another.
   ...unlisted('layout', 'stepper', 'invocations', 'release', 'announced', 'replies', 'publicContext'),
-  ...unlisted('eventCodec', 'initialSpec', 'subscribes', 'lifecycle', 'keyRetention', 'crd', 'packing'),
+  ...unlisted(
+    'eventCodec',
+    'handlers',
+    'initialSpec',
+    'subscribes',
+    'lifecycle',
+    'keyRetention',
+    'crd',
+    'packing',
+  ),
   ...unlisted('isPlain', 'isHosted', 'isTerminating', 'usage', 'streamTargets'),
   // COMPAT(0.3.0): the deprecated fields.
   ...unlisted('carry', 'claim', 'checkUpdate', 'checkStatus', 'checkLimits', 'checkDelete', 'plugins'),

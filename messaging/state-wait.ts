@@ -7,6 +7,10 @@ export interface WaitTicket {
   readonly uid: string;
   /** By state, the number of the visit that ends the wait. */
   readonly visits: Readonly<Record<string, number>>;
+  /** The reply of a handler that has returned already, so that no `wait` is needed. */
+  readonly result?: unknown;
+  /** How long the handler had run when the ticket was issued. */
+  readonly heldMs?: number;
   /** Only if the ask has a request ID: the digest of the event that was applied. A repeat can have another. */
   readonly body?: string;
   /** That event, if it has a declared reply and is small enough to store. */

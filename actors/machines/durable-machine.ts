@@ -8,7 +8,9 @@ import {
   type ActorRecord,
   DELETE,
   type Decision,
+  factSettingIn,
   type LoadedRecord,
+  type PendingRequest,
   type RunningWork,
   recordIn,
   UPGRADE,
@@ -30,6 +32,10 @@ import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
 import { StuckTracker } from './failures/stuck.ts';
+import { awaitsHandler, checkRebuiltReply } from './handlers/call-outcomes.ts';
+import { CallSteps } from './handlers/call-steps.ts';
+import { Callers, mayEndCall } from './handlers/callers.ts';
+import { CALL_FAILED, type FailedCall, reportFailedCall } from './handlers/failed-calls.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
@@ -37,6 +43,7 @@ import { PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
+import { IDLE, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
@@ -46,8 +53,11 @@ import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
 
 export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
-  const { kind, limits, upgrades, packing, stepper, layout } = definition;
-  const rules = { ...DURABLE_RULES, stepper, layout };
+  const { kind, limits, upgrades, packing, stepper, layout, handlers } = definition;
+  const rules = { ...DURABLE_RULES, stepper: handlers ? new CallSteps(stepper, handlers) : stepper, layout };
+  // A record stores the facts of only its last step.
+  const mayStartNextCall = ({ record, object, fact }: Decision) =>
+    record?.actor.value === IDLE && !object && !fact && !factSettingIn(host.view);
   return {
     name: kind.kind,
     limits,
@@ -57,16 +67,20 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       isModifiedInPlace: true,
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
-    attach: (actor) => new DurableActor(definition, rules, host, actor),
+    attach: (actor) => new (handlers ? HandlersActor : DurableActor)(definition, rules, host, actor),
     keepsReplies: true,
-    repeatReply: (request, record) => replyTo(definition, request, record),
+    repeatReply(request, record) {
+      if (handlers) checkRebuiltReply(handlers, request, record);
+      return replyTo(definition, request, record);
+    },
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
     effectsToResume: (record) => stepper.resume(layout.stateOf(record)).effects,
     dueBefore: (message, actor) => eventsDueBefore(message, { actor, definition, host }),
     needsActivation: (record) => wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined,
     groupCommit: {
       accepts: mayJoinGroup,
-      endsWith,
+      startsWith: handlers && (({ origin }) => origin.type === 'report'),
+      endsWith: handlers ? (decision) => !mayStartNextCall(decision) && endsWith(decision) : endsWith,
       wantsObject: (message) => wantsObject(definition, message),
     },
     release: {
@@ -116,6 +130,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   private outbox: Outbox | undefined;
   /** Created when a deferred event needs more than a decision. */
   deferrals: Deferrals | undefined;
+  readonly callers: Callers | undefined = undefined;
   private retried: RetriedEffects | undefined;
   private observed: readonly [record: ActorRecord | undefined, revision: number] = [undefined, 0];
 
@@ -267,5 +282,47 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   close(): void {
     this.deferrals?.asks.close();
     this.invocations?.close();
+  }
+}
+
+/** An activation of a kind from `defineHandlers`. The commit that stores one call's result also starts the next. */
+class HandlersActor extends DurableActor {
+  override readonly callers: Callers = new Callers(this);
+  readonly receive = (message: ActorMessage): ActorMessage => this.callers.receive(message);
+  readonly joins = (message: ActorMessage): boolean => awaitsHandler(this.definition.handlers!, message);
+  readonly pending = (): PendingRequest[] => {
+    const request = runningCallOf(this.actor.current?.record)?.request;
+    return request ? [request] : [];
+  };
+
+  override enrich(message: ActorMessage): Promise<ActorMessage> | undefined {
+    if (mayEndCall(message)) this.callers.suspend();
+    if (message.origin.type === 'report') this.deferrals?.asks.offerFirst(true);
+    return super.enrich(message);
+  }
+
+  override perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
+    if (effect.type !== CALL_FAILED) return super.perform(effect, stored);
+    return void reportFailedCall(this, effect.params as FailedCall, stored);
+  }
+
+  override loaded(current: LoadedRecord | undefined, isChanged: boolean): boolean {
+    this.callers.started(undefined);
+    for (const { id } of this.pending()) this.deferrals?.asks.started(id);
+    return super.loaded(current, isChanged);
+  }
+
+  override committed(stored: LoadedRecord, isRemoved: boolean, perform: () => void): void {
+    const { applied } = stored.record.actor;
+    if (runningCallOf(stored.record)?.request?.id === applied) {
+      this.callers.started(applied);
+      this.deferrals?.asks.started(applied);
+    }
+    super.committed(stored, isRemoved, perform);
+  }
+
+  override close(): void {
+    this.callers.suspend();
+    super.close();
   }
 }

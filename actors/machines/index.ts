@@ -41,6 +41,8 @@ export {
   type StreamSubscription,
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
+export { replyToCallWait } from './handlers/call-outcomes.ts';
+export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
@@ -51,6 +53,18 @@ export { messagesOfInvocation } from './outbox/handler-messages.ts';
 export { republish } from './outbox/publisher.ts';
 export { targetOf } from './outbox/targets.ts';
 export { READ, Transport } from './outbox/transport.ts';
+export {
+  type CallEnd,
+  type CallEvent,
+  type CallResult,
+  HANDLER,
+  type HandlersContext,
+  type HandlersDefinition,
+  IDLE,
+  RETURNED,
+  RUNNING,
+  withNewFields,
+} from './record/stored-call.ts';
 export {
   digestIfIdle,
   type MachineRecord,
@@ -76,7 +90,7 @@ export { UpgradeNeeded, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';
 export { invokesOf } from './xstate/invoke-identity.ts';
-export { readStored, showStored, toJson } from './xstate/json.ts';
+export { fromJson, readStored, showStored, toJson } from './xstate/json.ts';
 export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { type Effect, Stepper } from './xstate/step.ts';

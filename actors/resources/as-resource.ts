@@ -92,6 +92,9 @@ class ResourceActor implements Decider {
   readonly id: ActorId;
   readonly definition: ActorDefinition;
   readonly verbRules: VerbRules;
+  readonly receive: Decider['receive'];
+  readonly pending: Decider['pending'];
+  readonly joins: Decider['joins'];
   private readonly objectStages: readonly Stage<Turn>[];
   private readonly inner: MachineDecider;
   private readonly host: AsResourceHost;
@@ -105,6 +108,9 @@ class ResourceActor implements Decider {
     this.verbRules = resource.verbRules;
     this.objectStages = resource.objectStages;
     this.inner = inner;
+    this.receive = inner.receive;
+    this.pending = inner.pending;
+    this.joins = inner.joins;
     this.host = host;
     this.actor = actor;
   }

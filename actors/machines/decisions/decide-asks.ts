@@ -23,6 +23,7 @@ export function withAsks(decision: Decision, turn: DurableTurn): Decision {
   const { record, remove, effects } = decision;
   const { message, before, definition, host } = turn;
   if (!record?.actor.machine?.actors || remove || outboxOf(record)?.isDeleted) return decision;
+  if (definition.handlers) return decision;
   // An upgrade can give an invocation that has run before a new ref.
   if (message.event.type === UPGRADE) return decision;
   // An invocation with a limit waits for its permit, and the calls of an entry effect come first.

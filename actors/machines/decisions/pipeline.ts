@@ -29,6 +29,7 @@ import { isOutdated, releaseOf } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { cycleError, PROBE } from '../outbox/call-cycles.ts';
 import { READ } from '../outbox/transport.ts';
+import { RUNNING } from '../record/stored-call.ts';
 import { CREATE_ONLY, hasOption, isDeferral, RECALL } from '../record/stored-deferred.ts';
 import { outboxOf, timerEventType, withFields } from '../record/stored-machine.ts';
 import { releasesIn } from '../releases/kind-releases.ts';
@@ -45,6 +46,7 @@ import {
   recommitted,
 } from './decide.ts';
 import { withAsks } from './decide-asks.ts';
+import { withCalls, withUnknownHandler } from './decide-calls.ts';
 import { decideDeferral, withRecall } from './decide-deferred.ts';
 import {
   decideEvent,
@@ -57,7 +59,12 @@ import { decideProgress, deletedError, withSentMessages } from './decide-outbox.
 import { isQuery, withReply } from './replies.ts';
 import { type Commit, type DurableTurn, runStages, type Stage } from './turn.ts';
 
-export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [withTimers, withRecall, withHistory];
+export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [
+  withCalls,
+  withTimers,
+  withRecall,
+  withHistory,
+];
 
 const COMMIT_STAGES: readonly Stage<DurableTurn>[] = [withSentMessages, withAsks, withStuckCauses, withReply];
 
@@ -107,6 +114,7 @@ function stepMachine(given: DurableTurn): Decision {
   const turn = prepared(given);
   const { before, definition, nowMs } = turn;
   let decision = turn.write ? decideWrite(turn, turn.write) : decideByOrigin(turn);
+  if (!decision.record && definition.handlers) decision = withUnknownHandler(decision, turn);
   // A message that changes nothing still restarts the idle timer.
   if (!decision.record && before && definition.lifecycle?.expireAfter?.idle !== undefined && isActivity(turn))
     decision = { ...decision, record: recommitted(before, nowMs) };
@@ -197,7 +205,8 @@ function withHistory(decision: Commit, { message, before, write, definition, now
   });
   if (!before || sameJson(before.actor.value, value)) return { ...decision, record };
   const event = type ?? timerEventType(before.actor.machine, timer!);
-  const params = { fact: 'transitioned', from: before.actor.value, event };
+  const endsCall = definition.handlers && before.actor.value === RUNNING;
+  const params = { fact: 'transitioned', from: before.actor.value, event, ...(endsCall && { endsCall }) };
   return { ...decision, record, effects: [{ type: ANNOUNCE, params }, ...decision.effects] };
 }
 

@@ -15,19 +15,18 @@ import {
   hasKey,
 } from '../../runtime/index.ts';
 import type { DurableDefinition, MachineDefinition } from '../definition/definition.ts';
-import { bytesOf } from '../record/stored-outbox.ts';
+import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
 import { describes } from '../xstate/charts.ts';
 import type { DurableTurn } from './turn.ts';
 
-/** A reply to another actor is stored in the records of both. */
-const MAX_REPLY_BYTES = 16 * 1024;
 /** A ticket is stored in the receipt of its request. */
 const MAX_TICKET_EVENT_BYTES = 8 * 1024;
 
 type Request = Pick<ActorMessage, 'event' | 'options'> & Partial<Pick<ActorMessage, 'origin'>>;
 
 export function withReply(decision: Decision, { definition, message, before }: DurableTurn): Decision {
+  if (decision.isPending) return decision;
   const after = decision.record ?? before;
   const value = after && replyTo(definition, message, after);
   return value ? { ...decision, object: undefined, value } : decision;

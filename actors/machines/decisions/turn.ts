@@ -17,6 +17,7 @@ import type {
 } from '../../runtime/index.ts';
 import type { CommonDefinition, DurableDefinition, MachineHost } from '../definition/definition.ts';
 import type { StuckTracker } from '../failures/stuck.ts';
+import type { Callers } from '../handlers/callers.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { Step, Steps } from '../xstate/step.ts';
 
@@ -60,6 +61,7 @@ export interface DurableTurn extends Turn {
   readonly memory: {
     readonly stuck: StuckTracker;
     readonly invocations: { hasResult(ref: Ref): boolean } | undefined;
+    readonly callers: Callers | undefined;
     readonly deferrals: { checkTurn(message: ActorMessage): void } | undefined;
   };
 }
@@ -87,7 +89,8 @@ export interface MachineBehavior extends Omit<Behavior, 'attach' | 'repeatReply'
   repeatReply(request: Pick<ActorMessage, 'event' | 'options'>, record: ActorRecord): unknown;
 }
 
-export interface MachineDecider<T extends Turn = Turn> extends Pick<Decider, 'work' | 'fail'> {
+export interface MachineDecider<T extends Turn = Turn>
+  extends Pick<Decider, 'work' | 'fail' | 'receive' | 'pending' | 'joins'> {
   /** Throws if another release must decide on this write, or on the first message that has got `error`. */
   checkRelease?(message: ActorMessage, error?: unknown): void;
   /** Returns a promise only if the message needs something from the store first. */

@@ -6,7 +6,7 @@ import type { ActorMessage, ActorRecord, DeferredEvent } from '../../runtime/ind
 import { nextRecalled } from '../decisions/decide-deferred.ts';
 import type { Turn } from '../decisions/turn.ts';
 import type { DurableOwner } from '../definition/definition.ts';
-import { storeDeadLetter } from '../failures/dead-letters.ts';
+import { originOfSender, storeDeadLetter } from '../failures/dead-letters.ts';
 import { CREATE_ONLY, deferralError } from '../record/stored-deferred.ts';
 import { checkStoredEvent } from '../releases/mixed-steps.ts';
 import { HeldAsks } from './held-asks.ts';
@@ -17,7 +17,7 @@ export class Deferrals {
 
   constructor(owner: DurableOwner) {
     this.owner = owner;
-    this.asks = new HeldAsks(owner.actor, owner.host.world.clock);
+    this.asks = new HeldAsks(owner.actor, owner.host.world.clock, owner.definition.handlers);
   }
 
   /** A new `ask` does not overtake those that wait. */
@@ -71,11 +71,7 @@ export class Deferrals {
     const { actor, host } = this.owner;
     actor.deadLetter(actor.id, { event, id, from }, error);
     const to = actor.id;
-    const origin = from?.startsWith('stream.')
-      ? 'stream'
-      : from === undefined || from === 'api'
-        ? 'client'
-        : 'actor';
+    const origin = originOfSender(from);
     return storeDeadLetter(host, { id: `${keyOf(to)} ${id}`, origin, owner: to, to, event, error });
   }
 }

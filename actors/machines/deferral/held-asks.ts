@@ -1,9 +1,11 @@
 // Keeps the `ask`s whose event is deferred, until their turn. They need no storing, since their callers still wait, and
 // repeat them after a crash. Those of one type are offered to the machine one at a time, in order of arrival.
+// The calls of all handlers count as one type.
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, ActorMessage } from '../../runtime/index.ts';
+import { type HandlersDefinition, runningCallOf } from '../record/stored-call.ts';
 import { deferralError, IS_OLDEST } from '../record/stored-deferred.ts';
 
 /** Shorter than one attempt of a caller, who then sends it again. */
@@ -14,6 +16,8 @@ const REPLY_MS = 250;
 const PLACE_MS = 10_000;
 const MAX_HELD = 1_024;
 const MAX_BYTES = 16 * 1024 * 1024;
+/** No event has this type, since it is reserved. */
+const ANY_CALL = 'kernel.call';
 
 interface Place {
   readonly type: string;
@@ -27,6 +31,7 @@ interface Place {
 export class HeldAsks {
   private readonly actor: ActorHandle;
   private readonly clock: Clock;
+  private readonly handlers: HandlersDefinition | undefined;
   /** By request ID, in order of arrival. */
   private readonly places = new Map<string, Place>();
   /** By event type, the message that is in the mailbox, and the one that it copies. */
@@ -34,7 +39,8 @@ export class HeldAsks {
   private count = 0;
   private bytes = 0;
 
-  constructor(actor: ActorHandle, clock: Clock) {
+  constructor(actor: ActorHandle, clock: Clock, handlers?: HandlersDefinition) {
+    this.handlers = handlers;
     this.actor = actor;
     this.clock = clock;
   }
@@ -43,8 +49,13 @@ export class HeldAsks {
     return this.count === 0;
   }
 
+  private typeOf({ type }: ActorMessage['event']): string {
+    return this.handlers?.names.has(type) ? ANY_CALL : type;
+  }
+
   /** True if an earlier request with this type of event waits. */
-  isBehind({ id, event: { type } }: ActorMessage): boolean {
+  isBehind({ id, event }: ActorMessage): boolean {
+    const type = this.typeOf(event);
     for (const [other, place] of this.places) {
       if (other === id) return false;
       if (place.type === type && (place.copies.size > 0 || this.offered.get(type)?.[1].id === other))
@@ -56,14 +67,15 @@ export class HeldAsks {
   /** Returns false if there is no room or no time left. */
   hold(given: ActorMessage): boolean {
     const { id, event, untilMs = Infinity, sizeBytes = 0 } = given;
-    const [offer, held] = this.offered.get(event.type) ?? [];
+    const type = this.typeOf(event);
+    const [offer, held] = this.offered.get(type) ?? [];
     const message = offer && given.answer === offer.answer ? held! : given;
     const holdMs = Math.min(HOLD_MS, untilMs - REPLY_MS - this.clock.monotonic());
     const isFull = Math.max(this.count, this.places.size) >= MAX_HELD || this.bytes + sizeBytes > MAX_BYTES;
     if (holdMs <= 0 || this.actor.closed || (isFull && message === given)) return false;
-    if (message !== given) this.offered.delete(event.type);
+    if (message !== given) this.offered.delete(type);
     const after = this.actor.current?.record.actor.deferred?.at(-1)?.id;
-    const place: Place = this.places.get(id) ?? { type: event.type, after, copies: new Map() };
+    const place: Place = this.places.get(id) ?? { type, after, copies: new Map() };
     this.places.set(id, place);
     place.expiry?.cancel();
     const giveUp = () => {
@@ -78,6 +90,11 @@ export class HeldAsks {
 
   /** Delivers the first request of each type again. Call it after each commit. */
   offer(): void {
+    if (!this.handlers || !runningCallOf(this.actor.current?.record)) this.offerFirst(false);
+  }
+
+  /** With `isNext`, it follows the message that is being decided, and can share its commit. */
+  offerFirst(isNext: boolean): void {
     for (const [id, place] of this.places) {
       const [held] = place.copies.keys();
       if (!held || this.offered.has(place.type)) continue;
@@ -85,14 +102,23 @@ export class HeldAsks {
       const isOldest = !this.actor.current?.record.actor.deferred?.some((one) => one.id === place.after);
       const answer: ActorMessage['answer'] = (reply) => {
         held.answer(reply);
+        if (this.offered.get(place.type)?.[1] !== held) return;
         this.offered.delete(place.type);
         if (reply.ok || reply.error.code !== 'TOO_MANY_REQUESTS') this.finish(id, place);
         void Promise.resolve().then(() => this.offer());
       };
       const offer = { ...held, options: { ...held.options, [IS_OLDEST]: isOldest }, answer };
       this.offered.set(place.type, [offer, held]);
+      if (isNext) return void this.actor.deliverNext(offer);
       this.actor.deliver(offer);
     }
+  }
+
+  /** The call with this request ID runs, so it gives up its place before it is answered. */
+  started(id: string): void {
+    if (this.offered.get(ANY_CALL)?.[1].id === id) this.offered.delete(ANY_CALL);
+    const place = this.places.get(id);
+    if (place) this.finish(id, place);
   }
 
   close(): void {

@@ -15,6 +15,7 @@ import type {
   Sender,
   View,
 } from '../../runtime/index.ts';
+import type { HandlersDefinition } from '../record/stored-call.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
@@ -65,6 +66,8 @@ export interface EffectScope<Own = KubeObject> {
     body: unknown,
     options?: Pick<Sender, 'withinMs' | 'callerRetries'> & DeprecatedRequestOptions,
   ): Promise<unknown>;
+  /** @internal The machine's context in its stored form. */
+  readonly storedContext?: unknown;
   /** @internal Sends an event through the outbox. Only for a user's kind. */
   readonly callActor?: CallActor;
   /** @internal Only for a user's kind. */
@@ -125,6 +128,8 @@ interface DurableFields {
   readonly replies?: Readonly<Record<string, (state: any) => unknown>>;
   /** @internal Computes the context that the HTTP handler shows. */
   readonly publicContext?: (state: object) => unknown;
+  /** @internal Set for a kind from `defineHandlers`. */
+  readonly handlers?: HandlersDefinition;
   /** @internal The `events` option of a user's kind. */
   readonly eventCodec?: unknown;
   /** The spec of an actor that its first message creates. If absent, such a message fails with NOT_FOUND. */

@@ -117,6 +117,7 @@ export class EffectRunner {
           callerRetries,
         });
       },
+      storedContext: record.actor.context,
       callActor: this.hooks?.callsOf(record, effect, traceparent),
       handlerMessages: this.hooks && ((run) => this.hooks!.handlerMessages({ ...run, traceparent })),
       recordEvent,

@@ -57,15 +57,24 @@ export function storeIfDropped(
   error: TroupeError,
 ): void {
   const dropped = droppedEvent(owner, message, error);
-  if (!dropped) return;
-  const failed = { ...dropped, id: `${keyOf(owner)} ${message.id}`, owner, error };
+  if (dropped)
+    void storeInBackground(host, { ...dropped, id: `${keyOf(owner)} ${message.id}`, owner, error });
+}
+
+export function originOfSender(from: string | undefined): FailedMessage['origin'] {
+  if (from === undefined || from === 'api') return 'client';
+  return from.startsWith('stream.') ? 'stream' : 'actor';
+}
+
+/** Never rejects. A dead letter that cannot be stored is logged. */
+export async function storeInBackground(host: DeadLetterHost, failed: FailedMessage): Promise<void> {
   const count = (change: number) => unawaited.set(host, (unawaited.get(host) ?? 0) + change);
   if ((unawaited.get(host) ?? 0) >= MAX_UNAWAITED) {
     logUnstored(host, failed, 'too many are being stored');
     return;
   }
   count(1);
-  storeDeadLetter(host, failed)
+  await storeDeadLetter(host, failed)
     .catch((fault) => logUnstored(host, failed, fault))
     .finally(() => count(-1));
 }

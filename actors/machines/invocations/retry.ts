@@ -17,8 +17,10 @@ import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkDefinition, fields, limit, must, ofType, tolerated } from '../../../schemas/options.ts';
+import { ROOT } from '../record/stored-machine.ts';
 import type { Implementations } from '../xstate/internals.ts';
 import { ATTEMPT, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
+import { refOf } from '../xstate/json.ts';
 
 /** Tell the retry machine that its attempt waits for its turn, which does not count towards `timeoutMs`. */
 export const QUEUED = 'troupe.queued';
@@ -74,7 +76,8 @@ export const KEY_USERS = new WeakSet<object>();
 export function invocationOf(self: Pick<AnyActorRef, 'sessionId' | '_parent'>): Invocation {
   KEY_USERS.add(self);
   const parent = self._parent;
-  const snapshot = parent?.getSnapshot();
+  // The snapshot of a stored machine has to be restored first.
+  const snapshot = refOf(parent) === ROOT ? undefined : parent?.getSnapshot();
   if (snapshot?.machine?.id !== RETRY_MACHINE) return { key: self.sessionId, attempt: 1 };
   return { key: parent!.sessionId, attempt: snapshot.context.attempt };
 }

@@ -5,6 +5,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Call, CallLog, NewMessage, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
 
+/** A reply to another actor is stored in the records of both. */
+export const MAX_REPLY_BYTES = 16 * 1024;
+
 /** An actor of a user's kind. An address without a namespace is in that of the sender. */
 export interface Target {
   readonly kind: Pick<Kind, 'plural' | 'namespaced' | 'hasOpaqueIds'>;

@@ -47,7 +47,10 @@ export function passOnEvent(host: ReleasesHost, definition: DurableDefinition, u
     return theirs !== '' && (own === '' || (position >= 0 && at > position && (isInvalid || theirs !== own)));
   });
   const unlisted = position < 0 ? [] : running.filter((one) => !started.some((known) => known.id === one));
-  passOn(host, actor, `"${type}"`, candidates, { unlisted, canWait });
+  // A call that waits holds up all later ones, so it does not wait for a release that this one has replaced.
+  const isRemoved =
+    definition.handlers && candidates.every(({ serial }) => serial < (started[position]?.serial ?? Infinity));
+  passOn(host, actor, `"${type}"`, candidates, { unlisted, canWait: canWait && !isRemoved });
 }
 
 /** Throws `UNAVAILABLE` if the release that stored the actor, which this one cannot continue, may still do so. */

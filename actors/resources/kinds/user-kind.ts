@@ -12,6 +12,7 @@ import { selectorOf } from '../../../schemas/selector.ts';
 import {
   checkedSubscriptions,
   DELETE_SELF,
+  type HandlersDefinition,
   invocationLimitsOf,
   type KindRules,
   type Layout,
@@ -40,10 +41,13 @@ import { observeRelated, type UserScope, userScope } from './user-scope.ts';
 type Own = UserObject<Options['spec'], Options['machine']>;
 type UserEffect = (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>;
 
+/** The option with which `defineHandlers` describes its kind to the kernel. */
+export const HANDLERS: unique symbol = Symbol('handlers');
+
 /** Errors: `INVALID`. */
-export function fromUserOptions(options: Options) {
+export function fromUserOptions(options: Options & { readonly [HANDLERS]?: HandlersDefinition }) {
   checkDefinition(KIND_OPTIONS, options, options?.kind ?? 'defineKind');
-  const { kind, spec, events, status, upgrades, limits } = options;
+  const { kind, spec, events, status, upgrades, limits, [HANDLERS]: handlers } = options;
   const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
   const resolve = (related: RelatedKind): Kind => {
     const found = typeof related === 'string' ? findKind(related) : schemaOf(related);
@@ -77,6 +81,7 @@ export function fromUserOptions(options: Options) {
     upgrades?.length,
     lifecycle,
     status,
+    ...Object.keys(handlers?.initial ?? {}).sort(),
   ]);
   return {
     schema: schemaFor(options, crd),
@@ -93,6 +98,7 @@ export function fromUserOptions(options: Options) {
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout, rules),
     publicContext: options.publicContext as ActorDefinition['publicContext'],
+    handlers,
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
     replies: repliesFor(options, layout),

@@ -13,6 +13,7 @@ import {
   messageOf,
   reachableStates,
   reachedIn,
+  replyToCallWait,
   replyToWait,
 } from '../../machines/index.ts';
 import {
@@ -88,13 +89,17 @@ export class Waiters {
     const revision = reached && this.recent?.revisionOf(wait.ticket, current.record);
     // The actor can be in the state again, or still, long after the visit that answered the first attempt.
     const isNow = reached === 'now' && !(wait.ticket.body && hasLaterVisit(current!, wait));
-    if (revision && revision !== current.revision)
+    const isGone = current?.record.object.metadata.uid !== wait.ticket.uid;
+    if (this.owner.definition.handlers && (reached || isGone || wait.ticket.result)) {
+      const rebuild = async () =>
+        reached ? this.replyAt((await this.visit(wait)) ?? current, wait) : this.afterDeletion(wait);
+      this.answer(waiter, () => replyToCallWait(this.owner.actor, wait, rebuild));
+    } else if (revision && revision !== current.revision)
       this.answerLate(waiter, async () => this.replyAt((await this.versionAt(revision)) ?? current, wait));
     else if (revision || isNow) this.answer(waiter, () => this.replyAt(current!, wait));
     else if (reached)
       this.answerLate(waiter, async () => this.replyAt((await this.visit(wait)) ?? current, wait));
-    else if (current?.record.object.metadata.uid !== wait.ticket.uid)
-      this.answerLate(waiter, () => this.afterDeletion(wait));
+    else if (isGone) this.answerLate(waiter, () => this.afterDeletion(wait));
     else if (!this.mayReach(current, wait)) {
       const { value, machine } = current.record.actor;
       const until = Object.keys(wait.ticket.visits);

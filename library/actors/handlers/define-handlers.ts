@@ -1,9 +1,18 @@
 // `defineHandlers`: a kind that is written as state and async functions, and a typed client for it.
 import type { AnyStateMachine } from 'xstate';
-import { type RetryPolicy, toJson } from '../../../actors/machines/index.ts';
+import {
+  type CallEvent,
+  type CallResult,
+  type HandlersContext,
+  RETURNED,
+  type RetryPolicy,
+  toJson,
+  withNewFields,
+} from '../../../actors/machines/index.ts';
 import {
   type ActorDefinition,
   defineKind,
+  HANDLERS,
   KIND_OPTIONS,
   type UserKindOptions,
 } from '../../../actors/resources/index.ts';
@@ -29,14 +38,9 @@ import {
   ofType,
   type Rule,
 } from '../../../schemas/options.ts';
+import { throwWithOwnFields } from './errors.ts';
 import { eventsSchemaOf } from './inputs.ts';
-import {
-  type CallEvent,
-  type CallResult,
-  type HandlersContext,
-  handlersMachine,
-  RETURNED,
-} from './machine.ts';
+import { handlersMachine } from './machine.ts';
 import { queryReplies } from './queries.ts';
 import type {
   Callable,
@@ -54,7 +58,16 @@ import type {
 } from './types.ts';
 
 /** The options that are passed on to `defineKind`. */
-const SHARED = ['kind', 'group', 'plural', 'requestIds', 'concurrency', 'crashLimit', 'expireAfter'] as const;
+const SHARED = [
+  'kind',
+  'group',
+  'plural',
+  'requestIds',
+  'concurrency',
+  'crashLimit',
+  'expireAfter',
+  'upgrades',
+] as const;
 type Shared = (typeof SHARED)[number];
 
 export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
@@ -87,7 +100,7 @@ export interface HandlersOptions<State, Handlers, Public = object, Queries = Non
   readonly inputs?: Inputs;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
-  /** How long a call's `requestId` prevents a second run. It does not keep results longer. Default: two minutes. */
+  /** How long a call's `requestId` prevents a second run, and returns the first outcome. Default: two minutes. */
   readonly requestIds?: NonNullable<KindOptions['requestIds']>;
   /** What callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
   readonly publicState?: (state: NoInfer<State>) => Public;
@@ -127,7 +140,7 @@ export type HandlersKind<State, Handlers, Public = object, Queries = None> = Act
     readonly '~public'?: PublicTypes<Phase, Plain<Public>, never>;
     /**
      * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
-     * `details.name`; and those of `ask` with `until`.
+     * `details.name` and whose own fields are in `details.fields`; and those of `ask` with `until`.
      */
     of(app: Pick<Client, 'actor'>, id: ActorAddress): Methods<Handlers> & HandlerCalls<Queries>;
   };
@@ -154,15 +167,18 @@ export function defineHandlers<
   options: HandlersOptions<State, Handlers, Public, Queries, Inputs>,
 ): HandlersKind<State, WithInputs<Handlers, Inputs>, Public, WithInputs<Queries, Inputs>> {
   checkOptions(options);
-  const { state, handlers, queries = {}, inputs, retry = {}, publicState, ...kindOptions } = options;
+  const { state, handlers, queries = {}, inputs, retry, publicState, ...kindOptions } = options;
   const byName = <Value>(make: (name: string) => Value) =>
     Object.fromEntries(Object.keys(handlers).map((name) => [name, make(name)]));
   const names = Object.keys({ ...handlers, ...queries });
-  const stateOf = (context: HandlersContext) => ({ ...state, ...context.state });
+  const stateOf = (context: HandlersContext) => withNewFields(context, state) as State;
+  const initial = JSON.parse(JSON.stringify(toJson(state, 'state', () => {})));
+  // COMPAT(0.4.0): the result of a call that it has ended. The ledger has those of all other calls.
   const resultOf = ({ context, event }: { context: HandlersContext; event: CallEvent }) =>
-    context.results.find(({ call }) => call === event.call) ?? {};
+    context.results.find(({ call }) => call === event.call && call !== context.copied) ?? {};
   const made = defineKind({
     ...kindOptions,
+    ...{ [HANDLERS]: { names: new Set(Object.keys(handlers)), initial } },
     machine: handlersMachine(state, handlers, retry),
     status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),
     events: inputs && eventsSchemaOf(names, inputs),
@@ -177,8 +193,10 @@ export function defineHandlers<
     const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
     const random = systemRandom();
     const methods = byName((type) => async (input?: unknown, callOptions: CallOptions = {}) => {
+      // COMPAT(0.4.0): its replicas keep a result only for an event with `call`.
       const call = callOptions.requestId ?? random.token(14);
-      const reply = await actor.ask({ type, input, call }, { ...callOptions, until: RETURNED });
+      const event = { type, input, call, throws: true };
+      const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);
       return outputOf(reply as Partial<CallResult>);
     });
     for (const type of Object.keys(queries)) methods[type] = (input) => actor.ask({ type, input });

@@ -1,60 +1,51 @@
 // The state machine behind `defineHandlers`. It is idle, or runs one handler as an invocation and defers other calls.
+// The kernel takes its two usual steps itself (actors/machines/handlers/call-steps.ts), so change both together.
 import { type AnyActorRef, type AnyStateMachine, assign, enqueueActions, fromPromise, setup } from 'xstate';
 import {
+  type CallEnd,
+  type CallEvent,
   defer,
+  fromJson,
+  HANDLER,
   type HandlerSend,
+  type HandlersContext,
+  IDLE,
   invocationOf,
   messagesOfInvocation,
+  RETURNED,
   type RetryPolicy,
+  RUNNING,
+  scopeOfInvocation,
+  showStored,
   toJson,
+  withNewFields,
   withRetry,
 } from '../../../actors/machines/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { OtherActors } from './context.ts';
 import type { HandlerFunction, HandlerScope } from './types.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
 const MAX_VALUE_BYTES = 256 * 1024;
-/** Results before the last one are kept for callers that reconnect. Each commit writes them again. */
-const MAX_EARLIER_RESULTS_BYTES = 8 * 1024;
+const MAX_ERROR_FIELDS = 100;
+const MAX_ERROR_FIELDS_BYTES = 4 * 1024;
 const MAX_MESSAGE_LENGTH = 1_000;
 
-/** `call` is the name under which the result is kept. */
-export interface CallEvent<Type extends string = string, Input = unknown> {
-  readonly type: Type;
-  readonly input?: Input;
-  readonly call?: string;
-}
-
-/** The end of a call. */
-export interface CallResult<Output = unknown> {
-  readonly call: string;
-  readonly output?: Output;
-  readonly error?: { readonly name: string; readonly message: string };
-}
-
-export interface HandlersContext<State = object> {
-  readonly state: State;
-  readonly running?: Pick<CallEvent, 'type' | 'call'>;
-  /** The oldest comes first. */
-  readonly results: readonly CallResult[];
-}
-
-/** The state that a caller waits for. The machine passes through it once for each call. */
-export const RETURNED = 'returned';
+/** No attempt of `retry` can succeed. */
+class HandlerRemoved extends TroupeError {}
 
 type Handlers = Readonly<Record<string, HandlerFunction<never>>>;
 type Returned = { readonly state: object; readonly output: unknown; readonly sends?: readonly HandlerSend[] };
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 
-export function handlersMachine(initial: object, handlers: Handlers, retry: RetryPolicy): AnyStateMachine {
+export function handlersMachine(initial: object, handlers: Handlers, retry?: RetryPolicy): AnyStateMachine {
   // The input names the actor in place of its state, because an invocation's input is stored.
   const handler = fromPromise<Returned, Run>(async ({ input, self, signal }) => {
     const { actor, event } = input;
     if (!Object.hasOwn(handlers, event.type))
-      throw new TroupeError('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
-    const state = structuredClone({ ...initial, ...actor.getSnapshot().context.state });
+      throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
+    const state = structuredClone(withNewFields(contextOf(actor, self), initial));
     const others = new OtherActors(() => messagesOfInvocation(self, signal));
     const { call, send } = others;
     const context = Object.freeze({ state, id: actor.id, signal, call, send, ...invocationOf(self) });
@@ -66,46 +57,34 @@ export function handlersMachine(initial: object, handlers: Handlers, retry: Retr
     Object.fromEntries(Object.keys(handlers).map((name) => [name, transition]));
   return setup({
     types: {} as { context: HandlersContext; events: CallEvent },
-    actors: { handler: withRetry(handler, { attempts: 1, ...retry }) },
+    actors: { [HANDLER]: retry ? withRetry(handler, policyOf(retry)) : handler },
   }).createMachine({
     context: () => ({ state: structuredClone(initial), results: [] }),
-    initial: 'idle',
+    initial: IDLE,
     states: {
-      idle: { on: on({ target: 'running' }) },
-      running: {
+      [IDLE]: { on: on({ target: RUNNING }) },
+      [RUNNING]: {
         entry: assign({ running: ({ event: { type, call } }) => ({ type, call }) }),
         on: on({ actions: defer() }),
         invoke: {
-          id: 'handler',
-          src: 'handler',
+          id: HANDLER,
+          src: HANDLER,
           input: ({ self, event }) => ({ actor: self, event }),
           onDone: {
             target: RETURNED,
-            actions: enqueueActions(({ context, event: { output }, enqueue }) => {
-              enqueue.assign({
-                state: output.state,
-                results: resultsAfter(context, { output: output.output }),
-              });
+            actions: enqueueActions(({ event: { output }, enqueue }) => {
+              enqueue.assign({ state: output.state, ended: { output: output.output } });
               for (const { to, event, delayMs } of output.sends ?? [])
                 enqueue.sendTo(() => to as unknown as AnyActorRef, event, { delay: delayMs });
             }),
           },
           onError: {
             target: RETURNED,
-            actions: [
-              // Without `call`, nobody waits for the error. A failed action is logged and recorded as an Event.
-              ({ context: { running }, event }) => {
-                if (running?.call === undefined)
-                  throw new Error(`the handler "${running?.type}" failed: ${errorOf(event.error).message}`);
-              },
-              assign({
-                results: ({ context, event }) => resultsAfter(context, { error: errorOf(event.error) }),
-              }),
-            ],
+            actions: assign({ ended: ({ event }) => ({ error: errorOf(event.error) }) }),
           },
         },
       },
-      [RETURNED]: { entry: assign({ running: undefined }), always: 'idle' },
+      [RETURNED]: { entry: assign({ running: undefined }), always: IDLE },
     },
   });
 }
@@ -117,25 +96,40 @@ function storable<Value>(value: Value, name: string): Value {
   throw new TroupeError('TOO_LARGE', `${name} has ${bytes} bytes, and the limit is ${MAX_VALUE_BYTES}`);
 }
 
-function resultsAfter(
-  { running, results }: HandlersContext,
-  end: Omit<CallResult, 'call'>,
-): readonly CallResult[] {
-  const call = running?.call;
-  if (typeof call !== 'string') return results;
-  const kept: CallResult[] = [{ call, ...end }];
-  let bytes = 0;
-  for (const earlier of results.toReversed()) {
-    bytes += sizeOf(earlier);
-    if (bytes > MAX_EARLIER_RESULTS_BYTES) break;
-    if (earlier.call !== call) kept.push(earlier);
-  }
-  return kept.reverse();
+/** The stored context costs less than a snapshot, which has to restore the machine. */
+function contextOf(actor: AnyActorRef, self: object): HandlersContext {
+  const stored = scopeOfInvocation(self)?.storedContext as HandlersContext | undefined;
+  return stored
+    ? { ...stored, state: fromJson(stored.state, () => {}) as object }
+    : actor.getSnapshot().context;
 }
 
-function errorOf(thrown: unknown): NonNullable<CallResult['error']> {
+function policyOf(retry: RetryPolicy): RetryPolicy {
+  const { retryIf = () => true } = retry;
+  const mayRetry = (error: unknown) => !(error instanceof HandlerRemoved) && retryIf(error);
+  // `withRetry` refuses any other value.
+  return { attempts: 1, ...retry, retryIf: typeof retryIf === 'function' ? mayRetry : retryIf };
+}
+
+function errorOf(thrown: unknown): CallEnd['error'] {
   const { name = 'Error', message = thrown } = Object(thrown) as { name?: unknown; message?: unknown };
-  return { name: String(name).slice(0, 100), message: String(message).slice(0, MAX_MESSAGE_LENGTH) };
+  return {
+    name: orElse('Error', () => String(name)).slice(0, 100),
+    message: orElse('', () => String(message)).slice(0, MAX_MESSAGE_LENGTH),
+    fields: typeof thrown === 'object' && thrown ? ownFieldsOf(thrown) : undefined,
+  };
+}
+
+/** Errors of libraries often hold sockets and responses, so a field that cannot be stored or does not fit is omitted. */
+function ownFieldsOf(error: object): object | undefined {
+  const kept: [string, unknown][] = [];
+  for (const field of Object.keys(error).slice(0, MAX_ERROR_FIELDS)) {
+    if (['name', 'message', 'stack', 'cause'].includes(field)) continue;
+    const value = orElse(undefined, () => showStored(toJson(Reflect.get(error, field), field, () => {})));
+    if (value !== undefined && sizeOf([...kept, [field, value]]) <= MAX_ERROR_FIELDS_BYTES)
+      kept.push([field, value]);
+  }
+  return kept.length > 0 ? Object.fromEntries(kept) : undefined;
 }
 
 function sizeOf(json: unknown): number {

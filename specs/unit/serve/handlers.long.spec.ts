@@ -75,13 +75,13 @@ test('a value that cannot be stored fails its call, and the actor goes on', asyn
   expect(await it.cart.add(1)).toBe(1);
 });
 
-test('a repeated requestId gets the first result, or an error if that is no longer kept', async () => {
+test('a repeated requestId gets the first result, however many calls have followed', async () => {
   await using it = await started();
   expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
   for (let count = 0; count < 100; count++) await it.cart.add(1);
   expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
   for (let count = 0; count < 100; count++) await it.cart.text(1_000);
-  await expect(it.cart.add(1, { requestId: 'first' })).rejects.toMatchObject({ details: { applied: true } });
+  expect(await it.cart.add(1, { requestId: 'first' })).toBe(1);
   expect((await it.state()).cents).toBe(101);
 });
 

@@ -1,0 +1,100 @@
+// The stage that follows each step of an actor from `defineHandlers`. The step that starts a call leaves its request
+// pending, and the one that ends it gives the outcome to the ledger. Pure.
+
+import type { AnyEventObject } from 'xstate';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { ActorRecord, Decision } from '../../runtime/index.ts';
+import { awaitsHandler, completionsOf, failureOf, formerResultsAfter } from '../handlers/call-outcomes.ts';
+import { CALL_FAILED, type FailedCall } from '../handlers/failed-calls.ts';
+import {
+  type CallEnd,
+  HANDLER,
+  type HandlersContext,
+  handlersContextOf,
+  RETURNED,
+  type RunningCall,
+  runningCallOf,
+  withNewFields,
+} from '../record/stored-call.ts';
+import { withFields } from '../record/stored-machine.ts';
+import { ticketOf } from '../visits/visits.ts';
+import { readStored } from '../xstate/json.ts';
+import { isUserEvent } from './decide-durable.ts';
+import type { Commit, DurableTurn } from './turn.ts';
+
+export function withCalls(given: Commit, turn: DurableTurn): Commit {
+  if (!turn.definition.handlers) return given;
+  const decision = withInitialFields(given, turn);
+  const running = runningCallOf(turn.before);
+  if (handlersContextOf(decision.record).ended) return ended(decision, running ?? { type: '' }, turn);
+  if (!running) return runningCallOf(decision.record) ? started(decision, turn) : decision;
+  if (!decision.remove || !running.request) return decision;
+  const text = `"${running.type}" was started, but its actor was deleted before it returned`;
+  const error = new TroupeError('UNREACHABLE', text, { details: { applied: true } });
+  return { ...decision, completes: [{ request: running.request, result: { error } }] };
+}
+
+function withContext(decision: Commit, context: HandlersContext): Commit {
+  return { ...decision, record: withFields(decision.record, { context }) };
+}
+
+/** Only the creation and an upgrade find new fields, since their names are part of the release's digest. */
+function withInitialFields(decision: Commit, { definition }: DurableTurn): Commit {
+  const { initial } = definition.handlers!;
+  const context = handlersContextOf(decision.record);
+  const fields = new Set([...(context.fields ?? []), ...Object.keys(initial)]);
+  if (fields.size === context.fields?.length) return decision;
+  const state = context.ended ? context.state : withNewFields(context, structuredClone(initial));
+  return withContext(decision, { ...context, state, fields: [...fields] });
+}
+
+function started(decision: Commit, { message, before, definition, actor }: DurableTurn): Commit {
+  const { record } = decision;
+  const context = handlersContextOf(record);
+  const withCaller = (caller: Partial<RunningCall>) =>
+    withContext(decision, { ...context, running: { ...context.running!, ...caller } });
+  if (!awaitsHandler(definition.handlers!, message)) {
+    const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
+    return withCaller({ from: (recalled ?? message).from ?? 'api' });
+  }
+  const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
+  const pending = withCaller({ request: actor.pendingRequest(message), ticket });
+  return { ...pending, object: undefined, isPending: true };
+}
+
+function ended(given: Commit, running: RunningCall, { before, message, memory }: DurableTurn): Commit {
+  const whole = handlersContextOf(given.record);
+  const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
+  const end: CallEnd = readStored(stored!);
+  const decision = withContext(given, { ...context, ...formerResultsAfter(whole, running, stored!) });
+  const { request, from, call } = running;
+  // COMPAT(0.4.0): it stores no sender with a running call. One that has `call` may be waiting with a ticket.
+  const isFormer = !request && from === undefined && call !== undefined;
+  if (request || isFormer) {
+    const ticket = isFormer ? ticketOf(given.record, { until: RETURNED }) : running.ticket;
+    const issued = memory.callers?.mayHaveTicket(running) === false ? undefined : ticket;
+    return { ...decision, object: undefined, completes: completionsOf(running, end, issued) };
+  }
+  if (!end.error) return { ...decision, object: undefined };
+  const error = failureOf({ ...end.error, fields: undefined });
+  return withFailure(decision, { id: message.id, from, event: runningEvent(before!), error });
+}
+
+/** With `retry`, the input is in the context of the retry machine. */
+function runningEvent({ actor: { machine } }: ActorRecord): AnyEventObject {
+  const child = machine!.actors![machine!.children![HANDLER]!]!;
+  const { input } = (child.context ?? child) as { readonly input: { readonly event: AnyEventObject } };
+  return readStored(input.event);
+}
+
+/** Any other sender of such an event is refused, but a client's `send` only learns that nothing has changed. */
+export function withUnknownHandler(decision: Decision, { message, definition }: DurableTurn): Decision {
+  const { id, from, event } = message;
+  if (!isUserEvent(message) || Object.hasOwn(definition.replies!, event.type)) return decision;
+  const error = new TroupeError('CONFLICT', `${definition.kind.kind} has no handler with this name`);
+  return withFailure(decision, { id, from, event, error });
+}
+
+function withFailure<D extends Decision>(decision: D, params: FailedCall): D {
+  return { ...decision, effects: [...decision.effects, { type: CALL_FAILED, params }] };
+}

@@ -1,0 +1,131 @@
+// The outcome of a handler's call, as the ledger stores it and as each sort of caller gets it. Pure.
+//
+// A result is the reply `{ output }`, and an exception is the error STEP_FAILED. A caller with `until` expects a ticket.
+// If the call ends soon, the ticket has the result. Otherwise the ledger keeps the outcome under the ticket's name.
+
+import type { Reply } from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import type { WaitRequest, WaitTicket } from '../../../messaging/state-wait.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { ActorHandle, ActorMessage, ActorRecord, ActorReply, Completion } from '../../runtime/index.ts';
+import {
+  type CallEnd,
+  type CallResult,
+  type FormerResults,
+  type HandlersDefinition,
+  RUNNING,
+  type RunningCall,
+  runningCallOf,
+} from '../record/stored-call.ts';
+import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
+
+const MAX_FORMER_RESULT_BYTES = 8 * 1024;
+/** More calls than 0.4.0 needs to displace a result. */
+const MAX_RESULTS_AGE = 400;
+
+type Request = Pick<ActorMessage, 'event' | 'options'>;
+
+/** True if the sender of the message waits for the end of a handler. */
+export function awaitsHandler({ names }: HandlersDefinition, { event, options }: Request): boolean {
+  if (!options?.mustHandle || !names.has(event.type)) return false;
+  if (options.until) return ![options.until].flat().includes(RUNNING);
+  return options.wants === undefined || options.wants === 'reply';
+}
+
+/**
+ * Precedes the rebuilding of a reply from the record that a request has stored, which has no result yet. Errors:
+ * `TIMEOUT`, unless 0.4.0 has started the call and the repeat wants its ticket.
+ */
+export function checkRebuiltReply(handlers: HandlersDefinition, request: Request, record: ActorRecord): void {
+  if (!awaitsHandler(handlers, request)) return;
+  const { deferred, applied, visits } = record.actor;
+  const wasSent = runningCallOf(record)?.from !== undefined || deferred?.some(({ id }) => id === applied);
+  if (wasSent || !visits || !request.options!.until)
+    throw appliedWithoutResult('its first attempt did not wait for the result');
+}
+
+export function failureOf({ name, message, fields }: NonNullable<CallEnd['error']>): TroupeError {
+  return new TroupeError('STEP_FAILED', message, { details: { name, ...(fields && { fields }) } });
+}
+
+export function ticketReply(ticket: WaitTicket): Reply {
+  return { kind: 'Reply', value: ticket, isTicket: true };
+}
+
+/** `issued` is the ticket with which a caller may be waiting. A large result is stored only once. */
+export function completionsOf(running: RunningCall, end: CallEnd, issued?: WaitTicket): Completion[] {
+  const { type, request, ticket } = running;
+  const result = resultOf(running, end);
+  const completions: Completion[] = [];
+  if (request && ticket && 'value' in result) {
+    const value = ticketReply(issued ?? { ...ticket, result: result.value.value });
+    completions.push({ request, result: { value } });
+  } else if (request) completions.push({ request, result });
+  if (!issued) return completions;
+  const isNameRetained = !request || request.hasKey;
+  return [...completions, { request: { id: '', type, name: nameOf(issued), isNameRetained }, result }];
+}
+
+function resultOf({ type, call, request }: RunningCall, { output, error }: CallEnd): Completion['result'] {
+  if (error) return { error: failureOf(error) };
+  const value = { call, output };
+  if (!request?.isFromOutbox || bytesOf(value) <= MAX_REPLY_BYTES) return { value: { kind: 'Reply', value } };
+  const text = `"${type}" was applied, but its result exceeds the ${MAX_REPLY_BYTES} bytes that an actor can get`;
+  return { error: new TroupeError('TOO_LARGE', text, { details: { applied: true } }) };
+}
+
+/** An actor runs one call at a time, so each has its own visit. */
+function nameOf({ uid, visits }: WaitTicket): string {
+  return `${uid} ${Object.entries(visits).sort()}`;
+}
+
+/** The outcome of the call that has this ticket, if the ledger has it for this handler. Errors: those of the store. */
+export async function outcomeOfTicket(
+  actor: ActorHandle,
+  { ticket, event }: WaitRequest,
+): Promise<ActorReply | undefined> {
+  if (ticket.result) return { ok: true, value: { kind: 'Reply', value: ticket.result } };
+  // A wait for the start of a call has no result.
+  if (Object.hasOwn(ticket.visits, RUNNING)) return { ok: true, value: { kind: 'Reply', value: {} } };
+  return actor.outcomeOf(nameOf(ticket), event.type);
+}
+
+/** The reply to a wait whose call has ended. `rebuild` finds a result that 0.4.0 has stored, by the event's `call`. */
+export async function replyToCallWait(
+  actor: ActorHandle,
+  wait: WaitRequest,
+  rebuild: () => Promise<ActorReply>,
+): Promise<ActorReply> {
+  const outcome = await outcomeOfTicket(actor, wait);
+  if (outcome) return withErrorAsResult(outcome, wait.event);
+  const rebuilt = await rebuild();
+  return !rebuilt.ok || 'call' in wait.event ? rebuilt : lostResult();
+}
+
+export function lostResult(): ActorReply {
+  return { ok: false, error: appliedWithoutResult('its result is no longer retained') };
+}
+
+// COMPAT(0.4.0): a caller with `until` and `call` gets an exception as a reply, unless its event has `throws`.
+export function withErrorAsResult(reply: ActorReply, event: object): ActorReply {
+  const { call, throws } = event as { readonly call?: unknown; readonly throws?: unknown };
+  if (reply.ok || typeof call !== 'string' || throws) return reply;
+  const { code, message, details } = reply.error;
+  if (code !== 'STEP_FAILED' || details.name === undefined) return reply;
+  return { ok: true, value: { kind: 'Reply', value: { call, error: { name: details.name, message } } } };
+}
+
+// COMPAT(0.4.0): keeps the results that it has stored for as long as it would, and copies the last one for it.
+export function formerResultsAfter(
+  { results, copied, resultsAge = 0 }: FormerResults,
+  { call }: RunningCall,
+  { output, error }: CallEnd,
+): FormerResults {
+  const fits = (result: CallResult) => bytesOf(result) <= MAX_FORMER_RESULT_BYTES;
+  const isKept = (one: CallResult) => one.call !== copied && one.call !== call && fits(one);
+  const kept = resultsAge < MAX_RESULTS_AGE ? results.filter(isKept) : [];
+  const former = { results: kept, ...(kept.length > 0 && { resultsAge: resultsAge + 1 }) };
+  if (typeof call !== 'string') return former;
+  const last = error ? { call, error: { name: error.name, message: error.message } } : { call, output };
+  return fits(last) ? { ...former, results: [...kept, last], copied: call } : former;
+}

@@ -1,0 +1,128 @@
+// The callers that wait for the handlers of one activation. The runtime holds each until the commit of its outcome.
+// This translates that outcome, and gives a caller with `until` its ticket early if the handler takes long.
+
+import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import type { Timer } from '../../../messaging/ports.ts';
+import type { WaitTicket } from '../../../messaging/state-wait.ts';
+import type { ActorMessage, ActorReply } from '../../runtime/index.ts';
+import type { DurableOwner } from '../definition/definition.ts';
+import { RETURNED, type RunningCall, runningCallOf } from '../record/stored-call.ts';
+import { hasOption } from '../record/stored-deferred.ts';
+import {
+  awaitsHandler,
+  lostResult,
+  outcomeOfTicket,
+  ticketReply,
+  withErrorAsResult,
+} from './call-outcomes.ts';
+
+/** A call that ends within this time needs no second request and no receipt. */
+const TICKET_DELAY_MS = 100;
+/** An option of a message whose reply is translated already. */
+const IS_RECEIVED = Symbol('isReceived');
+const HEADERS = { [HEADER.result]: 'configured' };
+
+export class Callers {
+  private readonly owner: DurableOwner;
+  /** The unanswered messages with `until`. Each is also in one of the activation's bounded queues. */
+  private readonly unanswered = new Set<ActorMessage>();
+  private timer: Timer | undefined;
+  /** The ID of the running call's request, if this activation has started it and has issued no ticket. */
+  private withoutTicket: string | undefined;
+  /** True while a commit that may end the call is under way. */
+  private isEnding = false;
+
+  constructor(owner: DurableOwner) {
+    this.owner = owner;
+  }
+
+  get running(): RunningCall | undefined {
+    return runningCallOf(this.owner.actor.current?.record);
+  }
+
+  /** Returns the message to queue. */
+  receive(message: ActorMessage): ActorMessage {
+    if (mayEndCall(message)) {
+      const answer = (reply: ActorReply) => {
+        message.answer(reply);
+        this.isEnding = false;
+        this.startTimer();
+      };
+      return { ...message, answer };
+    }
+    if (!awaitsHandler(this.owner.definition.handlers!, message) || hasOption(message, IS_RECEIVED))
+      return message;
+    const options = { ...message.options, [IS_RECEIVED]: true };
+    if (!message.options!.until)
+      return { ...message, options, answer: (reply) => this.answerAsk(message, reply) };
+    this.unanswered.add(message);
+    if (this.running?.request?.id === message.id) this.startTimer();
+    return { ...message, options, answer: (reply) => this.answerUntil(message, reply) };
+  }
+
+  /** False only if no caller can have the ticket of the running call. */
+  mayHaveTicket({ request }: RunningCall): boolean {
+    return !request || request.id !== this.withoutTicket;
+  }
+
+  /** Issues no ticket until the message that may end the call is answered, since its decision relies on that. */
+  suspend(): void {
+    this.isEnding = true;
+    this.timer?.cancel();
+    this.timer = undefined;
+  }
+
+  /** `id` is that of the request that this activation has started; undefined after a load. */
+  started(id: string | undefined): void {
+    this.withoutTicket = id;
+    this.startTimer();
+  }
+
+  private startTimer(): void {
+    if (this.isEnding || this.unanswered.size === 0 || !this.running?.ticket) return;
+    this.timer ??= this.owner.host.world.clock.after(TICKET_DELAY_MS, () => this.issueTickets());
+  }
+
+  private issueTickets(): void {
+    const { request, ticket } = this.running ?? {};
+    this.timer = undefined;
+    for (const message of this.unanswered) {
+      if (!ticket || message.id !== request?.id || message.event.type !== request.type) continue;
+      this.withoutTicket = undefined;
+      this.answerUntil(message, { ok: true, value: ticketReply({ ...ticket, heldMs: TICKET_DELAY_MS }) });
+    }
+  }
+
+  private answerUntil(message: ActorMessage, given: ActorReply): void {
+    if (!this.unanswered.delete(message)) return;
+    const reply = withErrorAsResult(given, message.event);
+    const result = reply.ok && (reply.value as Reply).value;
+    if (!result) return void message.answer(reply);
+    const { object, actor } = this.owner.actor.current?.record ?? {};
+    const visits = { [RETURNED]: actor?.visits?.[RETURNED]?.count ?? 0 };
+    const uid = object?.metadata.uid ?? '';
+    const ticket = ticketIn(reply) ?? { uid, visits, result: { ...result, call: message.event.call } };
+    message.answer({ ok: true, value: ticketReply(ticket), headers: HEADERS });
+  }
+
+  /** The stored reply is a ticket if the first request with this ID had `until`. */
+  private answerAsk(message: ActorMessage, reply: ActorReply): void {
+    const ticket = ticketIn(reply);
+    if (!ticket) return void message.answer(reply);
+    outcomeOfTicket(this.owner.actor, { ticket, event: message.event }).then(
+      (outcome) => message.answer(outcome ?? lostResult()),
+      (error) => message.answer({ ok: false, error: appliedWithoutResult(asTroupeError(error).message) }),
+    );
+  }
+}
+
+/** True for the result of a handler, and for the timeout of an attempt. */
+export function mayEndCall({ origin: { type } }: ActorMessage): boolean {
+  return type === 'report' || type === 'timer';
+}
+
+function ticketIn(reply: ActorReply): WaitTicket | undefined {
+  const value = reply.ok ? ((reply.value as Reply).value as WaitTicket | undefined) : undefined;
+  return value?.visits && value;
+}

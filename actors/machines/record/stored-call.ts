@@ -1,0 +1,84 @@
+// The context of an actor from `defineHandlers`: its state, and the call that it runs. Pure.
+
+import type { WaitTicket } from '../../../messaging/state-wait.ts';
+import type { ActorRecord, PendingRequest } from '../../runtime/index.ts';
+import { outboxOf } from './stored-machine.ts';
+
+export const IDLE = 'idle';
+export const RUNNING = 'running';
+/** The machine passes through this state once for each call. */
+export const RETURNED = 'returned';
+/** The ID and the source name of the invocation that runs a handler. */
+export const HANDLER = 'handler';
+
+/** What the kernel knows of a kind from `defineHandlers`. */
+export interface HandlersDefinition {
+  readonly names: ReadonlySet<string>;
+  /** The state of a new actor in its stored form, without fields that are undefined. */
+  readonly initial: Readonly<Record<string, unknown>>;
+}
+
+/** The reply repeats `call`. */
+export interface CallEvent<Type extends string = string, Input = unknown> {
+  readonly type: Type;
+  readonly input?: Input;
+  readonly call?: string;
+}
+
+/** The end of a call. */
+export interface CallResult<Output = unknown> {
+  readonly call: string;
+  readonly output?: Output;
+  readonly error?: { readonly name: string; readonly message: string };
+}
+
+export interface CallEnd {
+  readonly output?: unknown;
+  readonly error?: NonNullable<CallResult['error']> & { readonly fields?: object };
+}
+
+export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
+  /** Set if a caller waits for the result. */
+  readonly request?: PendingRequest;
+  /** Set if that caller has asked with `until`. */
+  readonly ticket?: WaitTicket;
+  /** The sender of a call that nobody waits for. */
+  readonly from?: string;
+}
+
+export type HandlersContext = {
+  readonly state: object;
+  /** The fields of `state` that have had their initial value. Each gets it once, so a deleted field stays deleted. */
+  readonly fields?: readonly string[];
+  readonly running?: RunningCall;
+  /** Passes the end of a call from the step to its decision. It is never stored. */
+  readonly ended?: CallEnd;
+} & FormerResults;
+
+// COMPAT(0.4.0): its replicas keep results in the context, and look for them only there.
+export type FormerResults = {
+  /** The oldest comes first. */
+  readonly results: readonly CallResult[];
+  /** The `call` of the one result that this version has added. */
+  readonly copied?: string;
+  /** The calls that have ended while `results` had entries of 0.4.0. */
+  readonly resultsAge?: number;
+};
+
+export function handlersContextOf({ actor }: ActorRecord): HandlersContext {
+  return actor.context as HandlersContext;
+}
+
+export function runningCallOf(record: ActorRecord | undefined): RunningCall | undefined {
+  if (record?.actor.value !== RUNNING || outboxOf(record)?.isDeleted) return undefined;
+  return handlersContextOf(record).running;
+}
+
+/** The state with the fields of `initial` that it has never had. */
+export function withNewFields({ state, fields = [] }: HandlersContext, initial: object): object {
+  let whole = state;
+  for (const [field, value] of Object.entries(initial))
+    if (!Object.hasOwn(state, field) && (value === undefined || !fields.includes(field)))
+      whole = { ...whole, [field]: value };
+  return whole;
+}
