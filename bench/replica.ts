@@ -4,10 +4,11 @@ import { createServer } from 'node:http';
 import { Session } from 'node:inspector/promises';
 import { serve, toNodeListener } from '../library/actors/index.ts';
 import { Cart } from './cart-machine.ts';
+import { Tally } from './restate/counter-handlers.ts';
 import { Counter } from './restate/counter-machine.ts';
 import { Order } from './restate/order-machine.ts';
 
-const KINDS = { Cart, Counter, Order };
+const KINDS = { Cart, Counter, Order, Tally };
 
 export interface ReplicaOptions {
   readonly name: string;

@@ -24,8 +24,8 @@ interface Load {
 
 const BASE = { unit: 'events/s', counters: 100, inFlight: 64, warmUp: 100, setups: ['serve'] } as const;
 const LOADS: readonly Load[] = [
-  { ...BASE, name: 'counters-100', warmUp: 10_000, setups: ['serve', 'http', 'cluster'] },
-  { ...BASE, name: 'counter-hot', counters: 1 },
+  { ...BASE, name: 'counters-100', warmUp: 10_000, setups: ['serve', 'http', 'cluster', 'handlers'] },
+  { ...BASE, name: 'counter-hot', counters: 1, setups: ['serve', 'handlers'] },
   { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 },
   { ...BASE, name: 'saga', unit: 'sagas/s', warmUp: 1_500 },
 ];
@@ -42,7 +42,8 @@ async function compareWarm(): Promise<void> {
   await using serve = await start('serve');
   await using http = await start('http');
   await using cluster = await start('cluster');
-  const sides = { restate, serve, http, cluster };
+  await using handlers = await start('handlers');
+  const sides = { restate, serve, http, cluster, handlers };
   for (const load of LOADS) {
     const turns = sidesOf(load).map((name) => ({ name, side: sides[name], rates: [] as number[] }));
     for (const { side } of turns) await perSecond(side, load, 0, { operations: scaled(load.warmUp) });

@@ -1,7 +1,8 @@
-// Troupe in three set-ups, each with its own nats-server that syncs every write.
+// Troupe in four set-ups, each with its own nats-server that syncs every write.
 import { Agent } from 'node:http';
 import { connect } from '../../library/connect.ts';
 import { CLUSTER, openTestbed } from '../testbed.ts';
+import { Tally } from './counter-handlers.ts';
 import { Counter } from './counter-machine.ts';
 import { Order } from './order-machine.ts';
 import { post } from './post.ts';
@@ -13,9 +14,9 @@ const ADD = { type: 'add' } as const;
 
 /**
  * `serve` is one replica that is called over NATS, and `http` one whose counters are incremented over HTTP. `cluster`
- * is a host, and a service with the counters in another process.
+ * is a host, and a service with the counters in another process. `handlers` is `serve` with handlers as counters.
  */
-export type Setup = 'serve' | 'http' | 'cluster';
+export type Setup = 'serve' | 'http' | 'cluster' | 'handlers';
 
 export async function startTroupe(setup: Setup): Promise<Side> {
   const testbed = await openTestbed({ syncAlways: true });
@@ -24,14 +25,21 @@ export async function startTroupe(setup: Setup): Promise<Side> {
     await testbed.spawn('retaining-host', 'h1');
     await testbed.spawn('counter-service', 's1');
   } else {
-    await testbed.serve({ name: 'r1', kinds: ['Counter', 'Order'], port });
+    await testbed.serve({ name: 'r1', kinds: [setup === 'handlers' ? 'Tally' : 'Counter', 'Order'], port });
   }
   const client = await connect({ ...testbed.target, cluster: CLUSTER });
   const agent = new Agent({ keepAlive: true });
-  return {
+  const handlers: Pick<Side, 'add' | 'count'> = {
+    add: (name) => Tally.of(client, name).add(),
+    count: async (name) => (await client.actor(Tally, name).get()).status.state.count,
+  };
+  const machines: typeof handlers = {
     add: (name) =>
       port ? post(agent, port, `/actors/counters/${name}/send`, ADD) : client.actor(Counter, name).send(ADD),
     count: async (name) => (await client.actor(Counter, name).get())!.status!.context.count,
+  };
+  return {
+    ...(setup === 'handlers' ? handlers : machines),
     async order(name, request) {
       const { status } = await client
         .actor(Order, name)
