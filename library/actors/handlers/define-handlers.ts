@@ -67,6 +67,7 @@ const SHARED = [
   'crashLimit',
   'expireAfter',
   'upgrades',
+  'subscribes',
 ] as const;
 type Shared = (typeof SHARED)[number];
 
