@@ -97,9 +97,7 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
       if (answer.applied) {
         const endsAt = Date.now() + withinMs;
         const waitPath = () => `${path}&withinMs=${Math.max(1, Math.ceil(endsAt - Date.now()))}`;
-        answer = await post(waitPath, {}, withinMs).catch((error: RemoteError) => {
-          throw Object.assign(error, { applied: true });
-        });
+        answer = await post(waitPath, {}, withinMs);
       }
       return (answer.snapshot ? snapshotOf(answer.snapshot as SnapshotData, true) : answer.reply) as never;
     },

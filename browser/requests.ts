@@ -1,7 +1,10 @@
 // The HTTP requests of a remote actor: events that are repeated under one idempotency key, and the stream of snapshots.
 import { KEEP_ALIVE_MS, type PublicSnapshot } from '../schemas/custom/public-snapshot.ts';
 
-/** `code` is one of Troupe's error codes. After `TIMEOUT` without `applied`, the outcome of an event is unknown. */
+/**
+ * `code` is one of Troupe's error codes. After `TIMEOUT` or `INTERNAL` without `applied`, the outcome of an event is
+ * unknown. The `cause` of such a `TIMEOUT` is the error of the last attempt, such as a 401.
+ */
 export class RemoteError extends Error {
   override readonly name = 'RemoteError';
   readonly code: string;
@@ -30,12 +33,22 @@ const ATTEMPT_MS = 10_000;
 const isTransient = ({ status, applied }: RemoteError): boolean =>
   !applied && [0, 408, 429, 502, 503, 504].includes(status);
 
+/** The handler has not applied an event that it answers with 503. A proxy, whose errors have no code, may have. */
+const mayBeApplied = ({ status, code }: RemoteError): boolean =>
+  status !== 429 && (status !== 503 || code === 'INTERNAL');
+
+/** The errors that the server has marked as the outcome of the event. Any other describes only its own attempt. */
+const outcomes = new WeakSet<RemoteError>();
+
 async function errorOf(response: Response): Promise<RemoteError> {
   const { status } = response;
   const problem = (await response.json().catch(() => {})) as RemoteError | undefined;
   const known: Record<number, string> = { 401: 'UNAUTHORIZED', 403: 'FORBIDDEN', 404: 'NOT_FOUND' };
   const foreign = { code: known[status] ?? 'INTERNAL', message: `the server answered ${status}` };
-  return new RemoteError(status, typeof problem?.code === 'string' ? problem : foreign);
+  if (typeof problem?.code !== 'string') return new RemoteError(status, foreign);
+  const error = new RemoteError(status, problem);
+  if (typeof problem.applied === 'boolean') outcomes.add(error);
+  return error;
 }
 
 /** A server that answers every path with its page would otherwise be asked again and again. */
@@ -63,9 +76,11 @@ export function poster(fetch: Fetch, event: unknown) {
   // `randomUUID` is missing on pages that are not served over HTTPS.
   const key = crypto.getRandomValues(new Uint32Array(4)).join('-');
   let endsAt: number | undefined;
+  let applied = false;
   return async (path: () => string, headers: object = {}, holdMs = 0): Promise<Record<string, unknown>> => {
     endsAt ??= Date.now() + RETRY_MS;
-    let last = 'the page was suspended';
+    let cause: RemoteError | undefined;
+    let isUnknown = false;
     // Not retry(): the browser's bundle has no Clock.
     for (let failures = 0; Date.now() < endsAt; await backOff(failures++)) {
       try {
@@ -76,14 +91,19 @@ export function poster(fetch: Fetch, event: unknown) {
           signal: AbortSignal.timeout(ATTEMPT_MS + holdMs),
         });
         await check(response, 'application/json');
-        return (await response.json()) as Record<string, unknown>;
+        const answer = (await response.json()) as Record<string, unknown>;
+        applied = true;
+        return answer;
       } catch (thrown) {
-        const error = asRemoteError(thrown);
-        if (!isTransient(error)) throw error;
-        last = error.message;
+        cause = asRemoteError(thrown);
+        if (outcomes.has(cause)) throw cause;
+        if (isTransient(cause)) isUnknown ||= mayBeApplied(cause);
+        else if (isUnknown && !applied) break;
+        else throw Object.assign(cause, { applied });
       }
     }
-    throw new RemoteError(0, { code: 'TIMEOUT', message: `the event may have been applied: ${last}` });
+    const message = `the event may have been applied: ${cause?.message ?? 'the page was suspended'}`;
+    throw Object.assign(new RemoteError(0, { code: 'TIMEOUT', message, applied }), { cause });
   };
 }
 

@@ -25,10 +25,19 @@ export function isFinal(error: unknown): boolean {
   return error instanceof TroupeError && error.details.final === true;
 }
 
+const formerlyFinal = new WeakSet<object>();
+
 /** Removes the `final` mark before the error reaches the caller. */
 export function withoutFinal(refusal: TroupeError): TroupeError {
   const { final: _final, ...details } = refusal.details;
-  return withDetails(refusal, details);
+  const shown = withDetails(refusal, details);
+  if (isFinal(refusal)) formerlyFinal.add(shown);
+  return shown;
+}
+
+/** As `isFinal`, for an error of the client. A server needs it when its own caller may have made other attempts. */
+export function wasFinal(error: unknown): boolean {
+  return formerlyFinal.has(error as object);
 }
 
 /** Wraps an error that concerns one copy of a request, while another copy may still be applied. */

@@ -4,11 +4,11 @@ import { keyOf } from '../../messaging/identity.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import { KEEP_ALIVE_MS } from '../../schemas/custom/public-snapshot.ts';
 import type { Follower, Records } from './records.ts';
-import { publicSnapshot, type Target, type Version } from './snapshots.ts';
+import { publicSnapshot, type Target, uidOf, type Version } from './snapshots.ts';
 
 /** The messages that may wait for a slow reader. Beyond it the oldest are dropped, since each is a whole snapshot. */
 const MAX_QUEUED_BYTES = 64 * 1024;
-/** The changes that may arrive while the first snapshot is read. */
+/** The changes that may arrive while the first snapshot is read, or while the reader is authorized. */
 const MAX_EARLY = 16;
 
 const encoder = new TextEncoder();
@@ -29,6 +29,8 @@ export interface StreamOptions {
   readonly records: Records;
   readonly clock: Clock;
   readonly lifetimeMs: number;
+  /** Called before the stream shows another actor that has got the same ID. */
+  readonly isAllowed: () => Promise<boolean>;
   /** Called once. */
   readonly onEnd: () => void;
   readonly onError: (error: unknown) => void;
@@ -40,6 +42,8 @@ export class SnapshotStream implements Follower {
   #queuedBytes = 0;
   #early: Version[] | undefined = [];
   #revision = -1;
+  /** The actor that the reader is authorized for. Undefined until there is one. */
+  #uid: string | undefined;
   #content: string | undefined;
   #isEnded = false;
   #wake = () => {};
@@ -58,12 +62,12 @@ export class SnapshotStream implements Follower {
       this.#unfollow = records.follow(key, this);
       const current = await records.current(key);
       const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
-      const past = mayResume ? await records.history(key) : [];
+      const past = mayResume ? await records.before(key, current) : [];
       const known = [...past, current].find(({ revision }) => revision === after);
       if (known) [this.#revision, this.#content] = [known.revision, this.#messageOf(known).content];
       const missed = past.filter(({ revision }) => revision > after!);
-      for (const version of [...missed, current, ...this.#early!]) this.#write(version);
-      this.#early = undefined;
+      for (const version of [...missed, current]) this.#write(version);
+      this.#continueWith(current);
     } catch (error) {
       this.end();
       throw error;
@@ -78,11 +82,13 @@ export class SnapshotStream implements Follower {
       if (this.#early.push(version) > MAX_EARLY) this.#early.shift();
       return;
     }
+    if (this.#isEnded || version.revision <= this.#revision) return;
+    this.#uid ??= uidOf(version);
     try {
-      this.#write(version);
+      if (version.record && uidOf(version) !== this.#uid) this.#authorize(version);
+      else this.#write(version);
     } catch (error) {
-      this.#options.onError(error);
-      this.end();
+      this.#fail(error);
     }
   }
 
@@ -93,6 +99,26 @@ export class SnapshotStream implements Follower {
     this.#timer?.cancel();
     this.#wake();
     this.#options.onEnd();
+  }
+
+  #fail(error: unknown): void {
+    this.#options.onError(error);
+    this.end();
+  }
+
+  #authorize(successor: Version): void {
+    this.#early = [];
+    this.#options.isAllowed().then(
+      (isAllowed) => (isAllowed ? this.#continueWith(successor) : this.end()),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  #continueWith(allowed: Version): void {
+    const versions = [allowed, ...this.#early!];
+    this.#early = undefined;
+    this.#uid = uidOf(allowed);
+    for (const version of versions) this.next(version);
   }
 
   async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {

@@ -6,10 +6,11 @@ import type { Client } from '../../client/index.ts';
 import { resolveActor } from '../../messaging/actor-address.ts';
 import { HEADER, isReply } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
-import { appliedWithoutResult, wasApplied } from '../../messaging/outcome.ts';
+import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outcome.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { authorizationOf } from './authorization.ts';
 import { SnapshotStream } from './event-stream.ts';
 import { openApiOf } from './openapi.ts';
 import { type Access, type HandlerOptions, pluralOf, type Settings, settingsOf } from './options.ts';
@@ -51,7 +52,7 @@ const METHODS = new Map([
 export function createHandler(parts: HandlerParts, options: HandlerOptions): Handler {
   const routes = new Routes(parts, settingsOf(options, parts.kinds));
   const direct: DirectHandler = (request, body) =>
-    routes.serve(request, body).catch((error: unknown) => routes.failed(error));
+    routes.serve(request, body).catch((error: unknown) => routes.failed(request, error));
   const handler: Handler = async (request) => {
     const response = await direct(request);
     return response instanceof JsonResponse ? new Response(response.text, response) : response;
@@ -93,10 +94,8 @@ class Routes {
     const actor = { kind: definition.kind.kind, id: decodedSegment(segment) };
     const wait = waitIn(searchParams, verb ?? 'get');
     const event = method === 'POST' ? await eventIn(request, limits.bodyBytes, body) : undefined;
-    const refusal = await this.#refusal(
-      request,
-      event ? { ...actor, action: 'send', event } : { ...actor, action: 'read' },
-    );
+    const access: Access = event ? { ...actor, action: 'send', event } : { ...actor, action: 'read' };
+    const { refusal, caller } = await authorizationOf(this.#settings, request, access);
     if (refusal) return refusal;
     const target = { definition, id: resolveActor(definition.kind, { namespace, id: actor.id }) };
     if (this.#closed.aborted) throw new TroupeError('UNAVAILABLE', 'the app is closed');
@@ -104,8 +103,9 @@ class Routes {
       throw new TroupeError('TOO_MANY_REQUESTS', `${limits.requests} requests are in progress`);
     this.#requests += 1;
     try {
-      if (!event) return await this.#parts.inTime(verb ? this.#watch(request, target) : this.#get(target));
-      const options = { requestId: requestIdIn(request, event), ...wait };
+      if (!event)
+        return await this.#parts.inTime(verb ? this.#watch(request, target, access) : this.#get(target));
+      const options = { requestId: requestIdIn(request, event, caller), ...wait };
       return await (verb === 'ask'
         ? this.#ask(request, target, event, options)
         : this.#send(target, event, options));
@@ -114,9 +114,9 @@ class Routes {
     }
   }
 
-  failed(error: unknown): JsonResponse {
+  failed({ headers }: Request, error: unknown): JsonResponse {
     this.#log(error);
-    return errorResponse(error);
+    return errorResponse(error, {}, wasFinal(error) && headers.has('idempotency-key'));
   }
 
   /** Logs the causes that a response does not show. A wait that ends without its state is not a failure. */
@@ -126,20 +126,13 @@ class Routes {
     this.#parts.trace.log(isKnown ? 'warn' : 'error', 'an HTTP request failed', { message: String(error) });
   }
 
-  async #refusal(request: Request, access: Access): Promise<AnyResponse | undefined> {
-    const verdict = await this.#settings.authorize.call(undefined, request, access);
-    if (verdict === true) return undefined;
-    // Some servers replace the global class, so `instanceof` would miss a Response.
-    if (typeof verdict === 'object' && typeof verdict?.arrayBuffer === 'function') return verdict;
-    return errorResponse(new TroupeError('FORBIDDEN', 'the request is not authorized'));
-  }
-
   async #describe(request: Request): Promise<AnyResponse> {
     const { kinds, basePath } = this.#settings;
     const allowed: ActorDefinition[] = [];
     let refusal: AnyResponse | undefined;
     for (const definition of kinds) {
-      const one = await this.#refusal(request, { action: 'describe', kind: definition.kind.kind });
+      const access = { action: 'describe', kind: definition.kind.kind } as const;
+      const { refusal: one } = await authorizationOf(this.#settings, request, access);
       if (!one) allowed.push(definition);
       refusal ??= one;
     }
@@ -159,7 +152,7 @@ class Routes {
     throw new TroupeError('NOT_FOUND', `${pluralOf(target.definition)} "${target.id.name}" not found`);
   }
 
-  async #watch(request: Request, target: Target): Promise<AnyResponse> {
+  async #watch(request: Request, target: Target, access: Access): Promise<AnyResponse> {
     const { streams, streamMs } = this.#settings.limits;
     const after = lastEventIdIn(request);
     // On the same connection, the client's next attempt would reach this replica again.
@@ -175,6 +168,7 @@ class Routes {
       records: this.#records,
       clock: this.#parts.clock,
       lifetimeMs: streamMs,
+      isAllowed: async () => !(await authorizationOf(this.#settings, request, access)).refusal,
       onError: (error) => this.#log(error),
       onEnd: () => {
         this.#streams.delete(stream);
@@ -209,11 +203,12 @@ class Routes {
     const { client, clock, inTime } = this.#parts;
     const isAsync = options.until && /\brespond-async\b/i.test(request.headers.get('prefer') ?? '');
     const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal: request.signal };
+    const isQuery = target.definition.kind.functions?.get(body.type) === 'query';
     let value: unknown;
     try {
       value = options.until
         ? await askUntil(client.raw.requester, target.id, body, wait)
-        : (await client.raw.ask('ask', target.id, { body, options })).value;
+        : (await client.raw.ask('ask', target.id, { body, options, isQuery })).value;
     } catch (error) {
       // The caller can continue the wait at another replica, as it can after a 503.
       if (this.#closed.aborted && hasCode(error, 'TIMEOUT'))

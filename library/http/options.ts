@@ -25,10 +25,13 @@ export type Access = { readonly kind: string } & (
   | { readonly action: 'describe'; readonly id?: undefined; readonly event?: undefined }
 );
 
-type Verdict = boolean | Response | undefined;
+type Verdict = boolean | { readonly caller: string } | Response | undefined;
 
 export interface HandlerOptions {
-  /** Only `true` allows the request. A `Response`, such as a 401, is sent as it is, and any other result is a 403. */
+  /**
+   * `true` allows the request. So does `{ caller }`, with a name such as a user's ID, and the request's idempotency key
+   * is then private to that caller. A `Response`, such as a 401, is sent as it is, and any other result is a 403.
+   */
   readonly authorize: (request: Request, access: Access) => Verdict | Promise<Verdict>;
   /** The path at which callers reach the handler. Default `/actors`. */
   readonly basePath?: string;

@@ -10,7 +10,7 @@ import {
 import type { Bucket, Entry } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Version } from './snapshots.ts';
+import { uidOf, type Version } from './snapshots.ts';
 
 export interface RecordSource {
   readonly view: View;
@@ -51,17 +51,19 @@ export class Records {
     return this.#source.view.epoch;
   }
 
-  /** The retained versions, oldest first. Errors: `UNAVAILABLE`. */
-  async history(key: string): Promise<Version[]> {
-    return (await this.#source.bucket.history(key).catch(throwNoLeader)).map(versionOf);
+  /** The retained versions before `current`, oldest first, without those of deleted actors. Errors: `UNAVAILABLE`. */
+  async before(key: string, current: Version): Promise<Version[]> {
+    const past = (await this.#history(key)).filter(({ revision }) => revision < current.revision);
+    return past.slice(past.findLastIndex((one) => one.record && uidOf(one) !== uidOf(current)) + 1);
   }
 
-  /** The last version that has this revision of the object, or the current one if none is retained. */
+  /** The last version that has this revision of the object, or else the current one of the same actor. */
   async withObject(key: string, { metadata }: KubeObject): Promise<Version> {
     const hasObject = ({ record, revision }: Version) =>
       record !== undefined && `${objectRevisionOf({ record, revision })}` === metadata.resourceVersion;
     const current = await this.current(key);
-    return hasObject(current) ? current : ((await this.history(key)).findLast(hasObject) ?? current);
+    const found = hasObject(current) ? current : (await this.#history(key)).findLast(hasObject);
+    return found ?? (uidOf(current) === metadata.uid ? current : { revision: current.revision });
   }
 
   /** Rejects if this replica is cut off from the store, so that it would miss changes. */
@@ -83,6 +85,10 @@ export class Records {
       this.#followers.delete(key);
       if (this.#followers.size === 0) for (const stop of this.#listeners) stop();
     };
+  }
+
+  async #history(key: string): Promise<Version[]> {
+    return (await this.#source.bucket.history(key).catch(throwNoLeader)).map(versionOf);
   }
 
   #endAll(): void {

@@ -63,14 +63,19 @@ async function bodyOf(
 }
 
 /**
- * The request ID for the `Idempotency-Key`. It includes the event's type, so a caller that may send one type cannot get
- * the stored reply to another. Nor can a caller take an ID that the application uses itself.
+ * The request ID for the `Idempotency-Key`. It includes the event's type and the caller's name, so a request cannot get
+ * the outcome of another type or caller. Nor can it take an ID that the application uses itself.
  */
-export function requestIdIn({ headers }: Request, { type }: UncheckedEvent): string | undefined {
+export function requestIdIn(
+  { headers }: Request,
+  { type }: UncheckedEvent,
+  caller?: string,
+): string | undefined {
   const key = headers.get('idempotency-key')?.replace(/^"(.*)"$/, '$1');
   if (key === undefined) return undefined;
   if (!/^[ -~]{1,255}$/.test(key)) refuse('Idempotency-Key', 'must be 1 to 255 printable ASCII characters');
-  return `http/${sha256(JSON.stringify([type, key])).slice(0, 32)}`;
+  const parts = caller === undefined ? [type, key] : [type, key, caller];
+  return `http/${sha256(JSON.stringify(parts)).slice(0, 32)}`;
 }
 
 /** Other parameters are left to `authorize`, which may read a token from one. */

@@ -23,10 +23,15 @@ export function isPrivate(code: ErrorCode): boolean {
   return ERRORS[code].http >= 500 || code === 'STEP_FAILED' || code === 'UNREACHABLE';
 }
 
-export function errorResponse(error: unknown, headers: Record<string, string> = {}): JsonResponse {
+/** `isOutcome` means that the actor has stored the error under the request's key, so that it holds for every attempt. */
+export function errorResponse(
+  error: unknown,
+  headers: Record<string, string> = {},
+  isOutcome = false,
+): JsonResponse {
   const { code, message, details } = error instanceof TroupeError ? error : new TroupeError('INTERNAL', '');
   const { http, about } = ERRORS[code];
-  const applied = details.applied === true || undefined;
+  const applied = details.applied === true || (isOutcome ? false : undefined);
   const shown =
     code === 'INTERNAL'
       ? 'an internal error; see the log of the server'

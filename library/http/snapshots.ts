@@ -31,6 +31,11 @@ export interface Version {
   readonly record?: ActorRecord | undefined;
 }
 
+/** Distinguishes the actors that have had one ID. */
+export function uidOf({ record }: Version): string | undefined {
+  return record?.object.metadata.uid;
+}
+
 /** Throws what the kind's `publicContext` throws. */
 export function publicSnapshot(target: Target, { revision, record }: Version, nowMs: number): PublicSnapshot {
   const definition = asDurable(target.definition);
