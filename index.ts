@@ -22,6 +22,7 @@ export {
   renameStates,
   type StreamMessage,
   type StreamSubscription,
+  stepTime,
   withRetry,
 } from './actors/machines/index.ts';
 export type { Agent, AgentOptions } from './actors/node/agent/agent.ts';

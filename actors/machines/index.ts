@@ -94,4 +94,5 @@ export { fromJson, readStored, showStored, toJson } from './xstate/json.ts';
 export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
+export { stepTime } from './xstate/step-time.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

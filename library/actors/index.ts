@@ -16,6 +16,7 @@ export {
   renameStates,
   type StreamMessage,
   type StreamSubscription,
+  stepTime,
   withRetry,
 } from '../../actors/machines/index.ts';
 export {

@@ -15,6 +15,7 @@ import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEv
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
 import { type Effect, entryActions, type Step, type StepOrigin, type TimerParams } from './step.ts';
+import { atStepTime } from './step-time.ts';
 import { System, type SystemOptions } from './system.ts';
 
 /** Events of the kernel that a wildcard of an ordinary machine does not receive. */
@@ -86,7 +87,7 @@ export class MachineStepper implements MachineSteps {
   amend(state: State, nowMs: number, change: (system: System) => void): Step {
     const system = this.restore(state, nowMs);
     system.createNames = () => new StepNames(this.charts, undefined, state.machine);
-    change(system);
+    atStepTime(nowMs, () => change(system));
     return this.finish(system, state.machine, false);
   }
 

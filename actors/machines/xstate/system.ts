@@ -23,6 +23,7 @@ import { copyJson, fromJson, REF, refOf } from './json.ts';
 import { PUBLISH, REPORT, type ReportEvent } from './protocol.ts';
 import { Scheduler } from './scheduler.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
+import { atStepTime } from './step-time.ts';
 
 /** The maximum number of events between machines in one step. Machines that exceed it are assumed to loop. */
 const MAX_EVENTS = 10_000;
@@ -295,12 +296,13 @@ export class System {
     const logic = isInvocation(given) ? this.standIn(ref) : given;
     const restored = this.restoring?.snapshot;
     return {
-      getInitialSnapshot: (scope, input) => restored ?? logic.getInitialSnapshot(scope, input),
+      getInitialSnapshot: (scope, input) =>
+        restored ?? atStepTime(this.nowMs, () => logic.getInitialSnapshot(scope, input)),
       getPersistedSnapshot: (snapshot) => snapshot,
       start: restored ? undefined : logic.start,
       transition: (snapshot, event, scope) => {
         try {
-          return logic.transition(snapshot, event, scope);
+          return atStepTime(this.nowMs, () => logic.transition(snapshot, event, scope));
         } catch (error) {
           if (ref === ROOT) this.fail(error);
           throw error;
