@@ -203,12 +203,13 @@ class Routes {
     const { client, clock, inTime } = this.#parts;
     const isAsync = options.until && /\brespond-async\b/i.test(request.headers.get('prefer') ?? '');
     const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal: request.signal };
-    const isQuery = target.definition.kind.functions?.get(body.type) === 'query';
+    const sort = target.definition.kind.functions?.get(body.type);
+    const [isQuery, isCall] = [sort === 'query', sort === 'handler'];
     let value: unknown;
     try {
       value = options.until
-        ? await askUntil(client.raw.requester, target.id, body, wait)
-        : (await client.raw.ask('ask', target.id, { body, options, isQuery })).value;
+        ? await askUntil(client.raw.requester, target.id, body, wait, isCall)
+        : (await client.raw.ask('ask', target.id, { body, options, isQuery, isCall })).value;
     } catch (error) {
       // The caller can continue the wait at another replica, as it can after a 503.
       if (this.#closed.aborted && hasCode(error, 'TIMEOUT'))

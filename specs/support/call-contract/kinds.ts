@@ -90,6 +90,7 @@ function walletOf({ replica, release, checkpoint }: Site) {
     kind: 'Wallet',
     requestIds,
     state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
+    subscribes: subscribes('Wallet'),
     inputs: { pay: z.object({ id: z.string(), cents: z.number().min(0, REASON) }) },
     handlers: {
       open: async () => replica,

@@ -45,7 +45,6 @@ export const GAPS: readonly Gap[] = [
     outcome: ['repeat', 'repeat with another type'],
     why: 'Troupe chooses their IDs, and repeats their requests itself in the cells with a crash.',
   },
-  { caller: ['stream'], sort: ['handlers'], why: '`defineHandlers` has no `subscribes`.' },
   { caller: ["handler's call", ...ONE_WAY], outcome: ['timeout'], why: 'They wait without a limit.' },
   {
     caller: ONE_WAY,
