@@ -8,12 +8,21 @@ import { HOLD_MS, PENDING, type WaitRequest, type WaitTicket } from '../messagin
 import { taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { type ApiRequest, callApi, clientBackoffMs, type Requester, requestHeaders } from './request.ts';
+import {
+  type ApiRequest,
+  type ApiResponse,
+  callApi,
+  clientBackoffMs,
+  type Requester,
+  requestHeaders,
+} from './request.ts';
 import { combineSignals, unlessAborted } from './signals.ts';
 import type { AskOptions } from './types.ts';
 
+type Answer = Pick<ApiResponse, 'value' | 'headers'>;
+
 /**
- * Resolves to the body of the reply. Errors: those of `ask`, for the event; then `UNREACHABLE` or `TIMEOUT`, both with
+ * Resolves to the reply. Errors: those of `ask`, for the event; then `UNREACHABLE` or `TIMEOUT`, both with
  * `details.applied`.
  */
 export async function askUntil(
@@ -22,7 +31,7 @@ export async function askUntil(
   event: WaitRequest['event'],
   { withinMs = CLIENT_LIMITS.untilMs, signal, ...options }: AskOptions,
   isCall = false,
-): Promise<unknown> {
+): Promise<Answer> {
   if (typeof withinMs !== 'number' || !(withinMs > 0))
     throw new TroupeError('BAD_REQUEST', 'withinMs: must be a positive number of milliseconds');
   signal?.throwIfAborted();
@@ -32,7 +41,7 @@ export async function askUntil(
   try {
     const request = { verb: 'ask', id, body: copy, options, isCall };
     const ticket = await sendEvent({ ...requester, signal: ending.signal }, request, withinMs);
-    if (ticket.result) return { kind: 'Reply', value: ticket.result } satisfies Reply;
+    if (ticket.result) return { value: { kind: 'Reply', value: ticket.result } satisfies Reply, headers: {} };
     return await waitFor(requester, id, { ticket, event: copy }, withinMs, ending.signal);
   } finally {
     ending.release();
@@ -75,7 +84,7 @@ async function waitFor(
   wait: WaitRequest,
   withinMs: number,
   signal: AbortSignal,
-): Promise<unknown> {
+): Promise<Answer> {
   const { bus, clock, random, subjects } = requester;
   const data = encode(wait);
   const endsAt = clock.monotonic() + withinMs - (wait.ticket.heldMs ?? 0);
@@ -89,7 +98,7 @@ async function waitFor(
       const reply = await unlessAborted(sent, signal);
       if (!reply) break;
       const value = decodeReply(reply);
-      if (reply.headers[HEADER.result] !== PENDING) return value;
+      if (reply.headers[HEADER.result] !== PENDING) return { value, headers: reply.headers };
       last = `; it was last in ${JSON.stringify((value as Reply).value)}`;
       failures = 0;
     } catch (error) {

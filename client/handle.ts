@@ -87,9 +87,9 @@ export class ActorRef<
   ): Promise<ClientReply<Replies, Type, Own>> {
     const called = this.#kind.functions?.get(event?.type);
     const [isQuery, isCall] = [called === 'query', called === 'handler'];
-    const value =
+    const { value } =
       options?.until === undefined
-        ? (await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })).value
+        ? await this.#rawClient.ask('ask', this.id, { body: event, options, isQuery, isCall })
         : await askUntil(this.#rawClient.requester, this.id, event, options, isCall);
     if (isReply(value) && value.isTicket)
       throw appliedWithoutResult('its first attempt had until; repeat it with that');

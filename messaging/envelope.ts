@@ -59,6 +59,8 @@ export const HEADER = {
   route: 'Troupe-Route',
   /** The result of an apply: `created`, `configured` or `unchanged`. */
   result: 'Troupe-Result',
+  /** On the object that answers an `ask` or a `wait`: its record's revision, which can be later than its own. */
+  revision: 'Troupe-Revision',
   /** Warnings about an accepted request, as a JSON array of strings. */
   warning: 'Troupe-Warning',
   /** On a request to a Service's subject: the HTTP method. Defaults to GET without a body and POST with one. */

@@ -205,11 +205,11 @@ class Routes {
     const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal: request.signal };
     const sort = target.definition.kind.functions?.get(body.type);
     const [isQuery, isCall] = [sort === 'query', sort === 'handler'];
-    let value: unknown;
+    let answer: Awaited<ReturnType<typeof askUntil>>;
     try {
-      value = options.until
+      answer = options.until
         ? await askUntil(client.raw.requester, target.id, body, wait, isCall)
-        : (await client.raw.ask('ask', target.id, { body, options, isQuery, isCall })).value;
+        : await client.raw.ask('ask', target.id, { body, options, isQuery, isCall });
     } catch (error) {
       // The caller can continue the wait at another replica, as it can after a 503.
       if (this.#closed.aborted && hasCode(error, 'TIMEOUT'))
@@ -218,10 +218,12 @@ class Routes {
       if (request.signal.aborted) return errorResponse(error);
       throw error;
     }
+    const { value, headers } = answer;
     if (isReply(value) && value.isTicket) throw appliedWithoutResult('its first attempt had until');
     if (isReply(value)) return new JsonResponse({ reply: value.value });
     try {
-      const version = await inTime(this.#records.withObject(keyOf(target.id), value as KubeObject));
+      const revision = Number(headers[HEADER.revision]);
+      const version = await inTime(this.#records.withObject(keyOf(target.id), value as KubeObject, revision));
       return new JsonResponse({ snapshot: publicSnapshot(target, version, clock.now()) });
     } catch (error) {
       // Any other status would say that the event was not applied.

@@ -57,10 +57,15 @@ export class Records {
     return past.slice(past.findLastIndex((one) => one.record && uidOf(one) !== uidOf(current)) + 1);
   }
 
-  /** The last version that has this revision of the object, or else the current one of the same actor. */
-  async withObject(key: string, { metadata }: KubeObject): Promise<Version> {
+  /**
+   * The version at `commit`, from which an actor has answered with this object. If that is unknown or not retained, the
+   * last version that has this revision of the object, or else the current one of the same actor.
+   */
+  async withObject(key: string, { metadata }: KubeObject, commit: number): Promise<Version> {
     const hasObject = ({ record, revision }: Version) =>
       record !== undefined && `${objectRevisionOf({ record, revision })}` === metadata.resourceVersion;
+    const exact = commit && (await this.#at(key, commit));
+    if (exact && hasObject(exact)) return exact;
     const current = await this.current(key);
     const found = hasObject(current) ? current : (await this.#history(key)).findLast(hasObject);
     return found ?? (uidOf(current) === metadata.uid ? current : { revision: current.revision });
@@ -85,6 +90,14 @@ export class Records {
       this.#followers.delete(key);
       if (this.#followers.size === 0) for (const stop of this.#listeners) stop();
     };
+  }
+
+  async #at(key: string, revision: number): Promise<Version | undefined> {
+    const { bucket, view } = this.#source;
+    const seen = view.get(key);
+    if (seen?.revision === revision) return { revision, record: seen.record };
+    const entry = await bucket.getRevision(key, revision).catch(throwNoLeader);
+    return entry && versionOf(entry);
   }
 
   async #history(key: string): Promise<Version[]> {

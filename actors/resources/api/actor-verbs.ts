@@ -56,9 +56,9 @@ async function wait(host: ResourceHost, kind: Kind, id: ActorId, body: unknown):
       onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind),
     },
   );
-  const result = headers[HEADER.result];
+  const shown = [HEADER.result, HEADER.revision].filter((name) => headers[name]);
   return {
     value: isReply(value) ? value : asServed(value as KubeObject, kind),
-    headers: result ? { [HEADER.result]: result } : undefined,
+    headers: Object.fromEntries(shown.map((name) => [name, headers[name]!])),
   };
 }

@@ -119,7 +119,8 @@ function reply(
   const shown: Record<string, string> = offersRoute
     ? { [HEADER.route]: routeHeader(host.limits.shards) }
     : {};
-  for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
+  for (const name of [HEADER.result, HEADER.revision, HEADER.warning])
+    if (headers[name]) shown[name] = headers[name];
   const object = isStatus(value) || isReply(value) ? undefined : asServed(value as KubeObject, kind);
   // The gateway would add only implied `managedFields`, so it can forward an object that has its own.
   if (message.headers[HEADER.batch] !== undefined && object?.metadata?.managedFields)

@@ -170,9 +170,10 @@ export class Waiters {
   }
 
   private replyAt({ record, revision }: LoadedRecord, wait: WaitRequest): ActorReply {
-    const value = replyToWait(this.owner.definition, wait, record) ?? presentRecord(record, revision);
-    if (wait.ticket.body) this.owner.actor.remember(...nameOf(wait), value);
-    return { ok: true, value };
+    const declared = replyToWait(this.owner.definition, wait, record);
+    const value = declared ?? presentRecord(record, revision);
+    if (wait.ticket.body) this.owner.actor.remember(...nameOf(wait), value, declared ? undefined : revision);
+    return { ok: true, value, headers: declared ? undefined : { [HEADER.revision]: `${revision}` } };
   }
 
   private pending(): ActorReply {

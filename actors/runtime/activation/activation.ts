@@ -26,7 +26,7 @@
 //
 // An exception from the behavior is a fault: the record is kept, and failed-steps.ts decides what follows.
 
-import { asTroupeError, statusOf } from '../../../messaging/envelope.ts';
+import { asTroupeError, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { asFinal, isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
@@ -161,8 +161,8 @@ export class Activation implements ActiveActor {
     return this.requests.receipts.outcomeOf(name, type);
   }
 
-  remember(name: string, type: string, value: unknown): void {
-    this.requests.receipts.remember(name, type, value);
+  remember(name: string, type: string, value: unknown, revision?: number): void {
+    this.requests.receipts.remember(name, type, value, revision);
   }
 
   deliver(message: ActorMessage): void {
@@ -547,7 +547,7 @@ export class Activation implements ActiveActor {
     const { work } = this.decider;
     if (decision.completes) this.requests.complete(decision.completes);
     if (decision.isPending) this.requests.join(message, message.id);
-    else message.answer(this.replyOf(decision, revision));
+    else message.answer(this.replyOf(message, decision, revision));
     if (!record) return;
     const effects = fact ? [{ type: ANNOUNCE, params: { fact } }, ...decision.effects] : decision.effects;
     const perform = () => this.perform(effects, { record, revision }, true);
@@ -560,13 +560,19 @@ export class Activation implements ActiveActor {
     // The deadline is not due or no longer exists, so correct the deadline index.
     if (current && message.origin.type === 'timer') this.observe(current.record, current.revision);
     if (current) this.perform(decision.effects, current, false);
-    message.answer(this.replyOf(decision, current?.revision ?? 0));
+    message.answer(this.replyOf(message, decision, current?.revision ?? 0));
   }
 
   /** `revision` is that of the record or, since a deletion leaves no record, of the commit. */
-  private replyOf({ object, value, headers }: Decision, revision: number): ActorReply {
+  private replyOf(
+    { options }: ActorMessage,
+    { object, value, headers }: Decision,
+    revision: number,
+  ): ActorReply {
     const version = this.current?.record.actor.objectRevision ?? revision;
     const shown = object && version > 0 ? this.behavior.present?.(object, version) : undefined;
+    if (shown && options?.mustHandle)
+      return { ok: true, value: shown, headers: { ...headers, [HEADER.revision]: `${revision}` } };
     return { ok: true, value: shown ?? object ?? value, headers };
   }
 

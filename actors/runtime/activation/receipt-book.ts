@@ -149,10 +149,11 @@ export class ReceiptBook {
   }
 
   /** See `ActorHandle.remember`. A commit may be in flight, so the table cannot change now. */
-  remember(name: string, type: string, value: unknown): void {
+  remember(name: string, type: string, value: unknown, revision?: number): void {
     const key = keyOfName(name, type);
     if (this.remembered.has(key) || this.pages.find(key) !== undefined) return;
-    const [, until, reply, stored, form] = this.completedReceipt(key, type, { value }, this.retention);
+    const [, until, kept, stored, form] = this.completedReceipt(key, type, { value }, this.retention);
+    const reply = kept && revision ? { ...kept, revision } : kept;
     const bytes = Buffer.byteLength(JSON.stringify([key, until, reply, stored, form]));
     const maxBytes = isReply(value) || this.isChosen ? MAX_REPLY_BYTES : MAX_OBJECT_BYTES;
     const roomBytes = this.actor.host.world.bus.maxPayloadBytes * MAX_REPLY_SHARE - this.rememberedBytes;
@@ -212,7 +213,11 @@ export class ReceiptBook {
       value: object
         ? (this.actor.kind.behavior.present?.(object as AnyObject, objectRevision) ?? object)
         : value,
-      headers: { [HEADER.result]: result ?? 'configured', ...(warning && { [HEADER.warning]: warning }) },
+      headers: {
+        [HEADER.result]: result ?? 'configured',
+        ...((object || reply.revision) && { [HEADER.revision]: `${reply.revision ?? revision}` }),
+        ...(warning && { [HEADER.warning]: warning }),
+      },
     };
   }
 }

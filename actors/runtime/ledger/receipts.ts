@@ -23,6 +23,8 @@ export interface StoredReply {
   readonly object?: object;
   /** The revision of `object`, if the request's commit did not change it. */
   readonly objectRevision?: number;
+  /** The commit that the reply shows, if that is not the commit of its receipt. */
+  readonly revision?: number;
   readonly result?: string;
   readonly warning?: string;
   readonly refusal?: Status;
