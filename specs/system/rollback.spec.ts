@@ -13,8 +13,10 @@ const lastRelease = String(
 ).trim();
 const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace, name: 'spec' };
 
-async function keysIn(checkout: string, ...args: string[]) {
-  const command = ['specs/support/rollback-replica.mjs', resolve(checkout, 'dist/lib/actors.js'), ...args];
+const keysIn = (checkout: string, ...args: string[]) => outputOf('rollback-replica.mjs', checkout, ...args);
+
+async function outputOf(program: string, checkout: string, ...args: string[]) {
+  const command = [`specs/support/${program}`, resolve(checkout, 'dist/lib/actors.js'), ...args];
   const limits = { timeout: 150_000, killSignal: 'SIGKILL' } as const;
   return JSON.parse((await promisify(execFile)(process.execPath, command, limits)).stdout);
 }
@@ -47,4 +49,20 @@ test('[long] invocations keep their keys in a rollback and after it, in a store 
   await compactInNewEpoch(nats.url);
   expect(await keysIn(lastRelease, nats.url)).toEqual(keys);
   expect(await keysIn('.', nats.url)).toEqual(keys);
+}, 480_000);
+
+test('[long] request IDs with the default retention keep their replies in a rollback and after it', async () => {
+  await using nats = await userNats(JETSTREAM);
+  // The first 120 fill several moves to a page, and outlast the 64 versions of history.
+  for (const [checkout, applied] of [
+    ['.', 120],
+    [lastRelease, 130],
+    ['.', 140],
+  ] as const) {
+    const replies = Array.from({ length: applied }, (_, at) => at + 1);
+    expect(await outputOf('rollback-requests.mjs', checkout, nats.url, String(applied))).toEqual({
+      replies,
+      applied,
+    });
+  }
 }, 480_000);
