@@ -170,7 +170,10 @@ export interface ActorHandle {
   pendingRequest(message: ActorMessage, name?: string): PendingRequest;
   /** The last outcome that was stored under this name for this event type. Errors: those of the store. */
   outcomeOf(name: string, type: string): Promise<ActorReply | undefined>;
-  /** Keeps a reply that was computed from a committed record for `outcomeOf`. The next commit stores it, if it fits. */
+  /**
+   * Keeps a reply that was computed from a committed record for `outcomeOf`, if it fits. The next commit stores it.
+   * With `keyRetention`, an idle actor makes a commit for it.
+   */
   remember(name: string, type: string, value: unknown, revision?: number): void;
   /** Publishes a message that was given up on. */
   deadLetter(to: ActorId, message: Pick<ActorMessage, 'event' | 'id' | 'from'>, error: TroupeError): void;

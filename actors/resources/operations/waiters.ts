@@ -115,7 +115,10 @@ export class Waiters {
   /** For a wait that ended before the current commit, and so may have been answered before. */
   private answerLate(waiter: Waiter, rebuild: () => Promise<ActorReply>): void {
     const { wait } = waiter.event;
-    const remembered = async () => (await this.owner.actor.outcomeOf(...nameOf(wait))) ?? rebuild();
+    const remembered = async () => {
+      const reply = await this.owner.actor.outcomeOf(...nameOf(wait));
+      return reply?.ok ? reply : rebuild();
+    };
     this.answer(waiter, wait.ticket.body ? remembered : rebuild);
   }
 

@@ -103,6 +103,8 @@ export class Activation implements ActiveActor {
   private readonly requests: RequestDeduplicator;
   private fences: Fences | undefined;
   private isProcessing = false;
+  /** A remembered reply must outlast this activation, so it gets a commit of its own once the mailbox is empty. */
+  private hasRemembered = false;
   private wasLoaded = false;
 
   constructor(id: ActorId, kind: ActorKind, host: ActivationHost) {
@@ -162,7 +164,9 @@ export class Activation implements ActiveActor {
   }
 
   remember(name: string, type: string, value: unknown, revision?: number): void {
-    this.requests.receipts.remember(name, type, value, revision);
+    if (!this.requests.receipts.remember(name, type, value, revision) || !this.behavior.keyRetention) return;
+    this.hasRemembered = true;
+    if (!this.isProcessing) void this.drainMailbox();
   }
 
   deliver(message: ActorMessage): void {
@@ -231,7 +235,7 @@ export class Activation implements ActiveActor {
 
   private async drainMailbox(): Promise<void> {
     this.isProcessing = true;
-    while (this.mailbox.depth > 0) {
+    while (this.mailbox.depth > 0 || this.hasRemembered) {
       if (this.isPaused) {
         await this.host.untilResumed(this.id);
         continue;
@@ -240,7 +244,12 @@ export class Activation implements ActiveActor {
         await this.cache.verify();
         continue;
       }
-      const message = this.mailbox.shift()!;
+      const message = this.mailbox.shift();
+      if (!message) {
+        this.hasRemembered = false;
+        await this.requests.storeRemembered();
+        continue;
+      }
       this.kind.counts.messages += 1;
       const span = this.startSpan(message);
       try {

@@ -46,6 +46,7 @@ export class ReceiptBook {
   /** By key, the receipts of {@link remember} that the next message adds to the table. */
   private readonly remembered = new Map<string, NewReceipt>();
   private rememberedBytes = 0;
+  private addedAtRevision: number | undefined;
 
   constructor(actor: ActiveActor) {
     const { keyRetention } = actor.kind.behavior;
@@ -148,18 +149,24 @@ export class ReceiptBook {
     return fits ? [JSON.parse(text), bytes] : [null];
   }
 
-  /** See `ActorHandle.remember`. A commit may be in flight, so the table cannot change now. */
-  remember(name: string, type: string, value: unknown, revision?: number): void {
+  /** Returns true if it has taken the reply. A commit may be in flight, so the table cannot change now. */
+  remember(name: string, type: string, value: unknown, revision?: number): boolean {
     const key = keyOfName(name, type);
-    if (this.remembered.has(key) || this.pages.find(key) !== undefined) return;
+    if (this.remembered.has(key) || this.pages.find(key) !== undefined) return false;
     const [, until, kept, stored, form] = this.completedReceipt(key, type, { value }, this.retention);
     const reply = kept && revision ? { ...kept, revision } : kept;
     const bytes = Buffer.byteLength(JSON.stringify([key, until, reply, stored, form]));
     const maxBytes = isReply(value) || this.isChosen ? MAX_REPLY_BYTES : MAX_OBJECT_BYTES;
     const roomBytes = this.actor.host.world.bus.maxPayloadBytes * MAX_REPLY_SHARE - this.rememberedBytes;
-    if (!reply || bytes > Math.min(maxBytes, roomBytes)) return;
+    if (!reply || bytes > Math.min(maxBytes, roomBytes)) return false;
     this.remembered.set(key, [key, until, reply, stored, form, bytes]);
     this.rememberedBytes += bytes;
+    return true;
+  }
+
+  /** True if no commit has followed the last remembered receipt. It needs {@link prepare}. */
+  get hasUnstored(): boolean {
+    return this.addedAtRevision === this.actor.cache.revision;
   }
 
   private addRemembered(): void {
@@ -168,6 +175,7 @@ export class ReceiptBook {
     for (const receipt of this.remembered.values())
       receipts = receiptsAfter(receipts, receipt, cache.revision);
     cache.outcomes = { ...cache.outcomes, receipts };
+    this.addedAtRevision = cache.revision;
     this.remembered.clear();
     this.rememberedBytes = 0;
   }
@@ -196,7 +204,9 @@ export class ReceiptBook {
     const wanted = formOf(message);
     const suits =
       !form || form === wanted || form === COMPLETED || wanted === SENT || message.event.type === REFUSED;
-    if (reply && (suits || signed < 0)) return this.replyIn(reply, signed);
+    // A chosen retention outlasts history, and the answer should not change when history ends.
+    if (reply && (suits || signed < 0 || (this.isChosen && form !== SENT)))
+      return this.replyIn(reply, signed);
     const rebuilt = await repeatedReply(this.actor, message, {
       in: 'version',
       revision: Math.abs(signed),

@@ -219,13 +219,34 @@ export class RequestDeduplicator {
     const grouped = needsReply ? this.groupedEntry(message, result) : undefined;
     const fits = grouped && Buffer.byteLength(JSON.stringify(grouped)) <= MAX_REPLY_BYTES;
     const entry = fits ? { others: [grouped] } : this.entryFor(message, result);
-    const request = { ...entry, isOutcomeOnly: true } as const;
-    const record = before && cache.versioned(stamped(before, { id: message.id }));
-    const revision = await (record
-      ? cache.store(record, request)
-      : cache.remove(message.id, undefined, request));
-    this.actor.stored(record, revision);
+    await this.commitTable(message.id, entry);
     return true;
+  }
+
+  /** Commits the remembered replies. Never rejects, since a repeat can still find its reply in history. */
+  async storeRemembered(): Promise<void> {
+    const { actor, receipts } = this;
+    if (!actor.cache.isLoaded || actor.closed) return;
+    try {
+      await receipts.prepare(false);
+      if (receipts.hasUnstored) await actor.write(() => this.commitTable(actor.host.nextId()));
+    } catch (error) {
+      actor.host.world.trace.log('debug', 'failed to store a reply', {
+        key: actor.key,
+        message: String(error),
+      });
+    }
+    actor.cache.invalidateIfStale();
+  }
+
+  private async commitTable(id: string, entry?: CurrentRequest): Promise<void> {
+    const { cache } = this.actor;
+    const request = { ...entry, isOutcomeOnly: true } as const;
+    const record = cache.current && cache.versioned(stamped(cache.current.record, { id }));
+    this.actor.stored(
+      record,
+      await (record ? cache.store(record, request) : cache.remove(id, undefined, request)),
+    );
   }
 }
 

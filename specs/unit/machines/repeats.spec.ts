@@ -100,6 +100,17 @@ describe.each([
   });
 });
 
+test('with a chosen retention, the reply after a wait outlives an owner that gets no further event', async () => {
+  const { host, ask, age } = await start({ retention: '24h' });
+  const first = await ask({ type: 'pay', cents: 1 }, 'one', 'paid');
+  await host.crash();
+  await age();
+  expect([first, await ask({ type: 'pay', cents: 2 }, 'one', 'paid')]).toEqual([
+    { cents: 1, total: 1 },
+    first,
+  ]);
+});
+
 test('replies beyond the limit are left to history, and refuse no request', async () => {
   injectLimits(DEFAULT_KEY_RETENTION, { maxBytes: 1_000 });
   const { ask } = await start();
