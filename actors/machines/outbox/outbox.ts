@@ -19,12 +19,13 @@ import {
 } from '../../runtime/index.ts';
 import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
+import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callOf, laneOf } from '../record/stored-outbox.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isRunActive } from './runs.ts';
-import { type Receipt, Transport } from './transport.ts';
+import { isThrownByHandler, type Receipt, Transport } from './transport.ts';
 
 /** How long an empty lane waits before it asks to be forgotten, so that a stream of messages asks only once. */
 const FORGET_DELAY_MS = 500;
@@ -129,6 +130,7 @@ export class Outbox {
     this.lanes.set(lane.name, lane);
     // Not retry(): it drains the whole lane, and each delivery resets the back-off.
     while (!this.actor.closed && (this.head(lane) || this.outbox?.unreleased?.[lane.name])) {
+      const startedAt = clock.monotonic();
       try {
         const message = this.head(lane);
         await (message ? this.deliver(lane, message) : this.forget(lane));
@@ -136,7 +138,9 @@ export class Outbox {
       } catch (error) {
         this.onFailure(lane, error);
         const pauseMs = backOff(lane.failures - 1, FIRST_RETRY_MS, MAX_RETRY_MS);
-        if (!this.actor.closed) await clock.sleep(pauseMs * (1 - random.next() / 2));
+        // The time for which a busy receiver has held the call counts as a pause, so that it does not miss its turn.
+        const heldMs = isDeferral(error) ? clock.monotonic() - startedAt : 0;
+        if (!this.actor.closed) await clock.sleep(Math.max(0, pauseMs * (1 - random.next() / 2) - heldMs));
       }
     }
     this.lanes.delete(lane.name);
@@ -232,8 +236,9 @@ export class Outbox {
   private async deadLetter(message: OutboxMessage, uid: string, { refusal }: Receipt): Promise<void> {
     const error = fromStatus(refusal!);
     // A refusal, or what a handler has thrown, is an ordinary answer to a caller that waits.
-    const isThrown = error.code === 'STEP_FAILED' && error.details.name !== undefined;
-    if (callOf(message) && (error.code === 'CONFLICT' || isThrown)) return;
+    if (callOf(message) && (error.code === 'CONFLICT' || isThrownByHandler(error))) return;
+    // A replay of its dead letter would apply it again.
+    if (error.details.applied) return;
     const { actor } = this;
     const { sequence, ...publication } = message;
     const [to, event] =

@@ -1,6 +1,6 @@
 // Sends one copy of an outbox message to its actor or subject, and classifies the response.
 import { Attempts } from '../../../messaging/attempts.ts';
-import { asTroupeError } from '../../../messaging/envelope.ts';
+import { asTroupeError, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { withoutFinal } from '../../../messaging/outcome.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
@@ -15,6 +15,7 @@ import {
   type Sender,
   storedRefusal,
 } from '../../runtime/index.ts';
+import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
 import { digestOfCause } from '../xstate/causes.ts';
 import { missingKind, unfitStream } from './destinations.ts';
 import { bodyOf, publishOnce } from './publisher.ts';
@@ -78,7 +79,12 @@ export class Transport {
       // An earlier activation may have sent the message, so only an outcome that the receiver has stored is definite.
       const outcome = Attempts.resumed().outcomeOf(error);
       if (outcome === 'applied') return { isHeld: true };
-      if (outcome === 'rejected') return { isHeld: true, refusal: storedRefusal(withoutFinal(error)) };
+      if (outcome === 'rejected') {
+        const refusal = withoutFinal(error);
+        const status = statusOf(refusal);
+        const isKeptWhole = isThrownByHandler(error) && bytesOf(status) <= MAX_REPLY_BYTES;
+        return { isHeld: true, refusal: isKeptWhole ? status : storedRefusal(refusal) };
+      }
       // The host that relays for a limited service does not know the kind.
       if (error.code === 'UNSUPPORTED')
         return { isHeld: false, refusal: storedRefusal(new TroupeError('NOT_FOUND', error.message)) };
@@ -154,6 +160,10 @@ export class Transport {
       shouldContinue: () => host.owns(sender.id),
     };
   }
+}
+
+export function isThrownByHandler({ code, details }: TroupeError): boolean {
+  return code === 'STEP_FAILED' && details.name !== undefined;
 }
 
 /** The receiver derives its idempotency keys from this. A message's number can be issued again, but not a ref. */

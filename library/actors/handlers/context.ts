@@ -3,12 +3,16 @@ import type { AnyEventObject } from 'xstate';
 import { type HandlerMessages, type HandlerSend, targetOf } from '../../../actors/machines/index.ts';
 import type { ActorDefinition } from '../../../actors/resources/index.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
 import { checkArgument, fields, must, text } from '../../../schemas/options.ts';
 import { parseDuration } from '../../../schemas/time.ts';
+import { throwWithOwnFields } from './errors.ts';
 import type { AnyKind, HandlerScope, ScopeCallOptions, ScopeSendOptions } from './types.ts';
+
+type HandlerReply = { readonly call?: unknown; readonly output?: unknown } | undefined;
 
 const MAX_DELAY_MS = 100 * 365 * 24 * 3_600_000;
 
@@ -36,11 +40,17 @@ export class OtherActors {
     checkArgument(CALL_OPTIONS, options, 'call');
     const to = targetFor(kind, id);
     const ask = async (type: string, args: unknown[]) => {
-      const reply = await this.use('call').call(to, eventOf(kind, type, args), options.key);
-      return kind.kind.functions?.get(type) === 'handler' ? (reply as { output?: unknown }).output : reply;
+      const event = eventOf(kind, type, args);
+      if (kind.kind.functions?.get(type) !== 'handler') return this.use('call').call(to, event, options.key);
+      // COMPAT(0.4.0): such a receiver replies before its handler has run, and without the echo of `call`.
+      const reply = (await this.use('call').call(to, { ...event, call: 0 }, options.key)) as HandlerReply;
+      if (reply?.call === 0) return reply.output;
+      throw appliedWithoutResult(
+        `the release that serves ${kind.kind.kind} gives no result for "${type}" to an actor`,
+      );
     };
     return methods((type, args) => {
-      const result = ask(type, args);
+      const result = ask(type, args).catch(throwWithOwnFields);
       // The handler may await it later or never, which must not end the process.
       result.catch(() => {});
       return result;
