@@ -53,11 +53,3 @@ test('the programs of the embedding guide print what their comments say', async 
     await installed.run(installed.bin, 'down', '--directory', state);
   }
 }, 240_000);
-
-test('the program of the handlers guide prints what its comments say', async () => {
-  const [, program = ''] = /```ts\n([\s\S]+?)```/.exec(
-    await readFile(join(ROOT, 'docs/guides/handlers.md'), 'utf8'),
-  )!;
-  await writeFile(join(installed.directory, 'guide.js'), (await transform(program, { loader: 'ts' })).code);
-  expect(await installed.run(process.execPath, 'guide.js')).toBe('1200\nreceipt for 1200 cents\n');
-}, 120_000);

@@ -22,8 +22,11 @@ function run(program: string, args: readonly string[], cwd: string): Promise<str
   });
 }
 
-const DOCUMENTS: [document: string, expectedOutput: string[]][] = [
+const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][] = [
   ['README.md', ['paid']],
+  ['README.md', ['70'], 1],
+  ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
+  ['docs/guides/handlers.md', ['shipped 1200'], 1],
   ['docs/guides/embedding.md', ['Succeeded']],
   [
     'docs/guides/services.md',
@@ -45,7 +48,9 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 test('all programs compile', async () => {
   for (const [document] of DOCUMENTS) {
     const programs = programsOf(document);
-    expect(programs).toHaveLength({ 'docs/guides/embedding.md': 8 }[document] ?? 1);
+    expect(programs).toHaveLength(
+      { 'docs/guides/embedding.md': 8, 'README.md': 2, 'docs/guides/handlers.md': 2 }[document] ?? 1,
+    );
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
   const tsconfig = {
@@ -64,10 +69,10 @@ test('all programs compile', async () => {
 }, 180_000);
 
 // The later programs of the embedding guide run in embedded-api.spec.ts.
-test.each(DOCUMENTS)('the first program in %s prints the expected output', async (document, expected) => {
+test.each(DOCUMENTS)('a program in %s prints %j', async (document, expected, index = 0) => {
   const built = (path: string) => JSON.stringify(pathToFileURL(join(ROOT, 'dist', path)));
-  const program = programsOf(document)[0]!
-    .replace("'troupe'", built('index.js'))
+  const program = programsOf(document)
+    [index]!.replace("'troupe'", built('index.js'))
     .replace("'troupe/actors'", built('library/actors/index.js'));
   const { code } = transformSync(program, {
     jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
