@@ -1,5 +1,6 @@
 // The position of a watch in its bucket, from which it resumes after it loses a consumer. It does no I/O.
 import { TroupeError } from '../../schemas/errors.ts';
+import { hashOf } from '../identity.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import type { StreamInfo } from './stream-api.ts';
 
@@ -19,15 +20,14 @@ export class WatchCursor {
   #startRevision = 0;
   #cursor = 0;
   #isCurrent = false;
-  /** The keys that the snapshot has yielded, if it can contain old values. */
-  readonly #yielded: Set<string> | undefined;
-
   /**
-   * `hasOldValues`: if an entry of the snapshot is removed before its delivery, nats-server 2.9 sends the next message
-   * instead. That can be an old value of a deleted key, whose deletion must then be yielded too.
+   * Hashes of the keys that the snapshot has yielded. It can have an old value of a deleted key, whose deletion must
+   * then be yielded too: a replica may still be catching up, and nats-server 2.9 replaces an entry that is removed
+   * before its delivery with the next message. A collision only yields the deletion of an absent key.
    */
-  constructor(input: WatchCursorInput, hasOldValues = false) {
-    if (hasOldValues) this.#yielded = new Set();
+  readonly #yielded = new Set<number>();
+
+  constructor(input: WatchCursorInput) {
     this.#input = input;
     if (input.options.fromRevision !== undefined) this.#cursor = input.options.fromRevision - 1;
   }
@@ -63,7 +63,7 @@ export class WatchCursor {
     if (event.type === 'current') {
       if (this.#isCurrent) return undefined;
       this.#isCurrent = true;
-      this.#yielded?.clear();
+      this.#yielded.clear();
       // The cursor does not advance: the consumer's server may lag behind the one that reported the last revision, and
       // the entries that it catches up on must still be yielded.
       return event;
@@ -73,8 +73,8 @@ export class WatchCursor {
     this.#cursor = revision;
     const fresh = this.#input.options.fromRevision === undefined && !this.#isCurrent;
     if (!fresh) return event;
-    if (operation === 'put') this.#yielded?.add(key);
-    else if (revision <= this.#startRevision && !this.#yielded?.has(key)) return undefined;
+    if (operation === 'put') this.#yielded.add(hashOf(key) | 0);
+    else if (revision <= this.#startRevision && !this.#yielded.has(hashOf(key) | 0)) return undefined;
     return event;
   }
 

@@ -14,7 +14,6 @@ import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import { onCodes, retry } from '../retry.ts';
-import { compareVersions } from './features.ts';
 import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
 import type { RemovalRecords } from './removal-list.ts';
@@ -63,7 +62,7 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
     if (signal?.aborted) return;
     signal?.addEventListener('abort', stop);
   }
-  const cursor = new WatchCursor(input, compareVersions(input.link.serverVersion, '2.10.0') < 0);
+  const cursor = new WatchCursor(input);
   const stale = new Set<string>();
   let active: WatchConsumer | undefined;
   let drops = 0;

@@ -79,11 +79,12 @@ export async function listPlainRecords<Plural extends string>(
   bucket: Bucket,
   plural: Plural,
 ): Promise<RecordOf<Plural>[]> {
-  const records: RecordOf<Plural>[] = [];
+  const records = new Map<string, RecordOf<Plural>>();
   for await (const event of bucket.watch({ filter: `${plural}._.*` })) {
     if (event.type === 'current') break;
     const { key, value, operation } = event.entry;
-    if (operation === 'put') records.push(decodeRecord<Plural>(value, key));
+    records.delete(key);
+    if (operation === 'put') records.set(key, decodeRecord<Plural>(value, key));
   }
-  return records;
+  return [...records.values()];
 }

@@ -47,3 +47,13 @@ test('does not call a bucket lost that was copied with its messages', () => {
   const copy = { created: '2026-01-02T00:00:00Z', config: { storage: 'file' }, state } as StreamInfo;
   expect(() => cursor.resume(copy)).toThrow('bucket "b" was replaced by a copy');
 });
+
+test('a snapshot from a replica that is catching up has the deletion of each key that it yielded', () => {
+  const change = (key: string, revision: number, operation: string) =>
+    ({ type: 'entry', entry: { key, revision, operation } }) as WatchEvent;
+  const cursor = cursorAt();
+  cursor.resume(stream(1, 9));
+  expect(cursor.accept(change('absent', 4, 'delete'))).toBeUndefined();
+  expect(cursor.accept(change('brief', 5, 'put'))).toBeDefined();
+  expect(cursor.accept(change('brief', 6, 'delete'))).toBeDefined();
+});
