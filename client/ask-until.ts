@@ -52,8 +52,10 @@ export async function askUntil(
 async function sendEvent(requester: Requester, request: ApiRequest, withinMs: number): Promise<WaitTicket> {
   const { clock, signal } = requester;
   const endsAt = clock.monotonic() + withinMs;
+  // A handler's call also waits behind the earlier calls of this client.
   const isDeferred = (error: unknown) =>
-    hasCode(error, 'TOO_MANY_REQUESTS') && error.details.deferred === true;
+    hasCode(error, 'TOO_MANY_REQUESTS') &&
+    (error.details.deferred ?? (request.isCall && error.details.parked)) === true;
   const onRetry = (error: TroupeError) => {
     if (isDeferred(error) && clock.monotonic() >= endsAt) throw error;
     requester.onRetry(error);

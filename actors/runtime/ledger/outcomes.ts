@@ -243,7 +243,10 @@ export function awaitsPredecessor(table: Outcomes | undefined, identity: Identit
   if (typeof identity !== 'object' || identity.after === undefined) return false;
   const { after, sequence } = identity;
   const { floor = 0, done = [] } = sessionIn(table, identity.session) ?? {};
-  return after >= floor && !done.findLast(([number]) => number === after || number === sequence);
+  if (after < floor) return false;
+  for (let at = done.length - 1; at >= 0; at -= 1)
+    if (done[at]![0] === after || done[at]![0] === sequence) return false;
+  return true;
 }
 
 // COMPAT(0.2.0): converts stored request IDs to outcomes.
