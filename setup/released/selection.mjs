@@ -9,6 +9,12 @@ export const CORRECTED = [
     name: 'docs/guides/machines/1.ts',
     reason: 'It prints an idempotency key. The counter in a key gave new work a used key after a restore.',
   },
+  {
+    name:
+      'specs/unit/serve/handlers.long.spec.ts: ' +
+      'a repeated requestId gets the first result, or an error if that is no longer kept',
+    reason: 'It expects a result to be lost within the retention of its request ID.',
+  },
 ];
 
 /** The spec files that run without a filter. Those of specs/system need only nats-server. */

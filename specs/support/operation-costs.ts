@@ -12,11 +12,13 @@ import { parse } from 'yaml';
 import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
 import { serveOnLoopback } from '../../daemon/gateway/loopback.ts';
 import { defineKind } from '../../index.ts';
+import { defineHandlers } from '../../library/actors/handlers/define-handlers.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import { countedCluster } from './counted-cluster.ts';
 
 const REPEATS = 100;
 const WATCHERS = 100;
+const CALLERS = 16;
 const EXCLUDED = /^(specs\/|messaging\/(memory\/|heap))/;
 const PATH = '/api/v1/namespaces/default';
 /** esbuild starts each module of the bundle with its path. */
@@ -91,11 +93,16 @@ function create(plural: string, object: { metadata: object; [field: string]: unk
 }
 
 /** The first round fills caches and pulls images. `settleMs` is the time for the work that follows the replies. */
-async function measure(operation: (index: number) => Promise<unknown>, settleMs = 0) {
+async function measure(operation: (index: number) => Promise<unknown>, settleMs = 0, callers = 1) {
   for (const first of [0, REPEATS]) {
     take();
     await takeCalls();
-    for (let index = first; index < first + REPEATS; index += 1) await withoutTime(operation(index));
+    let next = first;
+    const caller = async () => {
+      while (next < first + REPEATS) await operation(next++);
+    };
+    if (callers > 1) await withoutTime(Promise.all(Array.from({ length: callers }, caller)));
+    else while (next < first + REPEATS) await withoutTime(operation(next++));
     await clock.advance(settleMs);
   }
   const calls = (await takeCalls()).sort((a, b) => b[1] - a[1]);
@@ -158,8 +165,23 @@ const watchedPatch = await measure(async (index) => {
   while (delivered < (index + 1) * WATCHERS) await setImmediate();
 });
 
+const Tally = defineHandlers({
+  kind: 'Tally',
+  state: { count: 0 },
+  handlers: { add: async ({ state }) => (state.count += 1) },
+});
+await clock.until(startKindHosts({ world: world('s2'), cluster: 'dev', name: 's2', definitions: [Tally] }));
+const tally = Tally.of(client, 'a');
+await clock.until(tally.add());
+const handler = await measure(() => tally.add());
+const busyHandler = await measure(() => tally.add(), 0, CALLERS);
+
 const { count } = (await clock.until(counter.get()))!.status!.context;
-const done = { count, running: running.items.length, delivered };
+const done = { count, tally: await clock.until(tally.add()), running: running.items.length, delivered };
 await withoutTime(api.close());
-const output = JSON.stringify({ done, event, configMap, pod, patch, watchedPatch }, undefined, 1);
+const output = JSON.stringify(
+  { done, event, handler, busyHandler, configMap, pod, patch, watchedPatch },
+  undefined,
+  1,
+);
 process.stdout.write(output, () => process.exit(0));

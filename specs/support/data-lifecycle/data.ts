@@ -19,6 +19,8 @@ export const emptyModel = () => ({
     accounts: {} as Record<string, number>,
     replies: {} as Record<string, number>,
     deadLetters: [] as number[],
+    outcomes: {} as Record<string, unknown>,
+    calls: 0,
     saved: 0,
     rings: 0,
     distantTimer: undefined as unknown,
@@ -103,6 +105,13 @@ async function distantTimer({ cluster }: Round) {
   return Object.values(record!.json<any>().actor.deadlines);
 }
 
+/** The result of a handler, or its exception. */
+function outcomeOf({ service }: Round, ms: number, requestId: string) {
+  return service
+    .call('Till', 'main', 'add', ms, { requestId })
+    .catch((error) => /refused at \d+/.exec(error.message)?.[0] ?? Promise.reject(error));
+}
+
 const DECLARED = [
   ['NatsStream', 'orders', { name: 'ORDERS', subjects: ['orders.>'] }],
   ['NatsConsumer', 'billing', { stream_name: 'ORDERS' }],
@@ -177,6 +186,37 @@ export const DATA: Record<string, Data> = {
     async compare(round) {
       await this.write(round);
       expect(round.model.paymentKeys).toEqual([...new Set(round.model.paymentKeys)]);
+    },
+  },
+
+  "handlers' outcomes": {
+    async write(round) {
+      for (const ms of [0, 200, -1]) {
+        const requestId = `call-${round.number}:${ms}`;
+        round.model.records.outcomes[requestId] = await outcomeOf(round, ms, requestId);
+      }
+    },
+    async compare(round) {
+      for (const [requestId, outcome] of Object.entries(round.model.records.outcomes)) {
+        const ms = Number(requestId.split(':')[1]);
+        expect(await eventually(() => outcomeOf(round, ms, requestId))).toBe(outcome);
+      }
+    },
+  },
+
+  "handlers' calls": {
+    // The actor is paused, so one call is running and one is queued during the operation.
+    async write({ service, model }) {
+      for (const input of [1_000, 0]) await service.call('Till', 'busy', 'send', { type: 'add', input });
+      await service.call('Till', 'busy', 'pause');
+      model.records.calls += 2;
+    },
+    async compare({ service, model }) {
+      await eventually(() => service.call('Till', 'busy', 'resume'));
+      const status = { phase: 'idle', state: { count: model.records.calls } };
+      await eventually(async () =>
+        expect(await service.call('Till', 'busy', 'get')).toMatchObject({ status }),
+      );
     },
   },
 

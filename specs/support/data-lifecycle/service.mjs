@@ -52,15 +52,28 @@ const Alarm = defineKind({
   ),
 });
 const Payer = defineHandlers({ kind: 'Payer', state: {}, handlers: { pay: async ({ key }) => key } });
+const Till = defineHandlers({
+  kind: 'Till',
+  state: { count: 0 },
+  requestIds: { retention: '24h' },
+  handlers: {
+    async add({ state }, ms) {
+      if (ms < 0) throw new Error(`refused at ${state.count}`);
+      await new Promise((resolve) => setTimeout(resolve, ms));
+      return ++state.count;
+    },
+  },
+});
 
-const kinds = { Account, Alarm, Meter, Payer, Vault };
+const kinds = { Account, Alarm, Meter, Payer, Till, Vault };
 const app = await serve({
   nats: JSON.parse(nats),
   kinds: Object.values(kinds),
   streams: { USAGE: ['usage.>'] },
 });
 process.on('message', ({ call, kind, id, method, args }) => {
-  const actor = kind === 'Payer' ? Payer.of(app, id) : app.actor(kinds[kind], id);
+  const handlers = kinds[kind].of?.(app, id);
+  const actor = handlers?.[method] ? handlers : app.actor(kinds[kind], id);
   actor[method](...args).then(
     (value) => process.send({ call, value }),
     (error) => process.send({ call, error: `${error.code}: ${error.message}` }),

@@ -7,6 +7,8 @@ import { build } from 'esbuild';
 const ROOT = resolve(import.meta.dirname, '../../..');
 const BUDGETS = {
   event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
+  handler: { calls: 2_200, writes: 2, writtenBytes: 3_100, reads: 0, messages: 8 },
+  busyHandler: { calls: 2_200, writes: 1.05, writtenBytes: 2_300, reads: 0, messages: 6.2 },
   configMap: { calls: 985, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
   pod: { calls: 5_200, writes: 3, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
   patch: { calls: 1_900, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
@@ -31,7 +33,7 @@ beforeAll(async () => {
 });
 
 test('the measured operations did their work', () => {
-  expect(costs.done).toEqual({ count: 201, running: 200, delivered: 20_000 });
+  expect(costs.done).toEqual({ count: 201, tally: 402, running: 200, delivered: 20_000 });
 });
 
 test.each(Object.entries(BUDGETS))('the operation %s stays within its budget', (operation, budget) => {
