@@ -309,6 +309,7 @@ class HandlersActor extends DurableActor {
   override loaded(current: LoadedRecord | undefined, isChanged: boolean): boolean {
     this.callers.started(undefined);
     for (const { id } of this.pending()) this.deferrals?.asks.started(id);
+    this.deferrals?.asks.offer();
     return super.loaded(current, isChanged);
   }
 

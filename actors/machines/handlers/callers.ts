@@ -2,9 +2,10 @@
 // This translates that outcome, and gives a caller with `until` its ticket early if the handler takes long.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
-import { appliedWithoutResult } from '../../../messaging/outcome.ts';
+import { appliedWithoutResult, asFinal, wasApplied } from '../../../messaging/outcome.ts';
 import type { Timer } from '../../../messaging/ports.ts';
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorMessage, ActorReply } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import { RETURNED, type RunningCall, runningCallOf } from '../record/stored-call.ts';
@@ -76,6 +77,7 @@ export class Callers {
   /** `id` is that of the request that this activation has started; undefined after a load. */
   started(id: string | undefined): void {
     this.withoutTicket = id;
+    this.isEnding = false;
     this.startTimer();
   }
 
@@ -109,7 +111,8 @@ export class Callers {
   /** The stored reply is a ticket if the first request with this ID had `until`. */
   private answerAsk(message: ActorMessage, reply: ActorReply): void {
     const ticket = ticketIn(reply);
-    if (!ticket) return void message.answer(reply);
+    if (!ticket)
+      return void message.answer(message.origin.type === 'outbox' ? withLossAsError(reply) : reply);
     outcomeOfTicket(this.owner.actor, { ticket, event: message.event }).then(
       (outcome) => message.answer(outcome ?? lostResult()),
       (error) => message.answer({ ok: false, error: appliedWithoutResult(asTroupeError(error).message) }),
@@ -120,6 +123,13 @@ export class Callers {
 /** True for the result of a handler, and for the timeout of an attempt. */
 export function mayEndCall({ origin: { type } }: ActorMessage): boolean {
   return type === 'report' || type === 'timer';
+}
+
+/** An outbox takes an applied event for a success, but a handler whose outcome is lost may have thrown. */
+function withLossAsError(reply: ActorReply): ActorReply {
+  if (reply.ok || !wasApplied(reply.error)) return reply;
+  const { message, details } = reply.error;
+  return { ok: false, error: asFinal(new TroupeError('UNREACHABLE', message, { details })) };
 }
 
 function ticketIn(reply: ActorReply): WaitTicket | undefined {

@@ -15,11 +15,12 @@ const Wallet = defineHandlers({
   handlers: {
     async withdraw({ state }, { cents, ms }: { cents: number; ms?: number }) {
       if (ms) await sleep(ms);
-      if (cents <= state.cents) return (state.cents -= cents);
+      state.cents -= cents;
+      if (state.cents >= 0) return state.cents;
       const unstorable = { socket: new URL('a:b'), body: 'x'.repeat(5_000) };
       throw Object.assign(new RangeError('too much'), unstorable, {
         code: 'FUNDS',
-        missing: cents - state.cents,
+        missing: -state.cents,
       });
     },
     text: async (_, length: number) => 'x'.repeat(length),
@@ -126,6 +127,16 @@ describe.each([0, 8_000])('[long] a handler that takes %d ms', (ms) => {
       expect(await outcome(asked)).toMatchObject({ code: 'UNREACHABLE', details: { applied: true } });
     },
   );
+});
+
+test('[long] askActor fails if its call ends without an outcome', async () => {
+  const { run, api } = await startKinds(Wallet, Order);
+  sleep = () => new Promise(() => {});
+  const asked = api.actor(Order, 'a').ask({ type: 'ask', id: 'a', event: withdraw(1, 1) }, { until: 'open' });
+  await run(Promise.resolve());
+  await run(api.actor(Wallet, 'a').edit({ state: 'idle' }));
+  expect((await run(asked)).status!.context.got).toMatchObject({ code: 'UNREACHABLE' });
+  expect(await run(Wallet.of(api, 'a').withdraw({ cents: 1 }))).toBe(99);
 });
 
 test('[long] calls start in order of arrival, each in the commit that ends the one before', async () => {
