@@ -53,6 +53,8 @@ export interface LoggedMessage {
 export interface ActorInspection {
   readonly apiVersion: 'troupe.dev/v1';
   readonly kind: 'Inspection';
+  /** Set for a user's kind that has no running replica. */
+  readonly isUnserved?: true;
   /** Absent if no host owns the actor, as when the service that hosts its kind is down. */
   readonly owner?: {
     readonly host: string;

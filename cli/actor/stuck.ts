@@ -1,6 +1,7 @@
 // `troupe actor stuck`: lists the actors that cannot proceed, with the cause of each.
+
 import { humanDuration } from '../../schemas/columns/age.ts';
-import { stuckConditionOf } from '../../schemas/custom/stuck.ts';
+import { STUCK, stuckConditionOf } from '../../schemas/custom/stuck.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -8,19 +9,25 @@ import { UsageError } from '../errors.ts';
 import { documentText, listOf, parseOutputFormat, typedName } from '../print/output.ts';
 import { Table } from '../print/table.ts';
 import { resolveKindName } from '../resources.ts';
+import { unservedProblem } from './unserved.ts';
 
 interface StuckFlags {
   readonly allNamespaces?: boolean;
   readonly output?: string;
 }
 
+/** The table shows this many actors of a kind that no replica serves. */
+const MAX_UNSERVED = 100;
+
 const COLUMNS = [
   { header: 'NAME', cell: (object: KubeObject) => typedName(object) },
   { header: 'REASON', cell: (object: KubeObject) => String(stuckConditionOf(object)?.reason) },
   {
     header: 'SINCE',
-    cell: (object: KubeObject, nowMs: number) =>
-      humanDuration(nowMs - Date.parse(String(stuckConditionOf(object)?.lastTransitionTime))),
+    cell: (object: KubeObject, nowMs: number) => {
+      const since = stuckConditionOf(object)?.lastTransitionTime;
+      return since ? humanDuration(nowMs - Date.parse(since)) : '<unknown>';
+    },
   },
   { header: 'MESSAGE', cell: (object: KubeObject) => String(stuckConditionOf(object)?.message) },
 ];
@@ -43,9 +50,18 @@ export const stuck: CommandDefinition<StuckFlags> = {
     const namespace = allNamespaces ? undefined : session.namespace;
     const objects: KubeObject[] = [];
     let code = 0;
-    for (const { plural } of new Set(kinds)) {
+    for (const kind of new Set(kinds)) {
+      const { plural } = kind;
       try {
         objects.push(...(await client.list(plural, { namespace, fieldSelector: 'stuck=true' })).items);
+        const problem = await unservedProblem(client, kind, session.namespace);
+        if (!problem) continue;
+        const { items } = await client.list(plural, { namespace, limit: MAX_UNSERVED });
+        if (items.length > 0) session.warn(`Warning: ${problem.message}`);
+        // Scripts edit or delete what the other formats print, and these actors need no repair.
+        if (format) continue;
+        const status = { conditions: [{ type: STUCK, status: 'True', ...problem }] };
+        objects.push(...items.flatMap((one) => (stuckConditionOf(one) ? [] : { ...one, status })));
       } catch (error) {
         if (!hasCode(error, 'FORBIDDEN')) throw error;
         session.warn(`Error from server (Forbidden): ${error.message}`);

@@ -7,6 +7,7 @@ import { type Cause, diagnoseLive, formatCause } from '../../schemas/diagnosis/d
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
+import { unservedProblem } from '../actor/unserved.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
@@ -51,7 +52,11 @@ export const command: CommandDefinition<WhyOptions> = {
       throw new UsageError('exactly one object is required', 'why');
     const { kind, names } = selection;
     const path = kind.namespaced ? `${session.namespace}/${names[0]}` : names[0]!;
-    const causes = await diagnoseObject(client, await client.get(qualifiedKindName(kind), path));
+    const object = await client.get(qualifiedKindName(kind), path);
+    const causes = await diagnoseObject(client, object);
+    const { namespace, name } = object.metadata;
+    const unserved = await unservedProblem(client, kind, namespace, name);
+    if (unserved) causes.push({ kind: object.kind, ...(namespace && { namespace }), name, ...unserved });
     const report = kind.plural === 'pods' ? await placementOf(client, path) : undefined;
     const text = [formatCauses(causes), report && formatPlacementReport(report)].filter(Boolean).join('\n');
     session.io.stdout.write(

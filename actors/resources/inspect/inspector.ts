@@ -65,10 +65,21 @@ export class Inspector {
   async inspect(id: ActorId, user: UserInfo | undefined): Promise<ActorInspection> {
     if (!this.host.registry.get(id.plural))
       throw new TroupeError('UNSUPPORTED', `${id.plural} have no actors`);
-    const [found, actor] = await Promise.all([this.askOwner(id), id.name ? this.read(id) : undefined]);
+    const { world, subjects, registry } = this.host;
+    const isUnserved = registry.get(id.plural)!.isHosted && !(await hasHost(world.bus, subjects, id.plural));
+    const [found, actor] = await Promise.all([
+      isUnserved ? undefined : this.askOwner(id),
+      id.name ? this.read(id) : undefined,
+    ]);
     const shown = (party: string): string => (party === keyOf(id) ? party : this.visibleTo(user, party));
     const messages = found?.messages.map((one) => ({ ...one, from: shown(one.from) })) ?? [];
-    return { apiVersion: 'troupe.dev/v1', kind: 'Inspection', owner: found && { ...found, messages }, actor };
+    return {
+      apiVersion: 'troupe.dev/v1',
+      kind: 'Inspection',
+      owner: found && { ...found, messages },
+      actor,
+      ...(isUnserved && { isUnserved }),
+    };
   }
 
   /** `party`, or `<plural>._._` if it is the key of an object that the user may not get. */
@@ -83,9 +94,7 @@ export class Inspector {
   }
 
   private async askOwner(id: ActorId): Promise<Owner | undefined> {
-    const { world, subjects, registry } = this.host;
-    if (registry.get(id.plural)?.isHosted && !(await hasHost(world.bus, subjects, id.plural)))
-      return undefined;
+    const { world, subjects } = this.host;
     try {
       const reply = await world.bus.request(subjects.inspect(id), new Uint8Array(), { timeoutMs: OWNER_MS });
       return decode(reply.data) as Owner;

@@ -71,6 +71,16 @@ test.each([
   expect(await run(line)).toEqual({ code: 1, out: '', err: expect.stringContaining(text) });
 });
 
+test('why and stuck report the actors of a kind that no replica serves', async () => {
+  expect((await rig.run('why door/a')).out).toBe('Door default/a has no problem.\n');
+  await service.stop();
+  const text = 'no replica serves the kind Door';
+  expect((await rig.run('why door/a')).out).toContain(`Door default/a: NoHost: ${text}`);
+  expect((await run('stuck -A')).out).toMatch(/\/a +NoHost +<unknown> +no replica .*\n.*\/b +NoHost/);
+  expect(await run('stuck -o name')).toEqual({ code: 0, out: '', err: expect.stringContaining(text) });
+  expect((await run('stuck -n kube-system')).err).toBe('No stuck actors found in kube-system namespace.\n');
+});
+
 test('pause, edit, resume and delete --force need no replica, and show in history', async () => {
   await service.stop();
   expect(await run('pause door b')).toEqual(printed('b paused'));
