@@ -20,6 +20,7 @@ export {
   refuse,
   renameInvokes,
   renameStates,
+  renameTimers,
   type StreamMessage,
   type StreamSubscription,
   stepTime,

@@ -38,7 +38,7 @@ import { Callers, mayEndCall } from './handlers/callers.ts';
 import { CALL_FAILED, type FailedCall, reportFailedCall } from './handlers/failed-calls.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
-import { needsUpgradeNow } from './lifecycle/upgrade-record.ts';
+import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
 import { PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
@@ -87,7 +87,8 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       digest: definition.release,
       id: () => definition.announced().id,
       isOutdated: (record) => isOutdated(record, definition),
-      needsUpgradeNow: (record, nowMs) => needsUpgradeNow(record, definition, nowMs),
+      needsUpgradeNow: (record, nowMs) =>
+        needsUpgradeNow(record, definition, nowMs, releasesIn(host.view, definition)),
     },
     // A deletion is always supervised, because a quarantined object can be deleted without its machine.
     onFault: ({ event }) => (event.type === DELETE ? 'supervise' : 'failMessage'),
@@ -131,6 +132,8 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   /** Created when a deferred event needs more than a decision. */
   deferrals: Deferrals | undefined;
   readonly callers: Callers | undefined = undefined;
+  /** An upgrade has entered a state with entry effects. */
+  private mustResume = false;
   private retried: RetriedEffects | undefined;
   private observed: readonly [record: ActorRecord | undefined, revision: number] = [undefined, 0];
 
@@ -184,6 +187,10 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 
   perform(effect: Effect, stored: LoadedRecord): Promise<void> | undefined {
     if (effect.type === PROBE) return void this.outbox?.openCycles().receive(effect.params);
+    if (effect.type === RESUME_EFFECTS) {
+      this.mustResume = true;
+      return undefined;
+    }
     if (effect.type !== LOCAL) return this.effects.perform(effect, stored);
     this.retried?.exited(effect);
     const invocations = this.openInvocations();
@@ -239,7 +246,9 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     const wereAborted = isChanged && this.invocations?.exitAll() === true;
     if (current) this.follow(current);
     this.reconcile(!current);
-    return wereAborted;
+    const { mustResume } = this;
+    this.mustResume = false;
+    return wereAborted || mustResume;
   }
 
   committed({ record, revision }: LoadedRecord, isRemoved: boolean, perform: () => void): void {

@@ -14,6 +14,7 @@ export {
   refuse,
   renameInvokes,
   renameStates,
+  renameTimers,
   type StreamMessage,
   type StreamSubscription,
   stepTime,

@@ -1,6 +1,8 @@
 // The annotations of a hosted kind's CustomResourceDefinition that describe its releases and a requested rollback.
+
 import type { KubeObject } from '../object.ts';
 import { CHECKED_RELEASE } from './definition.ts';
+import type { Outline } from './outline.ts';
 
 /** Written by `troupe actor rollback`. */
 export const ROLLBACK = 'troupe.dev/rollback';
@@ -18,6 +20,8 @@ export interface StartedRelease {
   readonly serial: number;
   /** The epoch milliseconds of that start or, if later, of the start that followed it. */
   readonly activeAt: number;
+  /** Absent for a release of Troupe 0.3.0, and if the annotation has no room for it. */
+  readonly outline?: Outline;
 }
 
 /** The release that started last. */

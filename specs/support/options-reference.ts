@@ -5,7 +5,10 @@ import { join } from 'node:path';
 import { RETRY_OPTIONS } from '../../actors/machines/invocations/retry.ts';
 import { ASK_INPUT } from '../../actors/machines/outbox/ask-actor.ts';
 import { PUBLISH_OPTIONS } from '../../actors/machines/outbox/targets.ts';
-import { RENAME_INVOKES_OPTIONS } from '../../actors/machines/upgrades/rename-invokes.ts';
+import {
+  RENAME_INVOKES_OPTIONS,
+  RENAME_TIMERS_OPTIONS,
+} from '../../actors/machines/upgrades/rename-invokes.ts';
 import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-states.ts';
 import { KIND_OPTIONS } from '../../actors/resources/index.ts';
 import { REMOTE_ACTOR_OPTIONS } from '../../browser/options.ts';
@@ -98,6 +101,11 @@ const SECTIONS: readonly Section[] = [
   {
     title: 'renameInvokes',
     table: RENAME_INVOKES_OPTIONS,
+    types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
+  },
+  {
+    title: 'renameTimers',
+    table: RENAME_TIMERS_OPTIONS,
     types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
   },
   { title: 'serve', table: SERVE_OPTIONS, types: ['library/actors/options.ts ServeOptions'] },

@@ -37,6 +37,7 @@ import { checkTimer, checkUnhandled } from '../releases/mixed-steps.ts';
 import { withMoves } from '../releases/rollback.ts';
 import { checkUntil } from '../visits/visits.ts';
 import { DELETE_SELF } from '../xstate/declared-effects.ts';
+import type { Step } from '../xstate/step.ts';
 import {
   decideSkipped,
   decideWrite,
@@ -124,17 +125,21 @@ function stepMachine(given: DurableTurn): Decision {
 
 /** Applies the moves of a rollback, and selects among timers with the same time. */
 function prepared(turn: DurableTurn): DurableTurn {
-  const { message, before, definition, host, nowMs } = turn;
+  const { message, before, definition, host } = turn;
   if (!before) return turn;
   if (message.event.type === UPGRADE)
     return { ...turn, before: withMoves(before, releasesIn(host.view, definition), definition) };
   // The upgrade that precedes a message has failed. This repeats its error for the sender.
-  if (message.event.type !== DELETE && isOutdated(before, definition)) upgradeStep(before, definition, nowMs);
+  if (message.event.type !== DELETE && isOutdated(before, definition)) upgradeOf(turn);
   return message.origin.type === 'timer' ? { ...turn, message: firstOfSameTime(message, before) } : turn;
 }
 
+function upgradeOf({ before, definition, host, nowMs }: DurableTurn, past?: ActorRecord[]): Step {
+  return upgradeStep(before!, definition, nowMs, releasesIn(host.view, definition), past);
+}
+
 function decideByOrigin(turn: DurableTurn): Decision {
-  const { message, definition, nowMs } = turn;
+  const { message, definition } = turn;
   const { origin, event } = message;
   // An upgrade also continues a quarantined actor.
   const skipped = turn.before && event.type === UPGRADE ? undefined : decideSkipped(turn);
@@ -152,7 +157,7 @@ function decideByOrigin(turn: DurableTurn): Decision {
         return decideEvent(turn, before, event);
       case 'host':
         if (event.type !== UPGRADE) return decideEvent(turn, before, decodedEvent(turn));
-        return decisionFromStep(turn, upgradeStep(before, definition, nowMs, event.past as ActorRecord[]));
+        return decisionFromStep(turn, upgradeOf(turn, event.past as ActorRecord[]));
       case 'request':
       case 'outbox':
       case 'stream':

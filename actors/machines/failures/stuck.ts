@@ -23,6 +23,7 @@ import { isOutdated } from '../lifecycle/release.ts';
 import { upgradeStep } from '../lifecycle/upgrade-record.ts';
 import { messageOf, outboxOf, ROOT, withFields } from '../record/stored-machine.ts';
 import { withStuck } from '../record/stored-stuck.ts';
+import { releasesIn } from '../releases/kind-releases.ts';
 import { NotJsonError } from '../xstate/json.ts';
 import { REPORT, type ReportEvent } from '../xstate/protocol.ts';
 
@@ -130,9 +131,10 @@ export class StuckTracker {
 
   /** The exception with which this release fails to restore the machine, if any. */
   private readError(record: ActorRecord): unknown {
-    const { definition } = this.owner;
+    const { definition, host } = this.owner;
     try {
-      if (isOutdated(record, definition)) upgradeStep(record, definition, this.owner.host.world.clock.now());
+      if (isOutdated(record, definition))
+        upgradeStep(record, definition, host.world.clock.now(), releasesIn(host.view, definition));
       else definition.stepper.read(definition.layout.stateOf(record)).snapshotOf(ROOT);
       return undefined;
     } catch (error) {

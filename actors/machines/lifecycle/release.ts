@@ -7,11 +7,11 @@ import { sameJson } from '../../../schemas/json.ts';
 import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { outboxOf, type State } from '../record/stored-machine.ts';
+import { outlineOf, reactionOf, reactionTo } from '../upgrades/outline.ts';
 import { type Charts, nameOf, nodesOf } from '../xstate/charts.ts';
 import { contextFields } from '../xstate/context-probe.ts';
 import { type ActiveMachine, activeMachines, invokeKey, timerKey } from '../xstate/declarations.ts';
 import { type ActionInternals, isInvocation } from '../xstate/internals.ts';
-import { identityOf } from '../xstate/invoke-identity.ts';
 
 /** Returns a function for the digest of everything that an upgrade depends on. `options` may contain functions. */
 export function releaseDigest(given: AnyStateMachine, charts: Charts, options: unknown): () => string {
@@ -20,11 +20,12 @@ export function releaseDigest(given: AnyStateMachine, charts: Charts, options: u
       chart === charts.root ? given.config.context : chart.machine.config.context,
       contextFields(chart.machine),
       [...chart.sources].map(([name, logic]) => [name, isInvocation(logic)]),
+      // The other transitions do not concern an actor at rest.
+      { ...outlineOf(charts, chart), states: undefined },
       nodesOf(chart.machine.root).map((node) => [
         [node.id, node.path, node.type],
-        node.after.map(({ eventType }) => eventType),
-        // Only their code shows that two invokes of a state have changed places.
-        node.invoke.map((one) => (node.invoke.length > 1 ? identityOf(chart, node, one) : [one.id, one.src])),
+        reactionOf(node.always ?? []),
+        reactionTo(node, `xstate.done.state.${node.id}`),
         ...deferralsOf(node),
       ]),
     ]);

@@ -3,11 +3,14 @@
 // Each commit stores a digest of the kind's definition. An actor whose digest differs is upgraded in a commit of its
 // own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
 
-import type { AnyStateNode } from 'xstate';
+import type { Outline } from '../../../schemas/custom/outline.ts';
+import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, localDeadlines } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { ROOT } from '../record/stored-machine.ts';
+import { renamingsOf } from '../upgrades/renamings.ts';
+import { leaves } from '../upgrades/state-graph.ts';
 import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { activeMachines, timerKey } from '../xstate/declarations.ts';
 import type { Step } from '../xstate/step.ts';
@@ -15,27 +18,50 @@ import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
 import { EDITED, isOutdated, releaseOf } from './release.ts';
 
+/** An effect that has the activation resume the entry effects when it loads the upgraded record. */
+export const RESUME_EFFECTS = 'troupe.resume';
+
 /** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
 export function upgradeStep(
   stored: ActorRecord,
   definition: DurableDefinition,
   nowMs: number,
+  releases: Releases = { started: [] },
   past: readonly ActorRecord[] = [],
 ): Step {
   const record = stored.actor.release ? stored : withRelease(stored, definition, past);
   const { object, actor } = record;
+  const isEdited = EDITED in actor.deadlines;
   const step = upgradeMachine(definition.stepper as MachineStepper, definition.layout.stateOf(record), {
     declared: actor.release?.declared ?? [],
-    isEdited: EDITED in actor.deadlines,
+    renamings: renamingsOf(record),
+    outlines: stored.actor.release && !isEdited ? outlinesFor(stored, definition, releases) : [],
+    isEdited,
     deadlines: localDeadlines(actor, nowMs),
     input: definition.layout.inputOf(object),
     nowMs,
   });
-  return { ...step, disarm: [...step.disarm, EDITED] };
+  // The load that follows may resume the entry effects in any case, and they would then run twice.
+  const effects = step.effects.map((one) =>
+    one.state === undefined || step.settled ? one : { type: RESUME_EFFECTS, params: undefined },
+  );
+  return { ...step, effects, disarm: [...step.disarm, EDITED] };
+}
+
+/** An idle actor skips the releases that change nothing in its states, so their outlines describe it too. */
+function outlinesFor({ actor }: ActorRecord, { release }: DurableDefinition, releases: Releases): Outline[] {
+  const others = latestFirst(releases).filter(({ digest, outline }) => outline && digest !== release());
+  const own = others.filter(({ digest, outline }) => digest === actor.release!.digest && outline![0]?.states);
+  return [...own, ...others].map(({ outline }) => outline!);
 }
 
 /** True if the upgrade of a stored record cannot wait for the actor's next message. */
-export function needsUpgradeNow(stored: ActorRecord, definition: DurableDefinition, nowMs: number): boolean {
+export function needsUpgradeNow(
+  stored: ActorRecord,
+  definition: DurableDefinition,
+  nowMs: number,
+  releases: Releases,
+): boolean {
   if (!isOutdated(stored, definition)) return false;
   try {
     const record = inNewestVersion(stored, definition, '');
@@ -46,11 +72,30 @@ export function needsUpgradeNow(stored: ActorRecord, definition: DurableDefiniti
       !sameJson(actor.value, stored.actor.value) ||
       !sameJson(releaseOf(record, definition)!.declared, actor.release?.declared) ||
       !sameJson(withKernelTimers(record, definition, { nowMs }), actor.deadlines) ||
-      !sameJson(JSON.parse(JSON.stringify(status ?? {})), stored.object.status ?? {})
+      !sameJson(JSON.parse(JSON.stringify(status ?? {})), stored.object.status ?? {}) ||
+      (mayChange(record, definition) && isUrgent(upgradeStep(record, definition, nowMs, releases), record))
     );
   } catch {
     return true;
   }
+}
+
+/** False if the upgrade can only add context fields. */
+function mayChange({ actor }: ActorRecord, { stepper }: DurableDefinition): boolean {
+  const nodes = activeMachines(stepper.charts, actor).flatMap((machine) => machine.nodes);
+  return (
+    actor.release?.declared !== undefined || nodes.some(({ always, type }) => always || type === 'final')
+  );
+}
+
+function isUrgent({ microsteps = [], effects, arm, disarm, machine }: Step, { actor }: ActorRecord): boolean {
+  const children = (stored: Step['machine']) =>
+    Object.values(stored?.actors ?? {}).map(({ id, value }) => [id, value]);
+  return (
+    microsteps.length + effects.length + arm.size > 0 ||
+    disarm.some((id) => id in actor.deadlines) ||
+    !sameJson(children(machine), children(actor.machine))
+  );
 }
 
 // COMPAT(0.2.0): records that do not say which timers have fired and which context fields were cleared.
@@ -67,11 +112,16 @@ function withRelease(
   const isComplete = past.some(({ createdBy, applied }) => createdBy === applied);
   const [root] = activeMachines(definition.stepper.charts, actor);
   const timers = (root?.nodes ?? []).flatMap((node) => {
-    const hasChanged = Object.keys(actor.deadlines).some(
+    const changed = Object.keys(actor.deadlines).filter(
       (id) => id.endsWith(`.${node.id}`) && !node.after.some(({ eventType }) => eventType === id),
     );
+    const delayIn = (type: string) => Number(type.split('.')[2]);
+    const hasNewExit = node.after.some(
+      ({ eventType }) => !(eventType in actor.deadlines) && leaves(node, eventType),
+    );
+    const mayBePending = (type: string) => changed.some((id) => !(hasNewExit && delayIn(type) < delayIn(id)));
     const mayHaveFired = (type: string) =>
-      past.some(({ deadlines }) => type in deadlines) || (!isComplete && !hasChanged);
+      past.some(({ deadlines }) => type in deadlines) || (!isComplete && !mayBePending(type));
     return node.after
       .map(({ eventType }) => eventType)
       .filter((type) => !leaves(node, type) && mayHaveFired(type));
@@ -82,14 +132,4 @@ function withRelease(
     object,
     actor: { ...actor, machine: { ...actor.machine, unset }, release: { digest: '', declared } },
   };
-}
-
-/** True if the timer always exits its state, so that it cannot have fired for an actor that is still there. */
-function leaves(node: AnyStateNode, type: string): boolean {
-  const transitions = node.after.filter(({ eventType }) => eventType === type);
-  const isInside = (at?: AnyStateNode): boolean => at !== undefined && (at === node || isInside(at.parent));
-  return (
-    transitions.some(({ guard }) => !guard) &&
-    transitions.every(({ target, reenter }) => target?.some((one) => reenter || !isInside(one)))
-  );
 }

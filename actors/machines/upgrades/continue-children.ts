@@ -4,34 +4,29 @@
 // `withRetry` that is the ref of the retry machine, which therefore takes the ref of the promise that it replaces.
 
 import type { AnyActorLogic, AnyStateNode } from 'xstate';
+import type { Outline } from '../../../schemas/custom/outline.ts';
 import type { Ref, StoredChild, StoredMachine } from '../../runtime/index.ts';
 import { ROOT, type State } from '../record/stored-machine.ts';
 import type { Chart, Charts } from '../xstate/charts.ts';
 import { activeNodes, canContinue, invokeKey, isFinalState, UpgradeNeeded } from '../xstate/declarations.ts';
 import { isInvocation, isMachine } from '../xstate/internals.ts';
-import {
-  ATTEMPT,
-  type Invoke,
-  type InvokeIdentity,
-  identityOf,
-  invokesOf,
-  isInline,
-  isRetryMachine,
-} from '../xstate/invoke-identity.ts';
-import { matchByEvidence, matchInvokes, renaming } from './match-invokes.ts';
+import { ATTEMPT, type Invoke, isInline, isRetryMachine } from '../xstate/invoke-identity.ts';
+import { type Candidate, type Former, FormerMachine, RENAMED, stateOfInvoke } from './former-machine.ts';
+import { type Comparison, type Current, locate, matchByEvidence, type Pairs, renaming } from './match.ts';
+import { invokeRules, isSameWork, matchInvokes } from './match-invokes.ts';
+import { matchSpawn } from './match-spawns.ts';
+import { outlineOf } from './outline.ts';
+import type { Renamings } from './renamings.ts';
 
-interface Former extends InvokeIdentity {
-  /** Undefined after `stopChild`. */
-  readonly ref?: Ref;
-}
-
-interface Current extends InvokeIdentity {
-  readonly node: AnyStateNode;
-  readonly invoke: Invoke;
+export interface ContinuedMachine extends Comparison {
+  /** The invokes of this release that need no start. */
+  readonly invokes: Pairs;
 }
 
 /** A running child whose `src` has changed, and which may need another input. */
-export interface Replaced extends Pick<Current, 'node' | 'invoke'> {
+export interface Replaced {
+  readonly node: AnyStateNode;
+  readonly invoke: Invoke;
   readonly ref: Ref;
   /** The machine no longer has the former name. */
   readonly mayBeRenamed: boolean;
@@ -39,8 +34,8 @@ export interface Replaced extends Pick<Current, 'node' | 'invoke'> {
 
 export interface Continued {
   readonly state: State;
-  /** The keys of this release's invokes that need no start. */
-  readonly started: ReadonlySet<string>;
+  /** The machines that are still active. Parents come before their children. */
+  readonly machines: ReadonlyMap<Ref, ContinuedMachine>;
   readonly replaced: readonly Replaced[];
   readonly disarm: readonly string[];
 }
@@ -48,6 +43,9 @@ export interface Continued {
 export interface FormerRelease {
   /** The timers and invokes of the active states in the release that stored the state. */
   readonly declared: readonly string[];
+  readonly renamings: Renamings;
+  /** Those of the releases that may have stored the state, the most likely first. */
+  readonly outlines: readonly Outline[];
   /** An operator has changed the state, so its invokes have not moved, and none is kept for a rollback. */
   readonly isEdited?: boolean;
 }
@@ -55,8 +53,8 @@ export interface FormerRelease {
 /** Throws `UpgradeNeeded`. */
 export function continueChildren(charts: Charts, state: State, former: FormerRelease): Continued {
   const children = new Children(charts, state.machine ?? {}, former);
-  if (!state.machine?.status && !isFinalState(charts.root.machine.root, state.value))
-    children.visit(ROOT, charts.root, state.value);
+  const candidates = former.outlines.map((outline): Candidate => [outline, 0]);
+  if (!state.machine?.status) children.visit(ROOT, charts.root, state.value, candidates);
   return children.result(state);
 }
 
@@ -66,13 +64,19 @@ class Children {
   private readonly isEdited: boolean;
   private readonly actors: Record<Ref, StoredChild>;
   private readonly stopped: Record<Ref, StoredChild>;
-  private readonly started = new Set<string>();
+  private readonly renamings: Renamings;
+  private readonly machines = new Map<Ref, ContinuedMachine>();
   private readonly replaced: Replaced[] = [];
   /** The actors whose timers are cancelled. */
   private readonly reset = new Set<Ref>();
   private root: StoredMachine;
 
-  constructor(charts: Charts, machine: StoredMachine, { declared, isEdited = false }: FormerRelease) {
+  constructor(
+    charts: Charts,
+    machine: StoredMachine,
+    { declared, renamings, isEdited = false }: FormerRelease,
+  ) {
+    this.renamings = renamings;
     this.isEdited = isEdited;
     this.charts = charts;
     this.root = machine;
@@ -82,60 +86,69 @@ class Children {
   }
 
   result(state: State): Continued {
-    const { root, actors, stopped, started, replaced, reset } = this;
+    const { root, actors, stopped, machines, replaced, reset } = this;
     const all = Object.entries(root.timers ?? {});
     const timers = Object.fromEntries(all.filter(([, { from }]) => !reset.has(from)));
     const disarm = all.flatMap(([id, { from }]) => (reset.has(from) ? id : []));
-    return { state: { ...state, machine: { ...root, actors, stopped, timers } }, started, replaced, disarm };
+    return { state: { ...state, machine: { ...root, actors, stopped, timers } }, machines, replaced, disarm };
   }
 
   /** Handles the children of an active machine, and then theirs. */
-  visit(parent: Ref, chart: Chart, value: unknown): void {
+  visit(parent: Ref, chart: Chart, value: unknown, candidates: readonly Candidate[]): void {
+    if (isFinalState(chart.machine.root, value)) {
+      for (const ref of childrenOf(this.actors, parent)) this.end(ref);
+      return;
+    }
+    const { charts, declared, renamings, isEdited } = this;
     const actor = this.actors[parent]?.src;
     const nodes = activeNodes(chart.machine.root, value, actor);
-    const current: Current[] = nodes.flatMap((node) =>
-      node.invoke.map((invoke) => ({ ...identityOf(chart, node, invoke), node, invoke })),
-    );
-    const former = this.formerInvokes(parent, nodes);
-    const isInactive = ({ state }: InvokeIdentity) => !nodes.some(({ path }) => path.join('.') === state);
-    const inactive = this.isEdited ? [] : invokesOf(chart).filter(isInactive);
-    const pairs = matchInvokes(former, current, {
-      hasLogic: (src) => chart.sources.has(src),
-      actor,
-      inactive,
-    });
-    const candidates = childrenOf(this.stopped, parent).map((ref) =>
-      formerOf(ref, this.stopped[ref]!, nodes),
-    );
-    const added = current.filter((one) => !pairs.has(one));
-    for (const [to, from] of matchByEvidence(candidates, added)) pairs.set(to, this.resume(from));
-    const kept = new Set(pairs.values());
-    for (const one of former) if (one.ref !== undefined && !kept.has(one)) this.stop(one.ref);
-    this.link(parent, (children) => children.filter(([id]) => !former.some((one) => one.id === id)));
-    for (const [to, { ref }] of pairs)
-      if (ref === undefined || this.assign(ref, to, chart)) this.started.add(invokeKey(parent, to.id));
+    const former = new FormerMachine({ ref: parent, value, nodes, declared, renamings, candidates });
+    const comparison = { former, outline: outlineOf(charts, chart), nodes, actor, isEdited };
+    const invokes = this.continueInvokes(parent, chart, comparison);
+    this.machines.set(parent, { ...comparison, invokes });
     for (const ref of childrenOf(this.actors, parent)) {
-      if (this.actors[ref]!.status) continue;
-      const logic = chart.sources.get(this.actors[ref]!.src);
+      const stored = this.actors[ref]!;
+      if (stored.status) continue;
+      const src = matchSpawn(stored.src, comparison);
+      this.actors[ref] = { ...stored, src };
+      const logic = chart.sources.get(src);
       if (logic) this.convert(ref, logic);
       const child = this.actors[ref]!;
-      if (isMachine(logic) && canContinue(child, chart)) this.visit(ref, this.charts.of(logic), child.value);
+      const formerSrc = [...invokes.values()].find((one) => one.ref === ref)?.src ?? stored.src;
+      if (isMachine(logic) && canContinue(child, chart))
+        this.visit(ref, charts.of(logic), child.value, former.candidatesOf(formerSrc));
     }
   }
 
-  private formerInvokes(parent: Ref, nodes: readonly AnyStateNode[]): Former[] {
-    const prefix = invokeKey(parent, '');
+  private continueInvokes(parent: Ref, chart: Chart, comparison: Comparison): Pairs {
+    const { nodes, outline } = comparison;
     const children = new Map(Object.entries((this.actors[parent] ?? this.root).children ?? {}));
-    const ids = this.declared.filter((key) => key.startsWith(prefix)).map((key) => key.slice(prefix.length));
-    return ids.map((id) => {
-      const ref = children.get(id);
-      const child = ref === undefined ? undefined : this.actors[ref];
-      return child ? formerOf(ref!, child, nodes) : { id, src: '', state: stateOfId(id, nodes) };
+    const former = comparison.former.invokes((id) => {
+      const child = this.actors[children.get(id) ?? -1];
+      return child && [children.get(id)!, child];
     });
+    const current = locate(outline.invokes, nodes);
+    const pairs = matchInvokes(former, current, chart, comparison);
+    const stopped = childrenOf(this.stopped, parent).map((ref) => formerOf(ref, this.stopped[ref]!, nodes));
+    const added = current.filter((one) => one.node && !pairs.has(one));
+    for (const [to, from] of matchByEvidence(stopped, added, invokeRules(chart, comparison)))
+      if (isSameWork(from, to)) pairs.set(to, this.resume(from));
+    const kept = new Set([...pairs.values()].map(({ ref }) => ref));
+    for (const one of former) if (one.ref !== undefined && !kept.has(one.ref)) this.stop(one);
+    this.link(parent, (all) => all.filter(([id]) => !former.some(({ storedId }) => storedId === id)));
+    for (const [to, from] of pairs) {
+      if (from.ref === undefined || this.assign(from.ref, to, chart)) continue;
+      this.replace(from, comparison);
+      pairs.delete(to);
+    }
+    return pairs;
   }
 
   /** Assigns a stored child to an invoke. Returns false if the invoke must start again. */
-  private assign(ref: Ref, { id, src, node, invoke }: Current, chart: Chart): boolean {
+  private assign(ref: Ref, current: Current, chart: Chart): boolean {
+    const { id, src } = current;
+    const node = current.node!;
+    const invoke = node.invoke.find((one) => one.id === id)!;
     const before = this.actors[ref]!;
     const logic = chart.sources.get(src)!;
     const { systemId, onSnapshot } = invoke;
@@ -146,25 +159,31 @@ class Children {
       const mayBeRenamed = isInline(before.src) || !chart.sources.has(before.src);
       const isWork = child.isInvocation || isRetryMachine(logic);
       const isSame = before.src === src || isWork || (mayBeRenamed && hasState(logic, child.value));
-      if (!isSame || !canContinue(child, chart) || (isRetryMachine(logic) && !isRetry(child)))
-        return this.replace(ref, before);
+      if (!isSame || !canContinue(child, chart) || (isRetryMachine(logic) && !isRetry(child))) return false;
       if (isWork && before.src !== src) this.replaced.push({ ref, node, invoke, mayBeRenamed });
     }
     this.link(before.parent, (children) => [...children, [id, ref]]);
     return true;
   }
 
-  private replace(ref: Ref, before: StoredChild): false {
-    const refs = subtreeOf(this.actors, ref);
+  private replace(former: Former, comparison: Comparison): void {
+    const refs = subtreeOf(this.actors, former.ref!);
     if (refs.some((one) => this.actors[one]!.isInvocation || isRetry(this.actors[one]!))) {
-      const fix = renaming(before.id, 'stopped', this.actors[before.parent]?.src);
+      const fix = renaming(former, undefined, 'invoke', comparison);
       throw new UpgradeNeeded(
-        `the invoke "${before.id}" has running work that its new logic cannot continue under the same key; ` +
+        `the invoke "${former.storedId}" has running work that its new logic cannot continue under the same key; ` +
           `keep the former logic until that has finished, or append ${fix} to \`upgrades\` to start again`,
       );
     }
     for (const one of refs) this.remove(one);
-    return false;
+  }
+
+  /** Stops a child whose parent is in a final state. */
+  private end(ref: Ref): void {
+    for (const one of subtreeOf(this.actors, ref)) {
+      const { isInvocation: _isInvocation, status = 'stopped', ...child } = this.actors[one]!;
+      this.actors[one] = { ...child, status };
+    }
   }
 
   /** Adds or removes `withRetry`. */
@@ -192,8 +211,8 @@ class Children {
   }
 
   /** Keeps the child of a removed invoke aside, so that a rollback continues it. */
-  private stop(ref: Ref): void {
-    for (const one of subtreeOf(this.actors, ref)) {
+  private stop({ ref }: Former): void {
+    for (const one of subtreeOf(this.actors, ref!)) {
       if (!this.isEdited) this.stopped[one] = this.actors[one]!;
       this.remove(one);
     }
@@ -232,16 +251,8 @@ function subtreeOf(actors: Record<Ref, StoredChild>, ref: Ref): Ref[] {
 }
 
 function formerOf(ref: Ref, { id, src, code }: StoredChild, nodes: readonly AnyStateNode[]): Former {
-  return { ref, id, src, code, state: stateOfId(id, nodes) };
-}
-
-/** A generated ID is an index and the ID of the state, which starts with that of the machine. */
-function stateOfId(id: string, nodes: readonly AnyStateNode[]): string | undefined {
-  const stateId = /^\d+\.(.*)/s.exec(id)?.[1];
-  const exact = nodes.find((node) => node.id === stateId);
-  if (exact || !stateId) return exact?.path.join('.');
-  const paths = nodes.map(({ path }) => path.join('.')).sort((left, right) => right.length - left.length);
-  return paths.find((path) => stateId.endsWith(`.${path}`));
+  const stated = code === RENAMED ? { to: id } : undefined;
+  return { ref, id, storedId: id, src, code, state: stateOfInvoke(id, nodes), stated };
 }
 
 function isRetry({ status, value, context }: StoredChild): boolean {

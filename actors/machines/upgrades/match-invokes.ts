@@ -1,143 +1,131 @@
-// Finds the invoke of this release that continues each one of another release, within one machine. Pure.
+// The evidence by which an invoke is recognised in another release. Pure.
 
-import { groupBy } from '../../../schemas/group-by.ts';
+import { sha256 } from '../../../messaging/system/digest.ts';
+import type { Activity } from '../../../schemas/custom/outline.ts';
 import type { Chart } from '../xstate/charts.ts';
-import { UpgradeNeeded } from '../xstate/declarations.ts';
-import { HASH_LENGTH, type InvokeIdentity, invokesOf, isInline } from '../xstate/invoke-identity.ts';
+import { HASH_LENGTH, isInline } from '../xstate/invoke-identity.ts';
+import type { Former } from './former-machine.ts';
+import {
+  type Comparison,
+  type Current,
+  type Evidence,
+  match,
+  movedAway,
+  type Pairs,
+  type Rules,
+} from './match.ts';
 
-/** The `code` of a child that `renameInvokes` has renamed. Only its ID counts. */
-export const RENAMED = '=';
+const NO_INPUT = sha256('').slice(0, HASH_LENGTH);
 
-type Evidence = (invoke: InvokeIdentity) => (string | undefined)[];
+type Trait = (invoke: Activity) => string | undefined;
 
-const nameOf = ({ src }: InvokeIdentity) => (src === '' || isInline(src) ? undefined : src);
+const givenId: Trait = ({ id }) => (/^\d+\./.test(id) ? undefined : id);
+const name: Trait = ({ src }) => (src === '' || isInline(src) ? undefined : src);
+const state: Trait = (one) => one.state;
+const code: Trait = (one) => one.code;
+const logic: Trait = (one) => one.code?.slice(0, HASH_LENGTH);
+const input: Trait = (one) => (one.code?.endsWith(NO_INPUT) ? undefined : one.code?.slice(HASH_LENGTH));
+const transitions: Trait = ({ done, error }) => done && JSON.stringify([done, error]);
+const actions: Trait = ({ done }) => done?.actions;
+const targets: Trait = ({ done }) => done?.targets;
 
-const isGenerated = (id: string) => /^\d+\./.test(id);
-
-/** The strongest first. Invokes with equal evidence are paired in order, if both releases have the same number. */
 const EVIDENCE: readonly Evidence[] = [
-  ({ id }) => [isGenerated(id) ? undefined : id],
-  (one) => [nameOf(one), one.code, one.state],
-  (one) => [nameOf(one), one.state],
-  ({ code, state }) => [code, state],
-  (one) => [nameOf(one), one.code],
-  (one) => [nameOf(one)],
-  ({ code }) => [code],
-  ({ code, state }) => [code?.slice(0, HASH_LENGTH), state],
-];
+  [givenId, state],
+  [givenId],
+  [name, code, transitions, state],
+  [name, code, state],
+  [code, transitions, state],
+  [name, code, transitions],
+  [name, code],
+  [code, state],
+  [code, transitions],
+  [code],
+  [name, input, state],
+  [name, transitions, state],
+  [name, state],
+  [name],
+  [logic, state],
+  [input, state],
+  [actions, state],
+].map((traits) => (one) => traits.map((trait) => trait(one)));
 
-/** Pairs the invokes for which there is evidence. The lists have the order of declaration. */
-export function matchByEvidence<Former extends InvokeIdentity, Current extends InvokeIdentity>(
-  former: readonly Former[],
-  current: readonly Current[],
-): Map<Current, Former> {
-  const pairs = new Map<Current, Former>();
-  const open = new Set(former.filter(({ code }) => code !== RENAMED));
-  for (const one of former.filter(({ code }) => code === RENAMED)) {
-    const found = current.find(({ id }) => id === one.id);
-    if (found) pairs.set(found, one);
-  }
-  for (const evidence of EVIDENCE) {
-    const candidates = byEvidence(
-      current.filter((one) => !pairs.has(one)),
-      evidence,
-    );
-    for (const [key, group] of byEvidence([...open], evidence)) {
-      if (candidates.get(key)?.length !== group.length) continue;
-      for (const [index, one] of group.entries()) {
-        pairs.set(candidates.get(key)![index]!, one);
-        open.delete(one);
-      }
-    }
-  }
-  return pairs;
+const share = (from: Activity, to: Activity, traits: readonly Trait[]): boolean =>
+  traits.some((trait) => trait(from) !== undefined && trait(from) === trait(to));
+
+/** False if one has only taken the place of the other, so that its result may mean something else. */
+export function isSameWork(from: Former, to: Current): boolean {
+  return from.stated !== undefined || share(from, to, [givenId, name, logic]);
 }
 
-interface MatchOptions {
-  /** True for a name that this release still has. */
-  hasLogic(src: string): boolean;
-  /** The name of a child machine. */
-  readonly actor?: string;
-  /** The invokes of the states that are not active. */
-  readonly inactive?: readonly InvokeIdentity[];
+export function invokeRules({ sources }: Chart, { outline }: Comparison): Rules {
+  const isAnonymous = (from: Former) => name(from) === undefined || !sources.has(from.src);
+  // Logic from one factory has one source text, so the name of logic that the state still invokes outweighs that.
+  const isStillInvoked = (from: Former) =>
+    outline.invokes.some((one) => share(from, one, [name]) && one.state === from.state);
+  return {
+    noun: 'invoke',
+    evidence: EVIDENCE,
+    mayMatch: (from, to) =>
+      share(from, to, [givenId, name]) ||
+      isAnonymous(from) ||
+      (share(from, to, [logic]) && !isStillInvoked(from) && (!name(to) || share(from, to, [state]))),
+    resembles: (from, to) =>
+      share(from, to, [givenId, name, code]) ||
+      (isAnonymous(from) && share(from, to, [logic, input, actions, targets])) ||
+      (from.storedId !== undefined && to.node !== undefined && isInline(from.src) && isInline(to.src)),
+    mayMerge: (from, to) => from.storedId !== undefined && share(from, to, [givenId, name, code]),
+    mayReplace: (from, to) => isAnonymous(from) || from.storedId === to.id,
+    areReplaced: (lost, gained) => lost.length === 1 && gained.length === 1,
+  };
 }
 
-/**
- * Also pairs an invoke that a state has lost with the one that it has gained. Throws `UpgradeNeeded` if there is more
- * than one way, or if an invoke has moved to a state that would start it again.
- */
-export function matchInvokes<Former extends InvokeIdentity, Current extends InvokeIdentity>(
-  former: readonly Former[],
-  current: readonly Current[],
-  { hasLogic, actor, inactive = [] }: MatchOptions,
-): Map<Current, Former> {
-  const pairs = matchByEvidence(former, current);
-  const paired = new Set(pairs.values());
-  const lost = former.filter((one) => one.code !== RENAMED && !paired.has(one));
-  const gained = current.filter((one) => !pairs.has(one));
-  const mayContinue = (from: Former, to: Current) =>
-    (from.state === undefined || from.state === to.state) &&
-    (nameOf(from) === undefined || !hasLogic(from.src) || from.src === to.src || from.id === to.id);
-  for (const one of lost) {
-    const moved = inactive.find(
-      (to) =>
-        nameOf(to) === nameOf(one) && (to.code === one.code || (to.id === one.id && !isGenerated(one.id))),
-    );
-    if (moved) throw movedAway(one, moved, actor);
-    const candidates = gained.filter((to) => mayContinue(one, to));
-    if (candidates.length === 0) continue;
-    const rivals = lost.filter((from) => candidates.some((to) => mayContinue(from, to)));
-    // Inline logic has only its position.
-    const hasOrder = rivals.length === 1 || rivals.every((from) => nameOf(from) === undefined);
-    if (rivals.length === candidates.length && hasOrder) pairs.set(candidates[rivals.indexOf(one)]!, one);
-    else if (one.src !== '') throw ambiguous(one, candidates, actor);
-  }
-  return pairs;
-}
-
-/** The errors that an actor would get in any state of another release. */
-export function ambiguousInvokes(former: readonly InvokeIdentity[], chart: Chart): string[] {
-  const current = invokesOf(chart);
-  return [...new Set(former.map(({ state }) => state))].flatMap((state) => {
-    const isActive = (one: InvokeIdentity) => one.state === '' || `${state}.`.startsWith(`${one.state}.`);
-    try {
-      matchInvokes(former.filter(isActive), current.filter(isActive), {
-        hasLogic: (src) => chart.sources.has(src),
-        // A state inside it may be active.
-        inactive: current.filter(
-          (one) => !isActive(one) && state !== '' && !one.state?.startsWith(`${state}.`),
-        ),
-      });
-      return [];
-    } catch (error) {
-      return (error as UpgradeNeeded).message;
-    }
-  });
-}
-
-function movedAway(from: InvokeIdentity, to: InvokeIdentity, actor?: string): UpgradeNeeded {
-  const [id, state] = [JSON.stringify(from.id), JSON.stringify(to.state)];
-  return new UpgradeNeeded(
-    `the invoke ${id} has moved to the state ${state}, where it would run again under another key; append a ` +
-      `renameStates() that moves its actors there, or ${renaming(from.id, 'stopped', actor)}, to \`upgrades\``,
+/** Throws `UpgradeNeeded`. */
+export function matchInvokes(
+  given: Former[],
+  current: Current[],
+  chart: Chart,
+  comparison: Comparison,
+): Pairs {
+  const rules = invokeRules(chart, comparison);
+  const former = given.map((one) =>
+    isUnchanged(one, given, current) ? { ...one, stated: { to: one.storedId! } } : one,
   );
+  if (comparison.former.outline) return match(former, current, rules, comparison);
+  // Without an outline, the invokes of the other states may always have been there.
+  const active = current.filter(({ node }) => node);
+  const isMoved = (from: Former, to: Current) => name(from) === name(to) && share(from, to, [code, givenId]);
+  if (comparison.isEdited) {
+    const isLeft = (from: Former) =>
+      current.some(({ id }) => id === from.storedId) &&
+      !active.some((to) => to.id === from.storedId || (!from.hasEnded && share(from, to, [name, code])));
+    return match(
+      former.filter((one) => !isLeft(one)),
+      active,
+      rules,
+      comparison,
+    );
+  }
+  for (const from of former) {
+    const isKept = from.stated || active.some((to) => share(from, to, [givenId, name, logic]));
+    const moved = !isKept && current.find((to) => isMoved(from, to));
+    if (moved) throw movedAway(from, moved, 'invoke', comparison);
+  }
+  return match(former, active, rules, comparison);
 }
 
-function ambiguous({ id }: InvokeIdentity, candidates: InvokeIdentity[], actor?: string): UpgradeNeeded {
-  const ids = candidates.map((one) => JSON.stringify(one.id)).join(' or ');
-  return new UpgradeNeeded(
-    `it is unclear whether the invoke ${JSON.stringify(id)} continues as ${ids}, so it could run again under ` +
-      `another key; append ${renaming(id, 'NEW', actor)} to \`upgrades\`, with its new ID, or an unused one to stop it`,
+// COMPAT(0.4.0): it publishes no transitions, and 0.3.0 stores no `code`, so two invokes of a state can look the same.
+/** True if all that is known of the invokes of its state is the same in this release. */
+function isUnchanged(one: Former, former: readonly Former[], current: readonly Current[]): boolean {
+  if (one.done || one.stated || one.storedId === undefined || one.state === undefined) return false;
+  const isSibling = (other: Activity) => other.state === one.state && !givenId(other);
+  const [before, now] = [former.filter(isSibling), current.filter(isSibling)];
+  const isSame = (from: Former, to: Current) =>
+    from.storedId === to.id &&
+    (from.src === '' || name(from) === name(to)) &&
+    (from.code ?? to.code) === to.code;
+  return (
+    before.includes(one) &&
+    before.length === now.length &&
+    before.every((from) => now.some((to) => isSame(from, to)))
   );
-}
-
-/** The source text of an upgrade. */
-export function renaming(id: string, to: string, actor?: string): string {
-  const options = actor === undefined ? '' : `, { actor: ${JSON.stringify(actor)} }`;
-  return `renameInvokes({ ${JSON.stringify(id)}: "${to}" }${options})`;
-}
-
-function byEvidence<T extends InvokeIdentity>(invokes: readonly T[], evidence: Evidence): Map<string, T[]> {
-  const known = invokes.filter((one) => !evidence(one).includes(undefined));
-  return groupBy(known, (one) => JSON.stringify(evidence(one)));
 }

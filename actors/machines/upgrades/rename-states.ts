@@ -17,6 +17,7 @@ import type {
   StoredTimer,
 } from '../../runtime/index.ts';
 import { stateOf } from '../record/stored-machine.ts';
+import { pathsIn, renamingsOf, withRenamings } from './renamings.ts';
 
 /**
  * New state by former state, each as a path such as `shipping.packed`. A function chooses it from the context. The
@@ -65,11 +66,21 @@ class Renamer<Context> {
   private readonly map: StateMap<Context>;
   private readonly context: () => Context;
   private readonly leaves: readonly Path[];
+  private readonly stored: unknown;
+  /** The IDs that keep their names. */
+  private readonly kept: string[] = [];
 
   constructor(map: StateMap<Context>, value: unknown, context: () => Context) {
     this.map = map;
     this.context = context;
     this.leaves = leavesOf(value);
+    this.stored = value;
+  }
+
+  /** The new path of each active state by its first one. `earlier` has the same after the preceding upgrades. */
+  paths(earlier: Readonly<Record<string, string>> | undefined): Record<string, string> {
+    const paths = earlier ?? Object.fromEntries(pathsIn(this.stored).map((path) => [path, path]));
+    return mapEntries(paths, (first, path) => [first, this.path(path.split('.')).join('.')]);
   }
 
   value(before: unknown): unknown {
@@ -79,6 +90,7 @@ class Renamer<Context> {
 
   /** Renames the ID of a timer or an invoke, which xstate derives from the ID of an active state. */
   readonly id = (id: string): string => {
+    if (this.kept.some((one) => id.endsWith(one))) return id;
     const paths = this.leaves.flatMap((leaf) => leaf.map((_, at) => leaf.slice(0, at + 1)));
     for (const path of paths.sort((left, right) => right.length - left.length)) {
       const suffix = `.${path.join('.')}`;
@@ -88,6 +100,15 @@ class Renamer<Context> {
     }
     return id;
   };
+
+  /** Two active states can be renamed to one, and their timers and invokes must not overwrite each other. */
+  keepApart(ids: readonly string[]): void {
+    const taken = new Set(ids.filter((id) => this.id(id) === id));
+    for (const id of ids.filter((one) => !taken.has(one))) {
+      if (taken.has(this.id(id))) this.kept.push(id);
+      taken.add(this.id(id));
+    }
+  }
 
   snapshot<T extends StoredSnapshot>(stored: T): T {
     const stateId = (id: string) => {
@@ -126,6 +147,10 @@ function renamed<Context>(record: ActorRecord, map: StateMap<Context>, src: stri
   for (const [ref, child] of Object.entries(machine?.actors ?? {}))
     if (child.src === src)
       renamers.set(Number(ref), new Renamer(map, child.value, () => child.context as Context));
+  for (const [ref, renamer] of renamers) {
+    const own = release?.declared?.filter((key) => Number.parseFloat(key) === ref) ?? [];
+    renamer.keepApart(own.map((key) => key.replace(/^[^/]+\/(invoke\/)?/, '')));
+  }
   const idIn = (ref: number, id: string) => renamers.get(ref)?.id(id) ?? id;
   const childOf = (ref: string, child: StoredChild): [string, StoredChild] => {
     const own = renamers.get(Number(ref));
@@ -137,11 +162,18 @@ function renamed<Context>(record: ActorRecord, map: StateMap<Context>, src: stri
     return [deadline, id ? { ...timer, id, event: { type: id } } : timer];
   };
   const declared = release?.declared?.map((key) => idIn(Number.parseFloat(key), key));
+  const states = { ...renamingsOf(record).states };
+  for (const [ref, renamer] of renamers) states[ref] = renamer.paths(states[ref]);
+  const isMoved = Object.values(states).some((paths) =>
+    Object.entries(paths).some(([from, to]) => from !== to),
+  );
+  const noted =
+    isMoved || renamingsOf(record).states ? withRenamings(record, { states }).actor : record.actor;
   const actor = {
-    ...record.actor,
+    ...noted,
     value: root ? root.value(value) : value,
     deadlines: mapEntries(deadlines, (id, at) => [idIn(0, id), at]),
-    ...(declared && { release: { ...release!, declared } }),
+    ...(declared && { release: { ...noted.release!, declared } }),
     ...(machine && {
       machine: {
         ...(root?.snapshot(machine) ?? machine),

@@ -64,6 +64,11 @@ function probe({ createActor, createMachine }: XState): Record<string, boolean> 
     const record = (name: string) => [name, () => seen.add(name)];
     system.scheduler = Object.fromEntries(['schedule', 'cancel', 'cancelAll'].map(record));
   };
+  const select = machine.getTransitionData;
+  machine.getTransitionData = (snapshot, event) => {
+    seen.add('getTransitionData');
+    return select.call(machine, snapshot, event);
+  };
   const root = createActor(machine, { inspect: takeOver }) as unknown as XActor;
   let failure: unknown;
   root.subscribe({ error: (error: unknown) => (failure = error) });
@@ -86,6 +91,7 @@ function probe({ createActor, createMachine }: XState): Record<string, boolean> 
     _bookId: child?.sessionId === 'probe',
     _relay: seen.has('relayed'),
     _sendInspectionEvent: seen.has('@xstate.actor') && seen.has('@xstate.microstep with a target'),
+    getTransitionData: seen.has('getTransitionData'),
     actionExecutor: seen.has('effect') && seen.has('xstate.raise'),
     scheduler: seen.has('schedule') && seen.has('cancelAll'),
     'the actions of `after`': timer.type === 'xstate.raise' && timer.delay === 1 && !!timer.resolve,

@@ -67,6 +67,15 @@ export type ActionInternals = UnknownAction & {
   readonly isDefer?: boolean;
 };
 
+/** A built-in guard, such as `and`. */
+export interface GuardInternals {
+  check(
+    snapshot: XSnapshot,
+    args: { context: unknown; event: AnyEventObject },
+    self: GuardInternals,
+  ): boolean;
+}
+
 /** The second argument of `createMachine`, for a machine without declared types. */
 export type Implementations = Parameters<typeof createMachine>[1];
 

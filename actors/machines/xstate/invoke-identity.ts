@@ -2,6 +2,7 @@
 
 import type { AnyActorLogic, AnyEventObject, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
+import type { Activity } from '../../../schemas/custom/outline.ts';
 import type { Target } from '../record/stored-outbox.ts';
 import { type Chart, nodesOf } from './charts.ts';
 import { UNKNOWN } from './context-probe.ts';
@@ -22,14 +23,7 @@ export const HASH_LENGTH = 6;
 
 export type Invoke = AnyStateNode['invoke'][number];
 
-export interface InvokeIdentity {
-  readonly id: string;
-  readonly src: string;
-  /** The path of its state. Undefined if unknown. */
-  readonly state?: string;
-  /** Hashes of the source text of its logic and of its `input`. A bundler changes them, so only a match is evidence. */
-  readonly code?: string;
-}
+export type InvokeIdentity = Required<Pick<Activity, 'id' | 'src' | 'state' | 'code'>>;
 
 const codes = new WeakMap<Invoke, string>();
 
@@ -48,7 +42,7 @@ export function isInline(src: string): boolean {
   return src.startsWith('xstate.invoke.');
 }
 
-export function identityOf(chart: Chart, node: AnyStateNode, invoke: Invoke): Required<InvokeIdentity> {
+export function identityOf(chart: Chart, node: AnyStateNode, invoke: Invoke): InvokeIdentity {
   let code = codes.get(invoke);
   if (!code) {
     const [logic, input] = textsOf(chart, invoke);
@@ -85,7 +79,7 @@ export function invokesOf(chart: Chart): InvokeIdentity[] {
 }
 
 /** A retry policy does not change what the work is. */
-function textOf(logic: AnyActorLogic | undefined): string {
+export function textOf(logic: AnyActorLogic | undefined): string {
   if (!isMachine(logic)) return String(logic?.config);
   if (isRetryMachine(logic)) return textOf(logic.implementations.actors[ATTEMPT] as AnyActorLogic);
   return nodesOf(logic.root)

@@ -10,13 +10,13 @@ import { type CheckedRelease, type Releases, releasesOf } from '../../../schemas
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
-  ambiguousInvokes,
   asDurable,
   type DurableDefinition,
   isOutdated,
   messageOf,
   UpgradeNeeded,
   unknownState,
+  unmatchedInvokes,
   upgradeStep,
   withMoves,
 } from '../../machines/index.ts';
@@ -43,7 +43,7 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
   const isChecked = last?.digest === own.digest && started.every(({ version }) => version <= own.version);
   if (stored?.metadata.annotations?.[HOSTED] && !isChecked) {
     const isRollback = own.digest === last?.previous || started.some(({ digest }) => digest === own.digest);
-    const problems = await storedProblems(definition, host, releases, isRollback);
+    const problems = await storedProblems(definition, host, releases, own, isRollback);
     if (problems.length === 0 && last && !isRollback)
       problems.push(...(await rollingProblems(definition, last, own, host)));
     if (problems.length > 0)
@@ -69,6 +69,7 @@ async function storedProblems(
   definition: ActorDefinition & DurableDefinition,
   { world, view }: CheckHost,
   releases: Releases,
+  own: CheckedRelease,
   isRollback: boolean,
 ): Promise<string[]> {
   const found = new Map<string, { readonly key: string; count: number }>();
@@ -90,7 +91,7 @@ async function storedProblems(
     } else if (isOutdated(record, definition)) {
       try {
         const moved = withMoves(upgradeRecord(record, definition, key), releases, definition);
-        upgradeStep(moved, definition, world.clock.now());
+        upgradeStep(moved, definition, world.clock.now(), { started: own.releases ?? [] });
       } catch (error) {
         const state = isRollback && error instanceof UpgradeNeeded ? error.state : undefined;
         const fix = state === undefined ? '' : `; to roll back, run \`${command} --move ${state}=STATE\``;
@@ -111,9 +112,10 @@ async function rollingProblems(
   { world, cluster }: CheckHost,
 ): Promise<string[]> {
   if (own.version !== last.version) return [];
+  const outline = own.releases?.findLast(({ digest }) => digest === last.digest)?.outline;
   const problems = [
     ...last.states.filter((state) => !own.states.includes(state)).map((state) => unknownState(state).message),
-    ...ambiguousInvokes(last.invokes ?? [], stepper.charts.root),
+    ...unmatchedInvokes(outline ?? [{ invokes: last.invokes ?? [] }], last.states, stepper.charts),
   ];
   if (problems.length === 0 || !(await hasHost(world.bus, subjectsOf(cluster), kind.plural))) return [];
   const why = 'running replicas can still enter it; or stop them first';

@@ -1,7 +1,12 @@
 // Describes a release of a user's kind for the replicas of other releases. Pure.
 
 import { sha256 } from '../../../messaging/system/digest.ts';
-import { type CheckedRelease, latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
+import {
+  type CheckedRelease,
+  latestFirst,
+  type Releases,
+  type StartedRelease,
+} from '../../../schemas/custom/releases.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   type Charts,
@@ -9,6 +14,7 @@ import {
   handlersOf,
   invokesOf,
   nodesOf,
+  outlineOf,
   STREAMS,
   WRITES,
 } from '../../machines/index.ts';
@@ -17,6 +23,8 @@ import type { ActorDefinition } from '../definition/definition.ts';
 import type { Options } from './user-options.ts';
 
 const MAX_RELEASES = 4;
+/** For all releases together. An object's annotations may have 256 KiB. */
+const MAX_OUTLINE_BYTES = 128 * 1024;
 
 type Announced = NonNullable<ActorDefinition['announced']>;
 
@@ -53,10 +61,21 @@ export function publishedRelease(
   };
   const former = started.length > 0 || !unlisted ? started : [{ ...unlisted, serial: 0, activeAt: 0 }];
   const [latest] = latestFirst({ started: former });
-  if (latest?.id === id) return last!;
+  const { charts } = definition.stepper;
+  const outline = charts.all.map((chart) => outlineOf(charts, chart));
+  if (latest?.id === id)
+    return {
+      ...last!,
+      releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline } : one))),
+    };
+  // COMPAT(0.4.0): that release publishes only its invokes, and only until another one starts.
+  const replaced = {
+    activeAt: nowMs,
+    outline: latest?.outline ?? (last?.invokes && [{ invokes: last.invokes }]),
+  };
   const serial = Math.max(latest?.serial ?? 0, rollback?.serial ?? 0) + 1;
-  const own = { id, digest, version, handlers, serial, activeAt: nowMs };
-  const all = former.map((one) => (one.id === id ? own : one === latest ? { ...one, activeAt: nowMs } : one));
+  const own = { id, digest, version, handlers, serial, activeAt: nowMs, outline };
+  const all = former.map((one) => (one.id === id ? own : one === latest ? { ...one, ...replaced } : one));
   if (!all.includes(own)) all.push(own);
   const kept = latestFirst({ started: all }).slice(0, MAX_RELEASES);
   return {
@@ -67,6 +86,16 @@ export function publishedRelease(
       type === 'history' ? [] : path.join('.'),
     ),
     invokes: invokesOf(definition.stepper.charts.root),
-    releases: all.filter((one) => kept.includes(one)),
+    releases: withinLimit(all.filter((one) => kept.includes(one))),
   };
+}
+
+/** Drops the outlines for which there is no room, the oldest first. */
+function withinLimit(started: readonly StartedRelease[]): StartedRelease[] {
+  let bytes = 0;
+  const fitting = latestFirst({ started }).filter(({ outline = [] }) => {
+    bytes += Buffer.byteLength(JSON.stringify(outline));
+    return bytes <= MAX_OUTLINE_BYTES;
+  });
+  return started.map((one) => (fitting.includes(one) ? one : { ...one, outline: undefined }));
 }
