@@ -3,8 +3,10 @@
 
 import {
   type AnyActorLogic,
+  type AnyEventObject,
   type AnyStateMachine,
   type AnyStateNode,
+  type AnyTransitionDefinition,
   createMachine,
   type UnknownAction,
   type UnknownMachineConfig,
@@ -31,6 +33,13 @@ export interface Chart {
   readonly effectStates: ReadonlySet<AnyStateNode>;
 }
 
+/** One set of transitions that an actor's machine, or a child of it, takes together. */
+export interface Microstep {
+  readonly event: AnyEventObject;
+  readonly snapshot: { readonly _nodes: readonly AnyStateNode[] };
+  readonly _transitions: readonly AnyTransitionDefinition[];
+}
+
 export class Charts {
   readonly root: Chart;
   /** The names in the kind's `effects`. */
@@ -38,6 +47,8 @@ export class Charts {
   /** True if an action without an implementation is a missing effect. Otherwise it is skipped, as in xstate. */
   readonly isStrict: boolean;
   readonly rules: KindRules;
+  /** @internal Lets a simulation measure coverage. It also sees steps that are not committed. */
+  onMicrostep: ((id: string | undefined, microstep: Microstep) => void) | undefined;
   private readonly byGiven = new Map<AnyStateMachine, Chart>();
 
   constructor(machine: AnyStateMachine, effects: readonly string[], hasObject: boolean, rules: KindRules) {

@@ -10,7 +10,7 @@ import { ANNOUNCE, type Ref, type StoredChild, type StoredMachine } from '../../
 import { ROOT, type State } from '../record/stored-machine.ts';
 import { Actions } from './actions.ts';
 import { type ChildName, REF_BASE, type StepNames } from './causes.ts';
-import type { Charts } from './charts.ts';
+import type { Charts, Microstep } from './charts.ts';
 import {
   isInvocation,
   isMachine,
@@ -228,10 +228,12 @@ export class System {
     };
     system._bookId = () => `x:${this.restoring?.ref ?? ++this.sequence}`;
     system._relay = (_source: unknown, target: unknown, event: AnyEventObject) => this.relay(target, event);
-    system._sendInspectionEvent = ({ type, actorRef, snapshot, _transitions: transitions }) => {
+    system._sendInspectionEvent = (inspection) => {
+      const { type, actorRef, snapshot, _transitions: transitions } = inspection;
       if (type === '@xstate.actor') this.adopt(actorRef);
       if (type !== '@xstate.microstep') return;
       if (actorRef[REF] === ROOT) this.microsteps.push(snapshot!.value);
+      this.options.charts.onMicrostep?.(this.id, inspection as unknown as Microstep);
       this.hasMoved ||= transitions!.some(({ target }) => target);
     };
     system.scheduler = {
