@@ -21,3 +21,26 @@ export interface SimulatedInvocation {
   /** Gives the actor a result. */
   finish(result: InvocationResult): void;
 }
+
+/** What a simulation learns about one run of a handler or an effect. */
+export interface WorkNotes {
+  usesKey?: boolean;
+  /** Set for a handler. */
+  handler?: { readonly name: string; readonly lacksInput: boolean };
+  /** The handler has awaited something other than `call`. */
+  waitsOutside?: boolean;
+}
+
+/** A simulation adds the entry: by the `signal` of an invocation, or by the scope of an effect. */
+export const WORK_NOTES = new WeakMap<object, WorkNotes>();
+
+/** With `notes`, returns a view of the scope that records a read of its idempotency key. */
+export function watchingKey<Scope extends object>(scope: Scope, key: keyof Scope, notes?: WorkNotes): Scope {
+  if (!notes) return scope;
+  return new Proxy(scope, {
+    get(target, field): unknown {
+      if (field === key) notes.usesKey = true;
+      return Reflect.get(target, field);
+    },
+  });
+}

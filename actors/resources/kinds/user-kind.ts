@@ -1,6 +1,7 @@
 // Translates the options of a user's kind into those of a built-in kind.
 
 import type { AnyEventObject } from 'xstate';
+import { WORK_NOTES, watchingKey } from '../../../messaging/simulated-invocation.ts';
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -144,7 +145,7 @@ function wrapUserEffect(
 ): PerformEffect {
   return async (params, scope) => {
     try {
-      const result = await run(params, userScope(scope, owns));
+      const result = await run(params, watchingKey(userScope(scope, owns), 'uid', WORK_NOTES.get(scope)));
       if (result === undefined || typeof result?.type === 'string') return result && decode(result);
       throw new TypeError('an effect must return an event with a type, or nothing');
     } catch (error) {
