@@ -23,14 +23,12 @@ function exceptionOf({ cell, id }: CellRun): Seen {
 }
 
 async function expectPaid(run: CellRun): Promise<void> {
-  run.finishWork();
   run.expect(await run.outcome(), receiptOf(run));
   expect(await run.total()).toBe(CENTS);
 }
 
 /** A failure is stored too, so a valid payment with its key gets it again. */
 async function expectFailed(run: CellRun, failure: Seen): Promise<void> {
-  run.finishWork();
   run.expect(await run.outcome(), failure);
   if (!run.caller.isKeyless) run.expect(await run.request(CENTS), failure);
   expect(await run.total()).toBe(0);
@@ -52,7 +50,6 @@ const SCRIPTS: Record<Cell['outcome'], Script> = {
     cents: CENTS,
     async check(run) {
       run.expect(await run.first, { code: 'TIMEOUT' });
-      run.finishWork();
       if (!run.caller.isKeyless) run.expect(await run.request(CENTS), receiptOf(run));
       expect(await run.total()).toBe(CENTS);
     },
@@ -78,10 +75,7 @@ const SCRIPTS: Record<Cell['outcome'], Script> = {
   'deleted actor': {
     cents: CENTS,
     async check(run) {
-      if (!run.hasWork) await expectPaid(run);
-      await run.actor.delete();
-      await run.actor.untilGone();
-      run.finishWork();
+      if (!run.hasWork) await expectPaid(run).then(() => run.actor.delete());
       const outcome = run.hasWork ? { code: 'UNREACHABLE', applied: true } : receiptOf(run);
       run.expect(await run.outcome(), outcome);
       if (!run.caller.isKeyless) run.expect(await run.request(9_999), outcome);

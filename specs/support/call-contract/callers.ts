@@ -8,7 +8,7 @@ import { processWorld } from '../../../cli/world.ts';
 import { waitLimit } from '../load.ts';
 import { until } from '../real-cluster.ts';
 import { SECRET } from './kinds.ts';
-import { type Call, libraryCall, type Seen } from './library-call.ts';
+import { type Call, libraryCall, type Seen, seenOf } from './library-call.ts';
 import type { Cell } from './matrix.ts';
 import type { Round } from './round.ts';
 
@@ -24,6 +24,8 @@ interface Caller {
 
 const UNKNOWN = { code: 'TIMEOUT', text: 'no reply', applied: false };
 const cliWorld = processWorld('0.0.0');
+// With the CLI's listeners, a signal would not end the spec.
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.off(signal, process.listeners(signal).at(-1)!);
 
 const pluralOf = ({ kind }: Call) => `${kind.toLowerCase()}s`;
 const urlOf = (round: Round, call: Call) => `${round.url}/actors/${pluralOf(call)}/${call.id}`;
@@ -135,6 +137,11 @@ async function effectOf(round: Round, { kind, id }: Call): Promise<Seen> {
 
 export const CALLERS: Record<Cell['caller'], Caller> = {
   library: { call: ({ client, kinds }, call) => libraryCall(client, kinds, call) },
+  methods: {
+    call: ({ client, kinds }, { id, event, key: requestId, withinMs }) =>
+      seenOf(kinds.Wallet.of(client, id)[event.type](event.input, { requestId, withinMs })),
+    translate: (outcome) => (outcome.code ? outcome : { result: outcome.result.output }),
+  },
   'own replica': { call: async ({ owner }, call) => (await owner.run('call', call)) ?? UNKNOWN },
   'another replica': { call: ({ peer, kinds }, call) => libraryCall(peer, kinds, call) },
   askActor: {

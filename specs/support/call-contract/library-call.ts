@@ -21,10 +21,12 @@ export interface Seen {
 
 export function libraryCall(app: Pick<App, 'actor'>, kinds: Record<string, any>, call: Call): Promise<Seen> {
   const { kind, id, event, key: requestId, until, withinMs } = call;
-  const asked: Promise<unknown> =
-    !until && withinMs && kinds[kind].of
-      ? kinds[kind].of(app, id)[event.type](event.input, { requestId, withinMs })
-      : (app.actor(kinds[kind], id) as any).ask(event, { requestId, ...(until && { until, withinMs }) });
+  return seenOf(
+    (app.actor(kinds[kind], id) as any).ask(event, { requestId, ...(until && { until, withinMs }) }),
+  );
+}
+
+export function seenOf(asked: Promise<unknown>): Promise<Seen> {
   return asked.then(
     (result) => ({ result }),
     ({ code, message, details }) => ({ code, text: message, applied: details?.applied === true }),

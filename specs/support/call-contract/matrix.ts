@@ -3,6 +3,7 @@
 export const AXES = {
   caller: [
     'library',
+    'methods',
     'own replica',
     'another replica',
     'askActor',
@@ -35,6 +36,11 @@ const ONE_WAY = ["handler's send", 'stream'] as const;
 const IN_TROUPE = ['askActor', "handler's call", ...ONE_WAY] as const;
 
 export const GAPS: readonly Gap[] = [
+  {
+    caller: ['methods'],
+    sort: ['machine', 'machine with until', 'handlers with call'],
+    why: 'Only handlers have `of`, which builds the event itself.',
+  },
   {
     caller: IN_TROUPE,
     sort: ['machine with until', 'handlers with call'],

@@ -31,9 +31,9 @@ const COMMANDS: Record<string, (input: any) => unknown> = {
       if (subject.startsWith('_INBOX') && isLost(Buffer.from(data).toString())) return;
       publish(subject, data, options);
     };
-    const log = (...line: unknown[]) => console.error(JSON.stringify(line));
-    const logger = { debug() {}, info() {}, warn() {}, error: log };
+    const logger = { debug() {}, info() {}, warn() {}, error() {} };
     app = await serve({ nats: connection, name: replica, kinds: Object.values(kinds), logger });
+    return true;
   },
   lose: (given: Losses) => (losses = given),
   async call(call: Call) {

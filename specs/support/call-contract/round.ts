@@ -86,7 +86,7 @@ export class Round {
     this.owner = spawn('owner', 1);
     if (this.disturbance === 'deploy') this.#successor = spawn('newer', 2);
     else if (this.disturbance !== 'undisturbed') this.#successor = spawn('owner', 1);
-    await this.owner.run('start');
+    expect(await this.owner.run('start')).toBe(true);
     this.client = this.#keep(await connect({ servers: nats }), close);
     this.observer = this.#keep(await connect({ servers: nats }), close);
     this.nats = this.#keep(await connectNats({ servers: nats }), close);
@@ -122,7 +122,7 @@ export class Round {
   async disturb(): Promise<void> {
     if (!this.#successor) return;
     if (this.disturbance !== 'deploy') await this.owner.stop();
-    await this.#successor.run('start');
+    expect(await this.#successor.run('start')).toBe(true);
     await this.owner.stop('SIGTERM');
     this.owner = this.#successor;
   }

@@ -148,6 +148,11 @@ async function disturb(round: Round, runs: readonly CellRun[]): Promise<void> {
   if (disturbance === 'crash before the reply') await phase('commit', runs, (run) => run.commit());
   if (isDisturbed) await phase('in flight', runs, (run) => run.checkInFlight());
   await round.disturb();
+  // Work that was interrupted twice restarts in batches, so none may wait for the check of its cell.
+  await phase('end work', runs, async (run) => {
+    if (run.hasWork && run.cell.outcome === 'deleted actor') await run.actor.delete();
+    run.finishWork();
+  });
   round.disturbed.open();
 }
 
