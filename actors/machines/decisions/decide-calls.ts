@@ -6,6 +6,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, Decision } from '../../runtime/index.ts';
 import { awaitsHandler, completionsOf, failureOf, formerResultsAfter } from '../handlers/call-outcomes.ts';
 import { CALL_FAILED, type FailedCall } from '../handlers/failed-calls.ts';
+import { EDITED } from '../lifecycle/release.ts';
 import {
   type CallEnd,
   HANDLER,
@@ -39,13 +40,25 @@ function withContext(decision: Commit, context: HandlersContext): Commit {
 }
 
 /** Only the creation and an upgrade find new fields, since their names are part of the release's digest. */
-function withInitialFields(decision: Commit, { definition }: DurableTurn): Commit {
+function withInitialFields(decision: Commit, { definition, before }: DurableTurn): Commit {
   const { initial } = definition.handlers!;
-  const context = handlersContextOf(decision.record);
+  const given = handlersContextOf(decision.record);
+  const isEdited = before?.actor.deadlines[EDITED] !== undefined;
+  const context = isEdited ? withoutClearedFields(given, before) : given;
   const fields = new Set([...(context.fields ?? []), ...Object.keys(initial)]);
   if (fields.size === context.fields?.length) return decision;
   const state = context.ended ? context.state : withNewFields(context, structuredClone(initial));
-  return withContext(decision, { ...context, state, fields: [...fields] });
+  const filled = withContext(decision, { ...context, state, fields: [...fields] });
+  if (!isEdited) return filled;
+  const { object, actor } = filled.record;
+  const status = definition.status!({ ...definition.layout.stateOf(filled.record), object });
+  return { ...filled, record: { object: { ...object, status }, actor } };
+}
+
+/** A field that an operator clears gets its initial value again. An edit leaves the status, which still has it. */
+function withoutClearedFields(context: HandlersContext, { object }: ActorRecord): HandlersContext {
+  const shown = (object.status?.state ?? {}) as object;
+  return { ...context, fields: context.fields?.filter((field) => !Object.hasOwn(shown, field)) };
 }
 
 function started(decision: Commit, { message, before, definition, actor }: DurableTurn): Commit {

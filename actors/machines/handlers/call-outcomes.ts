@@ -1,6 +1,6 @@
 // The outcome of a handler's call, as the ledger stores it and as each sort of caller gets it. Pure.
 //
-// A result is the reply `{ output }`, and an exception is the error STEP_FAILED. A caller with `until` expects a ticket.
+// A result is the reply `{ output }`, and an exception is STEP_FAILED. A caller with `until` expects a ticket.
 // If the call ends soon, the ticket has the result. Otherwise the ledger keeps the outcome under the ticket's name.
 
 import type { Reply } from '../../../messaging/envelope.ts';

@@ -83,7 +83,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   ...(Object.fromEntries(SHARED.map((name) => [name, KIND_OPTIONS.fields[name]])) as Record<Shared, Rule>),
 });
 
-type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, unknown, unknown>, Shared>;
+type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, CallEvent, unknown>, Shared>;
 
 export interface HandlersOptions<State, Handlers, Public = object, Queries = None, Inputs = None>
   extends KindOptions {

@@ -120,7 +120,7 @@ function errorOf(thrown: unknown): CallEnd['error'] {
   };
 }
 
-/** Errors of libraries often hold sockets and responses, so a field that cannot be stored or does not fit is omitted. */
+/** Errors often hold sockets and responses, so a field is omitted unless it can be stored and fits. */
 function ownFieldsOf(error: object): object | undefined {
   const kept: [string, unknown][] = [];
   for (const field of Object.keys(error).slice(0, MAX_ERROR_FIELDS)) {

@@ -203,6 +203,7 @@ test('[long] a deleted field stays deleted through deploys that add and rename f
   };
   await run(First.of(api, 'a').drop('coupon'));
   await run(First.of(api, 'b').clear('trial'));
+  await run(api.actor(First, 'a').edit({ context: { state: { trial: null } } }));
   expect(await states()).toEqual([{ trial: true }, { coupon: 'A' }]);
   await run(service.stop());
   const second = await serve('s2', [release({ coupon: 'A', trial: true, points: 5 })]);
