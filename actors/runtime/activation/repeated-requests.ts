@@ -117,7 +117,7 @@ function storedReply(
 ): ActorReply {
   const headers = {
     [HEADER.result]: result ?? (request.event.type === CREATE ? 'created' : 'configured'),
-    ...(request.options?.mustHandle && { [HEADER.revision]: `${stored.revision}` }),
+    ...(request.options?.mustHandle === true && { [HEADER.revision]: `${stored.revision}` }),
     ...(warning && { [HEADER.warning]: warning }),
   };
   return { ok: true, value: behavior.repeatReply(request, stored), headers };
