@@ -119,7 +119,7 @@ class Renamer<Context> {
     return {
       ...stored,
       history: history && mapEntries(history, (id, states) => [stateId(id), states.map(stateId)]),
-      entered: entered?.map(stateId),
+      entered: entered && [...new Set(entered.map(stateId))],
       children: children && mapEntries(children, (id, ref) => [this.id(id), ref]),
     };
   }

@@ -130,6 +130,16 @@ test('an edit starts the work of the new state, although the same logic has fini
   expect([runs, (await status()).phase]).toEqual([['charge', 'charge'], 'done']);
 });
 
+test('regions that are renamed to one parallel state continue in all its regions', async () => {
+  const regions = { type: 'parallel', states: { x: {}, y: {} } };
+  const upgrades = [
+    renameStates({ up: { 'open.a': 'open.b', 'open.a.x': 'open.b', 'open.a.y': 'open.b' }, down: {} }),
+  ];
+  const { deploy, status } = await start(release(steps({ a: regions })));
+  await deploy(release(steps({ b: { ...regions, onDone: '#m.done' } }), { upgrades }));
+  expect((await status()).phase).toEqual({ open: { b: { x: {}, y: {} } } });
+});
+
 test('renameTimers refuses an ID that no timer can have', () => {
   expect(() => renameTimers({ 1000: '2000' })).toThrow(
     '"1000" does not have the form xstate.after.DELAY.STATE_ID',
