@@ -23,7 +23,7 @@ export function isPrivate(code: ErrorCode): boolean {
   return ERRORS[code].http >= 500 || code === 'STEP_FAILED' || code === 'UNREACHABLE';
 }
 
-/** `isOutcome` means that the actor has stored the error under the request's key, so that it holds for every attempt. */
+/** `isOutcome` means that the actor has stored the error under the request's key, so it holds for every attempt. */
 export function errorResponse(
   error: unknown,
   headers: Record<string, string> = {},
