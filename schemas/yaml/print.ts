@@ -7,6 +7,15 @@ const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
 
 /** YAML as kubectl prints it: sorted keys, unindented lists and no line wrapping. */
 export function toYaml(object: unknown): string {
+  return print(object, 'literal');
+}
+
+/** Like {@link toYaml}, but without block scalars, which would take in the comments and empty lines that follow. */
+export function toYamlFragment(object: unknown): string {
+  return print(object, false);
+}
+
+function print(object: unknown, blockQuote: 'literal' | false): string {
   const document = new Document(object, {
     compat: 'yaml-1.1',
     sortMapEntries: true,
@@ -14,12 +23,13 @@ export function toYaml(object: unknown): string {
   });
   visit(document, {
     Scalar(position, node) {
-      if (typeof node.value === 'string' && needsQuotes(node.value, position === 'key'))
+      if (typeof node.value !== 'string') return;
+      if (needsQuotes(node.value, position === 'key') || (!blockQuote && node.value.includes('\n')))
         node.type = 'QUOTE_DOUBLE';
     },
   });
   return document
-    .toString({ indentSeq: false, lineWidth: 0, doubleQuotedAsJSON: true, blockQuote: 'literal' })
+    .toString({ indentSeq: false, lineWidth: 0, doubleQuotedAsJSON: true, blockQuote })
     .replace(UNPRINTABLE, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
