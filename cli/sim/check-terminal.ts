@@ -1,7 +1,7 @@
 // Formats a check for a terminal: the findings that were measured, each kind once, and one line for the advice.
 import type { CheckReport, Finding } from '../../lab/check/findings.ts';
 import { byWorkload } from '../../lab/check/summary.ts';
-import { checkVerdict, findingLines } from '../../lab/reports/check-text.ts';
+import { checkVerdict, findingLines, newMark } from '../../lab/reports/check-text.ts';
 import { oneLine } from '../print/table.ts';
 
 /** With `showsAll`, every finding is printed in full. */
@@ -15,7 +15,7 @@ export function terminalReport(report: CheckReport, showsAll = false): string {
       ([workload, group]) =>
         group.map((finding, index) => [
           ...(index === 0 ? [workload] : []),
-          `  ${finding.severity.toUpperCase()} ${finding.id}  ${finding.file}:${finding.line}`,
+          `  ${finding.severity.toUpperCase()} ${finding.id}  ${finding.file}:${finding.line}${newMark(finding)}`,
           ...[...findingLines(finding), ...repeatsOf(finding).slice(1).map(repeatLine)].map(
             (line) => `    ${line}`,
           ),
@@ -36,7 +36,7 @@ export function terminalReport(report: CheckReport, showsAll = false): string {
 }
 
 /** Findings repeat each other if they need the same change. */
-const kindOf = ({ id, severity, advice }: Finding): string => `${id} ${severity} ${advice}`;
+const kindOf = ({ id, severity, advice, isNew }: Finding): string => `${id} ${severity} ${advice} ${isNew}`;
 
 function repeatLine({ workload, file, line, valuesKey, effect }: Finding, index: number): string {
   return (

@@ -32,6 +32,7 @@ export interface CheckFlags extends RunFlags {
   readonly from?: string[];
   readonly fromValues?: string[];
   readonly fromSet?: string[];
+  readonly failOn?: string;
   readonly wait?: boolean;
   readonly all?: boolean;
   readonly fix?: boolean;
@@ -51,12 +52,12 @@ const FORMATS: Readonly<Record<string, { readonly file: string; readonly render:
 };
 
 const HELP = `
-Exit codes: 0 if there is no error-level finding, 1 if there is one, 2 for invalid input or another error.
+Exit codes: 0 if no error-level finding fails the check, 1 if one does, 2 for invalid input or another error.
 
 Examples:
   troupe sim check app/
   troupe sim check ./chart --values prod.yaml
-  troupe sim check --from main ./chart --values prod.yaml
+  troupe sim check --from main ./chart --values prod.yaml --fail-on new
   troupe sim check app/ --fix
   troupe sim check app/ --report out/
   troupe sim check - -o sarif < app.yaml`;
@@ -85,6 +86,10 @@ export function declareCheck(sim: Command): void {
       '--from-set <key=value>',
       'value of the chart of --from (default: --set); may be repeated',
       collectRepeated,
+    )
+    .option(
+      '--fail-on <errors>',
+      'errors that fail the check: all, or those that are new since --from (default: all)',
     )
     .option('--wait', "the release is installed with Helm's --wait or --atomic")
     .option('--all', 'show advice and repeated findings in full')
@@ -155,7 +160,8 @@ async function runCheck(
   const { io, clock, globals } = session;
   const seed = firstSeed(flags);
   const workers = integerFlag('workers', flags.workers, 1, MAX_WORKERS);
-  const { recursive, only } = flags;
+  const { recursive, only, fix: patchesText } = flags;
+  const failOn = failOnFlag(flags);
   const { namespace } = globals;
   await using revisions = new Revisions(io);
   const sides = await revisions.sidesOf(paths, { ...flags, namespace });
@@ -175,11 +181,30 @@ async function runCheck(
   const progress = new Progress(io.stderr, clock).step('installing');
   try {
     const verifiesAdvice = flags.all || (flags.output ?? flags.report) !== undefined;
-    const options = { input, config, seed, only, verifiesAdvice, map, replayOf, onProgress: progress.update };
+    const options = {
+      input,
+      config,
+      seed,
+      only,
+      verifiesAdvice,
+      patchesText,
+      failOn,
+      map,
+      replayOf,
+      onProgress: progress.update,
+    };
     return { input, report: await checkApplication(options) };
   } finally {
     progress.done();
   }
+}
+
+function failOnFlag({ failOn, from, fromValues, fromSet }: CheckFlags): CheckReport['failOn'] {
+  if (failOn !== undefined && failOn !== 'all' && failOn !== 'new')
+    throw new UsageError(`invalid argument "${failOn}" for "--fail-on" flag: must be all or new`);
+  if (failOn === 'new' && !(from ?? fromValues ?? fromSet))
+    throw new UsageError('--fail-on new needs a release to compare with: pass --from');
+  return failOn;
 }
 
 async function readDocument({ io }: Session, path: string): Promise<Manifest> {

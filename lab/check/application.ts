@@ -11,7 +11,7 @@ import { matches, selectorOf } from '../../schemas/selector.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import { labelOf } from '../engine/objects.ts';
-import { serviceSelector } from '../engine/service-ports.ts';
+import { knownPorts, serviceSelector } from '../engine/service-ports.ts';
 import { valueAt } from './patch.ts';
 
 const TEMPLATE = 'spec.template';
@@ -162,6 +162,10 @@ export function serverFields(workload: Workload): ContainerField[] {
     ({ container }) => isSidecar(container) || workload.pod.containers.includes(container),
   );
 }
+
+/** Whether the container declares or probes the port with this number or name. */
+export const hasPort = (container: Container, port: number | string): boolean =>
+  [...knownPorts(container), ...(container.ports ?? []).map(({ name }) => name)].includes(port);
 
 /** The workload that a pod, ReplicaSet or Job is named after. `path` is `namespace/name`. */
 export function ownerOf({ workloads }: Application, path: string): Workload | undefined {

@@ -17,6 +17,15 @@ const PLACEHOLDER = 'CHANGE-ME';
 const unverifiable = 'The patch has a placeholder instead of the real value';
 
 export function attribute(app: Application, workload: Workload, cause: Cause): Attribution {
+  if (workload.object.spec?.paused) {
+    const where = { object: workload.label, path: 'spec.paused' };
+    return {
+      id: 'never-ready',
+      ...where,
+      cause: 'A paused Deployment creates no pod of a new template',
+      advice: 'Resume the rollout',
+    };
+  }
   const { type, message, field } = cause;
   const { label: object, podPath, pod, namespace } = workload;
   const base = { object, path: field ? `${podPath}.${field}` : podPath, cause: message };

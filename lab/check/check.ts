@@ -1,5 +1,5 @@
 // Checks an application: installs it, runs every experiment that applies to each workload, and runs it again with each
-// suggested patch.
+// suggested patch. Then it repeats the whole check on the patched manifests, and on the previous release.
 import { TroupeError } from '../../schemas/errors.ts';
 import { locate } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -8,6 +8,7 @@ import { labelOf } from '../engine/objects.ts';
 import type { ReplayFile, Seed } from '../engine/result.ts';
 import { parseScenario } from '../scenarios/parse.ts';
 import { type Application, applicationOf, type Workload } from './application.ts';
+import { type Checked, withConfirmedPatches, withNewMarked } from './comparison.ts';
 import type { CheckConfig } from './config.ts';
 import { autoscaling } from './experiments/autoscaling.ts';
 import { coldStart } from './experiments/cold-start.ts';
@@ -29,14 +30,17 @@ import {
   type Edit,
   type Finding,
   isAdvisory,
+  isFailure,
   keyOf,
   type Observation,
   type Patch,
 } from './findings.ts';
 import { type CheckInput, withNamespaces } from './input.ts';
 import { withoutDevices } from './nodes.ts';
-import { withEdits, withFieldEdits } from './patch.ts';
-import { sideOf, uniqueOf } from './release.ts';
+import { valueAt, withEdits, withFieldEdits } from './patch.ts';
+import { patchedTexts } from './patched-text.ts';
+import { firstDifference, sideOf, uniqueOf } from './release.ts';
+import { RunCache } from './run-cache.ts';
 import { withoutUnusedSchemas } from './scope.ts';
 import { withSeverity } from './severity.ts';
 import { stubsFor } from './stubs.ts';
@@ -87,6 +91,9 @@ export interface CheckOptions {
   readonly only?: readonly string[];
   /** False saves the reruns with the patches of advisory findings, for a report that does not show them. */
   readonly verifiesAdvice?: boolean;
+  /** The patches will be written, so they are verified on the new text of the files. */
+  readonly patchesText?: boolean;
+  readonly failOn?: CheckReport['failOn'];
   /** Calls `work` for each item, in parallel or not. Resolves to the results in the order of the items. */
   readonly map: <Item, Out>(
     items: readonly Item[],
@@ -105,21 +112,53 @@ interface Task {
   perform(trials: Trials): Promise<Observation[]>;
 }
 
+const titleOf = ({ name, workload }: Task): string => `${name} of ${workload?.label ?? 'all workloads'}`;
+
 /** Errors: those of the API for a manifest, with its file and line. */
-export function checkApplication(options: CheckOptions): Promise<CheckReport> {
-  return new Check(options).run();
+export async function checkApplication(options: CheckOptions): Promise<CheckReport> {
+  const { input, failOn, patchesText, verifiesAdvice = true } = options;
+  const cache = new RunCache();
+  const map: CheckOptions['map'] = (items, work) =>
+    options.map(items, (item, run) => work(item, cache.around(run)));
+  const first = await new Check({ ...options, map }, (one) => verifiesAdvice || !isAdvisory(one)).run();
+  let { runs } = first.report;
+  const repeat = async (subject: string, changes: Partial<CheckOptions>): Promise<Checked> => {
+    const onProgress = (text: string): void => options.onProgress?.(`${subject}: ${text}`);
+    const checked = await new Check(
+      { ...options, ...changes, map, onProgress, replayOf: () => '' },
+      () => false,
+    ).run();
+    runs += checked.report.runs;
+    return checked;
+  };
+  const patched = (findings: readonly Finding[]): CheckInput =>
+    patchesText
+      ? input.withTexts(patchedTexts(input, findings))
+      : input.withEdits(findings.flatMap(({ patch }) => patch!.edits));
+  let report = await withConfirmedPatches(first, async (findings) =>
+    repeat('with the patches', { input: patched(findings) }),
+  );
+  const { previous } = input;
+  if (previous)
+    report = await withNewMarked({ ...first, report }, async (only) =>
+      repeat('previous release', { input: previous(), only }),
+    );
+  const passed = !report.findings.some((finding) => isFailure(finding, failOn));
+  return { ...report, passed, runs, ...(failOn && { failOn }) };
 }
 
 class Check {
   readonly #options: CheckOptions;
+  readonly #triesPatchOf: (observation: Observation) => boolean;
   readonly #warnings: string[] = [];
   #runs = 0;
 
-  constructor(options: CheckOptions) {
+  constructor(options: CheckOptions, triesPatchOf: (observation: Observation) => boolean) {
     this.#options = options;
+    this.#triesPatchOf = triesPatchOf;
   }
 
-  async run(): Promise<CheckReport> {
+  async run(): Promise<Checked> {
     const { input, map, onProgress } = this.#options;
     onProgress?.('installing');
     const [first] = await map([input], (_, runSeed) => this.#prepare(runSeed));
@@ -129,15 +168,13 @@ class Check {
     const tasks = this.#tasksFor(app).filter(({ name }) => upgrades || name !== upgrade.name);
     let done = 0;
     const outcomes = await map(tasks, async (task, runSeed) => {
-      onProgress?.(
-        `${done}/${tasks.length} experiments: ${task.name} of ${task.workload?.label ?? 'all workloads'}`,
-      );
+      onProgress?.(`${done}/${tasks.length} experiments: ${titleOf(task)}`);
       const outcome = await this.#perform(task, app, runSeed);
       done += 1;
       return outcome;
     });
     const ran = tasks.filter((_, index) => typeof outcomes[index] !== 'string');
-    return summarize(this.#options, {
+    const report = summarize(this.#options, {
       results: [...installed!.results, ...outcomes.flatMap((one) => (typeof one === 'string' ? [] : one))],
       experiments: [
         ...given.workloads.map(({ label }) => ({ name: INSTALL, workload: label })),
@@ -151,6 +188,9 @@ class Check {
       warnings: [...this.#warnings, ...outcomes.filter((one) => typeof one === 'string')],
       runs: this.#runs,
     });
+    const startsFromInput = ({ name }: Task): boolean => !input.previous || name !== upgrade.name;
+    const skipped = tasks.filter((task) => !ran.includes(task) && startsFromInput(task)).map(titleOf);
+    return { input, report, skipped };
   }
 
   #tasksFor(app: Application): Task[] {
@@ -245,7 +285,7 @@ class Check {
         }));
         return { app, results };
       }
-      app = edited(app, edits);
+      app = edited(app, edits, inheritedEdits(app, edits));
     }
   }
 
@@ -281,7 +321,7 @@ class Check {
     for (const one of first.observations) {
       const subject = workload ?? app.workloads.find(({ label }) => label === (one.workload ?? one.object));
       const observation = { ...(subject ? withSeverity(one, app, subject) : one), run: slim(one) };
-      const isSkipped = this.#options.verifiesAdvice === false && isAdvisory(observation);
+      const isSkipped = !this.#triesPatchOf(observation);
       const reason = one.unverifiable ?? (isSkipped ? 'The patch was not tried' : undefined);
       const patch =
         one.edits &&
@@ -303,13 +343,28 @@ class Check {
   }
 }
 
-/** A given previous release is history, so it gets only the edits that take a workload out of the check. */
-function edited({ objects, release }: Application, edits: readonly Edit[]): Application {
+/** The edits of fields that both releases have alike. On one side only, they would be a change that nobody made. */
+function inheritedEdits({ release }: Application, edits: readonly Edit[]): Edit[] {
+  return edits.filter(({ object, path }) => {
+    const [was, is] = [release!.before, release!.after].map((side) =>
+      side.find((one) => labelOf(one) === object),
+    );
+    const item = /^.*\[\d+\]/.exec(path)?.[0] ?? '';
+    return valueAt(was, item) && is && !firstDifference(was, is, path);
+  });
+}
+
+/** A given previous release is history, so it gets only `inherited` and the edits that take a workload out. */
+function edited(
+  { objects, release }: Application,
+  edits: readonly Edit[],
+  inherited: readonly Edit[] = [],
+): Application {
   const { installed, before, after, origin } = release!;
   const removals = edits.filter(({ path, value }) => value === EXTERNAL_SERVICE || (path === '' && !value));
   const sides = {
     installed: withFieldEdits(installed, edits),
-    before: withFieldEdits(before, origin === 'given' ? removals : edits),
+    before: withFieldEdits(before, origin === 'given' ? [...inherited, ...removals] : edits),
     after: withFieldEdits(after, edits),
   };
   return { ...applicationOf(withEdits(objects, edits)), release: { ...release!, ...sides } };

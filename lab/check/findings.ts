@@ -29,6 +29,8 @@ export const CAUSES = {
   'lost-claim': 'An upgrade deletes or abandons a PersistentVolumeClaim',
   'deleted-definition': 'An upgrade deletes a CustomResourceDefinition, and with it all its objects',
   'config-restarts-nothing': 'A changed ConfigMap or Secret restarts no pod',
+  'change-not-applied': 'An upgrade succeeds, but a change does not take effect',
+  'needless-restart': 'An upgrade restarts containers for which nothing has changed',
   'secret-regenerated': 'Every upgrade generates a new value for a Secret',
   'start-deadlock': 'Pods wait for each other when all start at once',
   'autoscaler-inactive': 'An autoscaler cannot scale its target',
@@ -94,7 +96,7 @@ export interface Observation {
 
 export interface Patch {
   readonly edits: readonly Edit[];
-  /** Whether the finding was gone and the requests succeeded when the experiment ran again with the edits. */
+  /** Whether the requests succeeded with the edits, and the whole check had neither the finding nor a new one. */
   readonly fixed: boolean;
   /** Why `fixed` is false. */
   readonly reason?: string;
@@ -116,13 +118,17 @@ export interface Finding
   /** How to repeat the run. */
   readonly replay: string;
   readonly patch?: Patch;
+  /** With a previous release: whether that lacks the finding, or has it with a lower severity. */
+  readonly isNew?: boolean;
   /** Where the finding was accepted, and why. */
   readonly acceptedBy?: string;
 }
 
 export interface CheckReport {
-  /** False if `findings` has an error. */
+  /** False if `findings` has an error that counts. */
   readonly passed: boolean;
+  /** Which errors count. Default: all. */
+  readonly failOn?: 'all' | 'new';
   /** Grouped by workload, the most severe first. */
   readonly findings: readonly Finding[];
   readonly accepted: readonly Finding[];
@@ -137,6 +143,9 @@ export interface CheckReport {
 
 export const isAdvisory = ({ severity, advisory }: Pick<Observation, 'severity' | 'advisory'>): boolean =>
   severity === 'info' || (severity === 'warning' && advisory === true);
+
+export const isFailure = ({ severity, acceptedBy, isNew }: Finding, failOn: CheckReport['failOn']): boolean =>
+  severity === 'error' && acceptedBy === undefined && (failOn !== 'new' || isNew !== false);
 
 /** Observations with the same key are the same finding. */
 export const keyOf = ({ id, object, path }: Pick<Observation, 'id' | 'object' | 'path'>): string =>

@@ -9,7 +9,8 @@ import { hookEventsOf, isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
 import type { Release } from './application.ts';
 import { keysOf } from './created-stubs.ts';
-import { withField } from './patch.ts';
+import type { Edit } from './findings.ts';
+import { withEdits, withField, withFieldEdits } from './patch.ts';
 import { changedKeys, counterpart, inNextVersion, uniqueOf } from './release.ts';
 import { stubsFor } from './stubs.ts';
 
@@ -64,12 +65,32 @@ export interface CheckInput {
   /** What was added to the manifests or changed in them, as sentences. */
   readonly assumptions: readonly string[];
   readonly warnings: readonly string[];
+  /** The text of each source, by its name. */
+  readonly texts: ReadonlyMap<string, string>;
+  /** Reads the input again, with these texts in place of those of the same name. */
+  withTexts(texts: ReadonlyMap<string, string>): CheckInput;
+  /** The input if its manifests had the edits. */
+  withEdits(edits: readonly Edit[]): CheckInput;
+  /** The previous release as an input of its own. */
+  readonly previous?: () => CheckInput;
 }
+
+type Parsed = ReturnType<typeof parseSources>;
 
 /** Errors: a UsageError, and those of `parseManifests`. */
 export async function loadInput(options: InputOptions): Promise<CheckInput> {
-  const { manifests, upgraded, labDocuments, warnings } = await readManifests(options);
-  const previous = options.previous && (await readManifests({ ...options, ...options.previous })).manifests;
+  const parsed = await readManifests(options);
+  return inputOf(
+    options,
+    parsed,
+    options.previous && (await readManifests({ ...options, ...options.previous })),
+  );
+}
+
+function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInput {
+  const { manifests, upgraded, labDocuments, files } = parsed;
+  const warnings = [...parsed.warnings];
+  const previous = old?.manifests;
   const sources = sourcesOf(manifests, options, warnings);
   const own = uniqueOf(manifests.map((one) => withNamespace(one, options.namespace)).filter(isInstalled));
   if (own.length === 0) throw new UsageError(`no objects to check in ${options.paths.join(', ')}`);
@@ -105,7 +126,46 @@ export async function loadInput(options: InputOptions): Promise<CheckInput> {
       : []),
   ];
   const previousSources = previous && sourcesOf(previous, options, []);
-  return { objects, release, sources, previousSources, labDocuments, assumptions, warnings };
+  return {
+    objects,
+    release,
+    sources,
+    previousSources,
+    labDocuments,
+    assumptions,
+    warnings,
+    texts: new Map(files.map(({ name, text }) => [name, text])),
+    withTexts(texts) {
+      const changed = files.map((file) => ({ ...file, text: texts.get(file.name) ?? file.text }));
+      return inputOf(options, parseSources(changed), old);
+    },
+    withEdits(edits) {
+      const edit = (list: readonly Located[]): Located[] => editedManifests(list, edits, options);
+      return inputOf(
+        options,
+        { ...parsed, manifests: edit(manifests), upgraded: upgraded && edit(upgraded) },
+        old,
+      );
+    },
+    previous: old && (() => inputOf({ ...options, ...options.previous }, old)),
+  };
+}
+
+function editedManifests(
+  manifests: readonly Located[],
+  edits: readonly Edit[],
+  { namespace }: InputOptions,
+): Located[] {
+  const objects = manifests.map((one) => withNamespace(one, namespace));
+  const additions = edits.filter(
+    ({ object, path }) => path === '' && !objects.some((one) => labelOf(one) === object),
+  );
+  return [
+    ...manifests.flatMap((one, index) =>
+      withFieldEdits([objects[index]!], edits).map((value) => ({ ...one, value })),
+    ),
+    ...withEdits([], additions).map((value) => ({ value, file: 'patch', line: 1, lineOf: () => 1 })),
+  ];
 }
 
 function sourcesOf(
@@ -142,6 +202,10 @@ function withStubKeys(object: KubeObject, stub: KubeObject | undefined): KubeObj
 export async function readManifests({ paths, recursive = false, sources }: InputOptions) {
   const all: Source[] = [];
   for (const path of paths) all.push(...(await sources(path, recursive)));
+  return parseSources(all);
+}
+
+function parseSources(all: readonly Source[]) {
   const warnings = all.flatMap((source) => source.warnings ?? []);
   const isLab = ({ value }: Manifest): boolean => (value as KubeObject).apiVersion === LAB_API_VERSION;
   const parsed = all.map((source) => parse(source, (warning) => warnings.push(warning)));
@@ -151,6 +215,7 @@ export async function readManifests({ paths, recursive = false, sources }: Input
       )
     : undefined;
   return {
+    files: all,
     manifests: parsed.flat().filter((one) => !isLab(one)),
     upgraded: upgraded?.filter((one) => !isLab(one)),
     labDocuments: parsed.flat().filter(isLab),

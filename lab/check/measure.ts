@@ -4,8 +4,11 @@ import { formatMs } from '../engine/explanation.ts';
 import { pathOf } from '../engine/objects.ts';
 import type { ContainerExit, ServiceMeasurement } from '../engine/result.ts';
 import { ownerOf, type Workload } from './application.ts';
+import { valueAt } from './patch.ts';
+import { counterpart, firstDifference } from './release.ts';
 import type { Run } from './trial.ts';
 
+const SIGKILL_EXIT_CODE = 137;
 const MONITORING = /metrics|prom|monitor|telemetry|exporter/;
 
 export interface Outage {
@@ -16,11 +19,13 @@ export interface Outage {
 /** `5m40s`. */
 export const durationText = (ms: number): string => formatMs(Math.max(1, Math.round(ms / 1_000)) * 1_000);
 
-/** The first port that clients use. A port that only exposes metrics has none. */
-export function clientPortOf({ metadata, spec }: Service): number | undefined {
-  if (/-(metrics|exporter)$/.test(metadata.name)) return undefined;
-  return spec?.ports?.find((port) => !isMonitoring(port))?.port;
+/** The ports that clients use. A port that only exposes metrics has none. */
+export function clientPortsOf({ metadata, spec }: Service): number[] {
+  if (/-(metrics|exporter)$/.test(metadata.name)) return [];
+  return [...new Set(spec?.ports?.filter((port) => !isMonitoring(port)).map(({ port }) => port))];
 }
+
+export const clientPortOf = (service: Service): number | undefined => clientPortsOf(service)[0];
 
 export const isMonitoring = ({ name = '' }: { readonly name?: string }): boolean => MONITORING.test(name);
 
@@ -66,6 +71,21 @@ export function exitsOf(run: Run, workload: Workload, container: string): Contai
   return run.snapshot.exits.filter(
     (exit) => exit.container === container && belongsTo(run, exit.pod, workload),
   );
+}
+
+export function killsOf(run: Run, workload: Workload, container: string): number {
+  return exitsOf(run, workload, container).filter(({ exitCode }) => exitCode === SIGKILL_EXIT_CODE).length;
+}
+
+/** The number of pods that still have the template of `was` at the end of an upgrade. */
+export function outdatedPods(run: Run, was: Workload, { object, kind }: Workload): number {
+  if (!firstDifference(was.object, object, 'spec.template')) return 0;
+  const stored = counterpart(run.snapshot.objects, object);
+  const count = (field: string): number => Number(valueAt(stored, `status.${field}`) ?? 0);
+  if (kind === 'DaemonSet') return count('currentNumberScheduled') - count('updatedNumberScheduled');
+  // The status of a ReplicaSet does not count updated pods.
+  if (kind.startsWith('Replica')) return Math.min(was.replicas, count('replicas'));
+  return count('replicas') - count('updatedReplicas');
 }
 
 /** `path` is the `namespace/name` of a pod, ReplicaSet or Job. */

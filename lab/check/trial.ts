@@ -13,12 +13,12 @@ import { behaviorOf } from '../sim/images.ts';
 import { type Application, applicationOf, containerFields, isBatch, type Workload } from './application.ts';
 import type { CheckConfig } from './config.ts';
 import type { Edit, Observation } from './findings.ts';
-import { clientPortOf } from './measure.ts';
+import { clientPortsOf } from './measure.ts';
 import { nodeCountFor, nodesFor } from './nodes.ts';
 import { withEdits } from './patch.ts';
 import { scopeOf, withoutUnusedSchemas } from './scope.ts';
 
-const REQUESTS_PER_SECOND = 100;
+export const REQUESTS_PER_SECOND = 100;
 /** The spec of a Service that is available without pods. */
 export const EXTERNAL_SERVICE = { type: 'ExternalName', externalName: 'example.com' };
 
@@ -129,13 +129,9 @@ export class Trials {
     const all = plan.initial ? applicationOf([...app.objects, ...plan.initial.objects]) : app;
     const { steps, duration = '24h', setupTimeout = '1h', nodes = nodeCountFor(all), pullTimeMs } = plan;
     const served = app.workloads.flatMap((one) => (one.replicas > 0 && !isBatch(one) ? one.services : []));
-    const clients = [...new Set(plan.initial?.services ?? served)]
-      .filter((service) => clientPortOf(service) !== undefined)
-      .map((service) => ({
-        service: pathOf(service),
-        port: clientPortOf(service),
-        rate: REQUESTS_PER_SECOND,
-      }));
+    const clients = [...new Set(plan.initial?.services ?? served)].flatMap((service) =>
+      clientPortsOf(service).map((port) => ({ service: pathOf(service), port, rate: REQUESTS_PER_SECOND })),
+    );
     // The error rate is judged after the run, so it makes a replay show the failure without cutting the run short.
     const invariants = [{ type: 'error-rate' }] as const;
     const spec = { duration, endAfterSteps: true, setupTimeout, steps, clients, invariants };

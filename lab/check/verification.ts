@@ -1,11 +1,8 @@
-// Decides whether a patch is verified: the experiment runs again with it, and its requests succeed.
+// The first test of a patch: its experiment runs again with it, and the requests succeed. comparison.ts has the second.
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Edit, isAdvisory, keyOf, type Observation, type Patch } from './findings.ts';
 import { durationText } from './measure.ts';
 import { type Run, SetupFailedError } from './trial.ts';
-
-/** These make requests fail, so a patch that leaves one is not verified. */
-const FAILING = /^(missing-prestop|.*-downtime)$/;
 
 export interface Attempt {
   readonly observations: readonly Observation[];
@@ -35,13 +32,13 @@ export async function verify(
   const { observations, last } = attempt;
   if (observations.some((one) => keyOf(one) === keyOf(observation)))
     return unverified(edits, 'The rerun with this patch still has the finding');
-  const uncovered = observations.find(
-    (one) =>
-      (!isAdvisory(one) || FAILING.test(one.id)) && !known.some((other) => keyOf(other) === keyOf(one)),
+  const uncovered = observations.filter(
+    (one) => !isAdvisory(one) && !known.some((other) => keyOf(other) === keyOf(one)),
   );
-  if (uncovered?.id === 'missing-prestop' && edits === observation.edits)
-    return verify(observation, { known, isPlanned }, rerun, [...edits, ...uncovered.edits!]);
-  if (uncovered) return unverified(edits, `The rerun with this patch has the finding ${uncovered.id}`);
+  const hooks = uncovered.flatMap((one) => (one.id === 'missing-prestop' ? one.edits! : []));
+  if (hooks.length > 0 && edits === observation.edits)
+    return verify(observation, { known, isPlanned }, rerun, [...edits, ...hooks]);
+  if (uncovered[0]) return unverified(edits, `The rerun with this patch has the finding ${uncovered[0].id}`);
   const workload = last?.app.workloads.find(
     ({ label }) => label === (observation.workload ?? observation.object),
   );

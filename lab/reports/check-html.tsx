@@ -3,7 +3,7 @@ import { toYaml } from '../../schemas/manifest.ts';
 import { CAUSES, type CheckReport, type Edit, type Finding } from '../check/findings.ts';
 import { editText } from '../check/patch.ts';
 import { byWorkload } from '../check/summary.ts';
-import { checkVerdict, rerunText } from './check-text.ts';
+import { checkVerdict, newMark, rerunText } from './check-text.ts';
 import { htmlPage } from './html-report.tsx';
 
 const TONES = { error: 'bad', warning: 'warn', info: 'idle' } as const;
@@ -64,6 +64,7 @@ function FindingView({ finding }: { finding: Finding }) {
           {severity}
         </span>{' '}
         {CAUSES[id]} <code class="muted">{id}</code>
+        {newMark(finding)}
       </h3>
       <dl>
         <dt>Experiment</dt>

@@ -1,18 +1,26 @@
 // Formats a check as JUnit XML, with one test case for each experiment on each workload. Only errors fail a case.
-import type { CheckReport, Finding } from '../check/findings.ts';
-import { findingLines } from './check-text.ts';
+import { type CheckReport, type Finding, isFailure } from '../check/findings.ts';
+import { findingLines, newMark } from './check-text.ts';
 import { escaped } from './junit.ts';
 
 interface Case {
   readonly name: string;
   readonly workload: string;
   readonly findings: Finding[];
+  readonly failOn: CheckReport['failOn'];
 }
 
-const errorOf = ({ findings }: Case): Finding | undefined =>
-  findings.find(({ severity, acceptedBy }) => severity === 'error' && acceptedBy === undefined);
+const errorOf = ({ findings, failOn }: Case): Finding | undefined =>
+  findings.find((finding) => isFailure(finding, failOn));
 
-export function checkJunit({ experiments, findings, accepted, assumptions, warnings }: CheckReport): string {
+export function checkJunit({
+  experiments,
+  findings,
+  accepted,
+  assumptions,
+  warnings,
+  failOn,
+}: CheckReport): string {
   const all = [...findings, ...accepted];
   const named = [
     ...experiments,
@@ -22,6 +30,7 @@ export function checkJunit({ experiments, findings, accepted, assumptions, warni
     ({ name, workload }): Case => ({
       name,
       workload,
+      failOn,
       findings: all.filter((finding) => finding.experiment.name === name && finding.workload === workload),
     }),
   );
@@ -43,7 +52,10 @@ function testCase(one: Case): string {
   if (one.findings.length === 0) return `${start}/>`;
   const lines = one.findings.flatMap((finding) => {
     const { severity, id, file, line, acceptedBy } = finding;
-    return [`${acceptedBy ? 'accepted' : severity} ${id} ${file}:${line}`, ...findingLines(finding)];
+    return [
+      `${acceptedBy ? 'accepted' : severity} ${id} ${file}:${line}${newMark(finding)}`,
+      ...findingLines(finding),
+    ];
   });
   const text = escaped(lines.join('\n'));
   const error = errorOf(one);

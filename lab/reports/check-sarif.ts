@@ -39,6 +39,7 @@ function resultOf(finding: Finding, ids: readonly CauseId[]): object {
       },
     ],
     partialFingerprints: { 'troupe/v1': keyOf(finding) },
+    ...(finding.isNew !== undefined && { baselineState: finding.isNew ? 'new' : 'unchanged' }),
     ...(acceptedBy && { suppressions: [{ kind: 'external', justification: acceptedBy }] }),
     properties: { seed, replay, patch },
   };

@@ -5,8 +5,10 @@ import { pluralize } from './report.ts';
 
 export function checkVerdict({ findings, accepted, experiments }: CheckReport): string {
   const counts = SEVERITIES.flatMap((severity) => {
-    const count = findings.filter((finding) => finding.severity === severity).length;
-    return count === 0 ? [] : [pluralize(count, severity === 'info' ? 'note' : severity)];
+    const own = findings.filter((finding) => finding.severity === severity);
+    if (!own[0]) return [];
+    const added = own[0].isNew === undefined ? '' : ` (${own.filter(({ isNew }) => isNew).length} new)`;
+    return pluralize(own.length, severity === 'info' ? 'note' : severity) + added;
   });
   const workloads = new Set(experiments.map(({ workload }) => workload)).size;
   const parts = [
@@ -15,6 +17,8 @@ export function checkVerdict({ findings, accepted, experiments }: CheckReport): 
   ];
   return `${parts.join(', ')} in ${pluralize(experiments.length, 'experiment')} on ${pluralize(workloads, 'workload')}`;
 }
+
+export const newMark = ({ isNew }: Finding): string => (isNew ? '  (new)' : '');
 
 export const rerunText = ({ fixed, reason }: Patch): string =>
   fixed

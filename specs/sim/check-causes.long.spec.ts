@@ -70,6 +70,7 @@ const CASES: Case[] = [
   ['unschedulable', 'install', app('shop', 4, {}, required('podAntiAffinity', 'topology.kubernetes.io/zone')),
     `${POD}.affinity.podAntiAffinity`, /Only 3 of its pods/],
   ['never-ready', 'install', app('shop', 1, { readinessProbe: { httpGet: { port: 'web' } } }), `${MAIN}.readinessProbe`, /web/],
+  ['never-ready', 'install', [workload('Deployment', 'shop', { paused: true })], 'spec.paused', /paused Deployment/],
   ['service-selector', 'install', [service('sohp'), workload('Deployment', 'shop', {})], 'spec.selector', /(\d+) of \1 requests fail/, true],
   ['service-port', 'install', app('shop', 1, { ports: [{ containerPort: 3000 }] }), 'spec.ports[0].targetPort', /targetPort 80/, true],
   ['autoscaler-inactive', 'install', [autoscaler('shpo', 1, 2), ...app('shop', 1)], 'spec.scaleTargetRef', /never scales/],
@@ -143,7 +144,7 @@ test.each(CASES)('%s in %s (%#)', async (id, name, manifests, path, message, fix
 });
 
 test('every kind of cause has a case', () => {
-  const others = ['requests', 'release']
+  const others = ['requests', 'release', 'effects']
     .map((name) => readFileSync(`specs/sim/check-${name}.long.spec.ts`, 'utf8'))
     .join();
   const own: string[] = CASES.map(([id]) => id);

@@ -13,7 +13,7 @@ import { loadInput } from '../../lab/check/input.ts';
 const root = mkdtempSync(join(tmpdir(), 'troupe-files-'));
 afterAll(() => rmSync(root, { recursive: true }));
 
-function write(name: string, text: string): string {
+function write(name: string, text: string | Buffer): string {
   const path = join(root, name);
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, text);
@@ -100,7 +100,7 @@ spec:
     protocol: UDP
 `;
   const object = 'Service default/web';
-  const fix = async (text: string, edits: Edit[], reason?: string) => {
+  const fix = async (text: string | Buffer, edits: Edit[], reason?: string, meanwhile?: string) => {
     const file = write('fix/app.yaml', text);
     const input = await loadInput({ paths: [file], sources });
     const finding = {
@@ -109,7 +109,8 @@ spec:
       file,
       patch: { edits, fixed: !reason, reason },
     } as unknown as Finding;
-    const [line] = await fixFiles([finding], input);
+    if (meanwhile) writeFileSync(file, meanwhile);
+    const [line] = await fixFiles([finding], input).catch((error) => [error.message]);
     return { line, text: readFileSync(file, 'utf8') };
   };
   const protocol = { object, path: 'spec.ports[0].protocol', value: 'TCP' };
@@ -130,8 +131,44 @@ spec:
     });
   });
 
+  test.each([false, true])('keeps UTF-16 (big-endian: %s)', async (isBig) => {
+    const encode = (text: string) => {
+      const bytes = Buffer.from(`\uFEFF${text}`, 'utf16le');
+      return isBig ? bytes.swap16() : bytes;
+    };
+    await fix(encode(TEXT), [protocol]);
+    expect(readFileSync(join(root, 'fix/app.yaml'))).toEqual(encode(TEXT.replace('UDP', 'TCP')));
+  });
+
+  test('keeps a change that was made during the check', async () => {
+    const text = `${TEXT}# Later\n`;
+    expect(await fix(TEXT, [protocol], undefined, text)).toEqual({
+      line: expect.stringContaining('changed during the check'),
+      text,
+    });
+  });
+
+  test('changes, removes and adds the items of a List on one line', async () => {
+    const item = (name: string, type = 'ClusterIP') => ({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name },
+      spec: { type },
+    });
+    const { text } = await fix(JSON.stringify({ kind: 'List', items: [item('a'), item('web'), item('b')] }), [
+      { object: 'Service default/a', path: '' },
+      { object, path: 'spec.type', value: 'NodePort' },
+      { object: 'Service default/c', path: '', value: item('c') },
+    ]);
+    expect(JSON.parse(text).items).toEqual([item('web', 'NodePort'), item('b'), item('c')]);
+  });
+
   test('adds fields and objects, and removes fields', async () => {
-    const value = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'web' } };
+    const value = {
+      apiVersion: 'v1',
+      kind: 'ServiceAccount',
+      metadata: { name: 'web', namespace: 'default' },
+    };
     const { text } = await fix(TEXT, [
       { object, path: 'spec.ports[0].protocol' },
       { object, path: 'spec.sessionAffinityConfig.clientIP', value: { timeoutSeconds: 5 } },

@@ -11,7 +11,7 @@ import { type Experiment, objectName, patienceFor, targetOf } from '../trial.ts'
 
 const isServer = (workload: Workload): boolean => !isBatch(workload) && workload.replicas > 0;
 
-const pullsAlways = ({ image = '', imagePullPolicy }: Container): boolean =>
+export const pullsAlways = ({ image = '', imagePullPolicy }: Container): boolean =>
   imagePullPolicy ? imagePullPolicy === 'Always' : !/(:(?!latest$)[^:/]+|@.+)$/.test(image);
 
 export const registryOutage: Experiment = {

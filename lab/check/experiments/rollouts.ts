@@ -1,5 +1,6 @@
 // Rolls out a new version of a workload: on an ordinary cluster, on a small one, on a full one, and with a slow start.
 
+import type { Container } from '../../../schemas/pod/container.ts';
 import { knownPorts } from '../../engine/service-ports.ts';
 import { pluralize } from '../../reports/report.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
@@ -7,15 +8,15 @@ import { type ContainerField, containerFields, serverFields, type Workload } fro
 import { attribute } from '../blocked-pods.ts';
 import { causeOf, lackedResources } from '../cause.ts';
 import type { Edit, Observation } from '../findings.ts';
-import { exitsOf, measurementsOf, outageOf, servingServices, timedOut, waitedText } from '../measure.ts';
+import { killsOf, outageOf, servingServices, timedOut, waitedText } from '../measure.ts';
 import { hasClaims, needsOwnNode, nodeCountFor } from '../nodes.ts';
 import { valueAt } from '../patch.ts';
 import { type Experiment, objectName, patienceFor, type Run, type Trials } from '../trial.ts';
+import { refusedRequests, serversOf } from './lost-requests.ts';
 
 const PULL_MS = 10_000;
 const SHUTDOWN_MS = 5_000;
 const SLOW_START_MS = 20_000;
-const SIGKILL_EXIT_CODE = 137;
 const MIN_NODES = 3;
 const REPLACE_FIRST = { type: 'RollingUpdate', rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } };
 /** Where the usual images of databases keep their data. Those of caches, such as Redis, are left out. */
@@ -51,18 +52,23 @@ export const rollout: Experiment = {
   isPlanned: true,
   appliesTo: canRollOut,
   async perform(workload, trials) {
-    const run = await trials.run({
-      description: 'Roll out a new image that takes 10s to pull and 5s to shut down',
-      subjects: [workload],
-      withQuota: true,
-      pullTimeMs: PULL_MS,
-      assume: () => ({ shutdownTimeMs: SHUTDOWN_MS }),
-      steps: rolloutSteps(workload, trials),
-    });
+    const rollOut = (server?: Container): Promise<Run> =>
+      trials.run({
+        description: 'Roll out a new image that takes 10s to pull and 5s to shut down',
+        subjects: [workload],
+        withQuota: true,
+        pullTimeMs: PULL_MS,
+        assume: ({ name }) => ({
+          shutdownTimeMs: SHUTDOWN_MS,
+          ...(server && name !== server.name && { shutdownDelayMs: SHUTDOWN_MS }),
+        }),
+        steps: rolloutSteps(workload, trials),
+      });
+    const run = await rollOut();
     if (timedOut(run)) return [stalled(run, workload)];
     const hasOutage = outageOf(run, workload).ms > 0;
     return [
-      ...(hasOutage ? downtime(run, workload) : droppedRequests(run, workload)),
+      ...(hasOutage ? downtime(run, workload) : await refusedRequests(run, workload, rollOut)),
       ...killed(run, workload),
       ...lostData(run, workload),
     ];
@@ -127,53 +133,13 @@ export function downtime(run: Run, workload: Workload): Observation[] {
   ];
 }
 
-/** The container that the workload's Services send requests to. */
-function serverOf(workload: Workload): ContainerField {
-  const targets = servingServices(workload).flatMap(({ spec }) =>
-    (spec?.ports ?? []).map(({ port, targetPort = port }) => targetPort),
-  );
-  const fields = serverFields(workload);
-  const isTarget = ({ container }: ContainerField): boolean =>
-    [...knownPorts(container), ...(container.ports ?? []).map(({ name }) => name!)].some((port) =>
-      targets.includes(port),
-    );
-  return fields.find(isTarget) ?? fields.find(({ container }) => container === workload.pod.containers[0])!;
-}
-
-function droppedRequests(run: Run, workload: Workload): Observation[] {
-  const proxied = servingServices(workload).filter(
-    ({ spec }) => spec?.clusterIP !== 'None' && !spec?.publishNotReadyAddresses,
-  );
-  const failed = measurementsOf(run, proxied).find(({ failures }) => failures.refused > 0);
-  const { container, path } = serverOf(workload);
-  // The duration of a hook is known only if it sleeps. Any other is assumed to wait for the proxies.
-  if (!failed || container.lifecycle?.preStop) return [];
-  const object = workload.label;
-  const hooks = serverFields(workload).filter((field) => !field.container.lifecycle?.preStop);
-  const value = { sleep: { seconds: 5 } };
-  return [
-    {
-      id: 'missing-prestop',
-      severity: 'warning',
-      advisory: true,
-      object,
-      path: `${path}.lifecycle.preStop`,
-      effect: `${failed.failures.refused} of ${failed.requests} requests to Service ${failed.service} are refused`,
-      cause: 'A server that closes its port at SIGTERM does so before the proxies stop sending to it',
-      advice: 'Delay SIGTERM with a preStop hook, unless the server keeps serving for a few seconds itself',
-      edits: hooks.map((field) => ({ object, path: `${field.path}.lifecycle.preStop`, value })),
-      run,
-    },
-  ];
-}
-
 function killed(run: Run, workload: Workload): Observation[] {
   const { label: object, pod, podPath } = workload;
   const graceSeconds = pod.terminationGracePeriodSeconds ?? 30;
   const path = `${podPath}.terminationGracePeriodSeconds`;
   return serverFields(workload).flatMap(({ container: { name, lifecycle } }): Observation[] => {
-    const kills = exitsOf(run, workload, name).filter(({ exitCode }) => exitCode === SIGKILL_EXIT_CODE);
-    if (kills.length === 0 || !lifecycle?.preStop) return [];
+    const kills = killsOf(run, workload, name);
+    if (kills === 0 || !lifecycle?.preStop) return [];
     const value = Math.max(graceSeconds, lifecycle.preStop.sleep?.seconds ?? 0) + 30;
     return [
       {
@@ -181,7 +147,7 @@ function killed(run: Run, workload: Workload): Observation[] {
         severity: 'warning',
         object,
         path,
-        effect: `Container ${name} is killed with SIGKILL in ${pluralize(kills.length, 'pod')}`,
+        effect: `Container ${name} is killed with SIGKILL in ${pluralize(kills, 'pod')}`,
         cause: `The preStop hook leaves too little of the grace period of ${graceSeconds}s for the shutdown`,
         advice: 'Make the grace period cover the hook and the shutdown',
         edits: [{ object, path, value }],
@@ -271,16 +237,20 @@ export const fullClusterRollout: Experiment = {
   },
 };
 
+const unprobedServers = (workload: Workload): ContainerField[] =>
+  serversOf(workload).filter(({ container }) => !container.readinessProbe && !container.startupProbe);
+
 export const slowStartRollout: Experiment = {
   name: 'rollout-slow-start',
   isPlanned: true,
   appliesTo: (workload) =>
     canRollOut(workload) &&
     (surges(workload) || (workload.kind === 'StatefulSet' && workload.replicas > 1)) &&
-    servingServices(workload).length > 0 &&
-    !serverFields(workload).some(({ container }) => container.readinessProbe ?? container.startupProbe),
+    unprobedServers(workload).length > 0,
   async perform(workload, trials) {
-    const { container, path } = serverOf(workload);
+    const unprobed = unprobedServers(workload);
+    // In the rerun with the patch, every server has a probe.
+    const slow = unprobed.length > 0 ? unprobed : serversOf(workload);
     const { kind, replicas, label: object } = workload;
     const quorum = kind === 'StatefulSet' && replicas >= 3 ? Math.floor(replicas / 2) + 1 : undefined;
     const members = quorum ? `, with a quorum of ${quorum} of the ${replicas} members` : '';
@@ -290,14 +260,19 @@ export const slowStartRollout: Experiment = {
       assume: ({ name, livenessProbe, readinessProbe }) => {
         const probes =
           livenessProbe && !readinessProbe ? [{ probe: 'liveness', startTimeMs: 0 } as const] : [];
-        return name === container.name ? { startTimeMs: SLOW_START_MS, quorum, probes } : undefined;
+        return slow.some(({ container }) => container.name === name)
+          ? { startTimeMs: SLOW_START_MS, quorum, probes }
+          : undefined;
       },
       steps: [{ type: 'wait', duration: '1s' }, ...rolloutSteps(workload, trials)],
     });
     const { ms, text } = outageOf(run, workload);
     if (ms === 0) return [];
-    const port = knownPorts(container)[0];
-    const value = { tcpSocket: { port }, periodSeconds: 5 };
+    const edits = slow.map(({ container, path }) => ({
+      object,
+      path: `${path}.readinessProbe`,
+      value: { tcpSocket: { port: knownPorts(container)[0] }, periodSeconds: 5 },
+    }));
     const result = quorum
       ? 'stops the next member before the last has rejoined the quorum'
       : 'stops the old pods';
@@ -307,11 +282,11 @@ export const slowStartRollout: Experiment = {
         severity: 'warning',
         advisory: true,
         object,
-        path: `${path}.readinessProbe`,
+        path: edits[0]!.path,
         effect: text,
-        cause: `Without a readiness probe a pod is Ready as soon as it runs, so the rollout ${result}`,
+        cause: `Without a readiness probe a container is ready as soon as it runs, so the rollout ${result}`,
         advice: 'Add a readiness probe that passes only when the pod can serve',
-        edits: port ? [{ object, path: `${path}.readinessProbe`, value }] : undefined,
+        edits: edits.every(({ value }) => value.tcpSocket.port) ? edits : undefined,
         run,
       },
     ];

@@ -1,10 +1,11 @@
 // Finds the ConfigMaps and Secrets that an upgrade changes, while pods or their volumes keep the old values.
+import { groupBy } from '../../../schemas/group-by.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { isHook } from '../../engine/hooks.ts';
 import { labelOf, pathOf } from '../../engine/objects.ts';
 import { containerFields, isBatch, type Release, type Workload } from '../application.ts';
 import type { Observation } from '../findings.ts';
-import { belongsTo } from '../measure.ts';
+import { belongsTo, outdatedPods } from '../measure.ts';
 import { hasClaims } from '../nodes.ts';
 import { listAt, valueAt } from '../patch.ts';
 import { referencesIn } from '../references.ts';
@@ -15,7 +16,7 @@ const CREDENTIAL = /pass|secret|token|cookie|salt|key/i;
 const CERTIFICATE = /\.(crt|key|pem)$|^tls|^ca\b/i;
 
 /** The changed keys that the workload reads, and whether it gets them only when a container starts. */
-function readKeys(workload: Workload, changed: readonly string[]) {
+export function readKeys(workload: Workload, changed: readonly string[]) {
   const { pod, podPath, namespace } = workload;
   const mounts = containerFields(workload).flatMap(({ container }) => container.volumeMounts ?? []);
   return [...referencesIn(pod, podPath, true)].flatMap(({ kind, name, key, path }) => {
@@ -37,7 +38,8 @@ export function staleConfig(run: Run, release: Release, after: readonly KubeObje
   );
   return sideOf(after).workloads.flatMap((workload): Observation[] => {
     const { label, object } = workload;
-    if (isBatch(workload) || workload.replicas === 0 || !counterpart(old.objects, object)) return [];
+    const was = old.workloads.find((one) => one.label === label);
+    if (isBatch(workload) || workload.replicas === 0 || !was) return [];
     const keys = readKeys(workload, changed);
     const random = keys.find(
       ({ id, source, key }) =>
@@ -52,9 +54,9 @@ export function staleConfig(run: Run, release: Release, after: readonly KubeObje
     const stale =
       origin === 'given' &&
       !hasRestarted &&
+      outdatedPods(run, was, workload) === 0 &&
       !run.violation?.details?.isTimeout &&
       keys.filter(({ id }) => !generated.includes(id));
-    const first = stale && (stale.find(({ isFixed }) => isFixed) ?? stale[0]);
     const isReloaded = /reloader\.|wave\.pusher/.test(JSON.stringify(object.metadata.annotations ?? {}));
     const observations = isReloaded ? [] : staleCertificate(run, release, workload);
     if (random) {
@@ -76,7 +78,8 @@ export function staleConfig(run: Run, release: Release, after: readonly KubeObje
         advice: 'Set the value, use an existing Secret, or keep it with lookup',
       });
     }
-    if (first && !isReloaded) {
+    for (const read of groupBy(stale && !isReloaded ? stale : [], ({ source }) => source).values()) {
+      const first = read.find(({ isFixed }) => isFixed) ?? read[0]!;
       observations.push({
         id: 'config-restarts-nothing',
         severity: 'warning',

@@ -27,6 +27,9 @@ export function downtimeOf(run: Run, old: Application, next: Application): Obser
     if (!server) return [];
     if (!was) return switchedBackend(run, old, next, service);
     if (!measured?.longestGapMs || measured.failedRequests === 0) return [];
+    // A Service that did not serve before the upgrade loses nothing by it.
+    if (run.timeline.services.find((one) => one.service === pathOf(service))?.spans[0]?.available === false)
+      return [];
     const explanation = explain(old, next, [was, service], server);
     if (!explanation) return run.violation?.subject === server.label ? [] : downtime(run, server);
     const { failedRequests, longestGapMs } = measured;

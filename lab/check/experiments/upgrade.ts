@@ -29,6 +29,7 @@ import {
 } from '../release.ts';
 import { stubsFor } from '../stubs.ts';
 import { patienceFor, type ReleaseExperiment, type Run, type Trials } from '../trial.ts';
+import { changeEffects } from './change-effects.ts';
 import { hookPod, releaseFailure } from './hooks.ts';
 import { allowedSeconds } from './margins.ts';
 import { stalled } from './rollouts.ts';
@@ -68,6 +69,7 @@ export const upgrade: ReleaseExperiment = {
       const effects = [
         ...downtimeOf(run, sideOf(release.before), sideOf(after)),
         ...staleConfig(run, release, after),
+        ...changeEffects(run, release, after),
       ];
       const all = [...found, ...effects];
       const hasHooks = (['pre', 'post'] as const).some(

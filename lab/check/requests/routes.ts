@@ -115,6 +115,11 @@ function missingBackend(app: Application, route: Route): Found[] {
   if (service.spec?.type === 'ExternalName' || port === undefined || portOf(service, port)) return [];
   const ports = service.spec?.ports ?? [];
   const meant = ports.length === 1 ? ports[0] : ports.find(({ targetPort }) => targetPort === port);
+  const other =
+    !ports.some(({ targetPort }) => targetPort === port) &&
+    objectsOf(app.objects, 'services').find(
+      (one) => one.metadata.namespace === namespace && portOf(one, port),
+    );
   const value = from.kind === 'Ingress' ? { number: meant?.port } : meant?.port;
   return [
     {
@@ -124,6 +129,11 @@ function missingBackend(app: Application, route: Route): Found[] {
       cause: unknownPortText(service, port),
       advice: 'Name a port of the Service, not of its pods',
       edits: meant && [{ object, path: portPath, value }],
+      ...(other && {
+        cause: `Either the port or the name is wrong: ${labelOf(service)} has no port ${port}, but ${labelOf(other)} has`,
+        advice: `Name a port of ${labelOf(service)}, or name ${labelOf(other)}`,
+        edits: undefined,
+      }),
     },
   ];
 }

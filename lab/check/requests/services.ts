@@ -5,7 +5,15 @@ import type { Service } from '../../../schemas/service/kind.ts';
 import { labelOf, pathOf } from '../../engine/objects.ts';
 import { knownPorts } from '../../engine/service-ports.ts';
 import { isMentioned } from '../addresses.ts';
-import { type Application, isBatch, objectsOf, podOf, serverFields, type Workload } from '../application.ts';
+import {
+  type Application,
+  hasPort,
+  isBatch,
+  objectsOf,
+  podOf,
+  serverFields,
+  type Workload,
+} from '../application.ts';
 import type { Observation } from '../findings.ts';
 import { clientPortOf, isMonitoring } from '../measure.ts';
 import { valueAt } from '../patch.ts';
@@ -78,6 +86,19 @@ function wrongPort(
   const mayListen = typeof targetPort === 'number' && isMentioned(app, backend, targetPort);
   // Charts often list the port of a feature that is turned off, and a headless Service forwards no port.
   const isUsed = port === clientPortOf(service) && service.spec?.clusterIP !== 'None' && !mayListen;
+  const other = isUsed && otherBackend(app, service, backend, targetPort);
+  if (other) {
+    return {
+      id: 'service-port',
+      severity: 'error',
+      path: 'spec.selector',
+      workload: backend.label,
+      cause:
+        `Either the selector is wrong and should match ${other.label}, or ${path} is: ` +
+        `the selected ${backend.label} has no port ${targetPort}`,
+      advice: `Select the pods of ${other.label}, or target a port of ${backend.label}`,
+    };
+  }
   return {
     id: 'service-port',
     severity: isUsed ? 'error' : 'warning',
@@ -90,6 +111,24 @@ function wrongPort(
   };
 }
 
+/** A workload that the Service does not select, and may be meant for: it has the Service's name or its target port. */
+function otherBackend(
+  { workloads }: Application,
+  service: Service,
+  backend: Workload,
+  port: number | string,
+): Workload | undefined {
+  const { namespace, name } = service.metadata;
+  const others = workloads.filter(
+    (one) => one.namespace === namespace && !isBatch(one) && !one.services.includes(service),
+  );
+  const isOwn = backend.name === name || backend.services.length === 1;
+  const mayServe = (one: Workload): boolean =>
+    (one.services.length === 0 || !isOwn) &&
+    serverFields(one).some(({ container }) => hasPort(container, port));
+  return others.find((one) => one.name === name) ?? others.find(mayServe);
+}
+
 function wrongSelector({ objects, workloads }: Application, service: Service): Diagnosis {
   const { namespace, name } = service.metadata;
   const wanted = Object.entries(service.spec!.selector!);
@@ -99,7 +138,7 @@ function wrongSelector({ objects, workloads }: Application, service: Service): D
     wanted.filter(([key, value]) => letters(workload.podLabels[key]) === letters(value)).length +
     (workload.services.length === 0 ? 0.5 : -0.5);
   const neighbors = workloads.filter((workload) => workload.namespace === namespace && !isBatch(workload));
-  const [best] = neighbors
+  const [best, second] = neighbors
     .filter((workload) => likeness(workload) >= wanted.length)
     .sort((left, right) => likeness(right) - likeness(left));
   const base = { id: 'service-selector', path: 'spec.selector' } as const;
@@ -132,10 +171,14 @@ function wrongSelector({ objects, workloads }: Application, service: Service): D
       advice,
     };
   }
+  const found = { ...base, severity: creator ? 'warning' : 'error', workload: best.label } as const;
+  if (second) {
+    const cause = `The selector matches no pod, and may be meant for either ${best.label} or ${second.label}`;
+    return { ...found, cause, advice: `Select the pods of ${best.label}, or those of ${second.label}` };
+  }
   const value = valueAt(best.object, 'spec.selector.matchLabels') ?? best.podLabels;
   const edits = [{ object: labelOf(service), path: base.path, value }];
-  const advice = `Select the pods of ${best.label}`;
-  return { ...base, severity: creator ? 'warning' : 'error', workload: best.label, advice, edits };
+  return { ...found, advice: `Select the pods of ${best.label}`, edits };
 }
 
 /** A pod that declares no port may still listen, so it is an error only for a Job or if it declares others. */
@@ -170,6 +213,14 @@ function overlap(app: Application, service: Service, backends: readonly Workload
       cause: `The Service also selects the pods of ${stray.label}, which do not declare port ${target}`,
       advice: `Select a label that only the pods of ${server.label} have`,
       edits: own && [{ object: labelOf(service), path: `spec.selector[${own[0]}]`, value: own[1] }],
+      ...(stray.name === service.metadata.name &&
+        !isBatch(stray) && {
+          cause:
+            `Either the Service should not select ${stray.label}, which does not declare port ${target}, ` +
+            `or it is meant for those pods and targets the port of ${server.label}`,
+          advice: 'Select only one of the two workloads, and target its port',
+          edits: undefined,
+        }),
     };
   }
   return undefined;

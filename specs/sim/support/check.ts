@@ -10,6 +10,8 @@ type Manifests = string | readonly object[];
 
 interface Options {
   readonly from?: Manifests;
+  readonly failOn?: 'new';
+  readonly patchesText?: boolean;
   readonly waits?: boolean;
   /** Treats the manifests as a rendered chart. */
   readonly chart?: { readonly upgraded: Manifests; readonly looksUp: boolean };
@@ -33,7 +35,7 @@ const sourcesOf =
 export async function check(
   manifests: Manifests,
   only?: readonly string[],
-  { from, waits, chart }: Options = {},
+  { from, waits, chart, failOn, patchesText }: Options = {},
 ): Promise<CheckReport & { replays: ReplayFile[] }> {
   const previous = from ? { paths: ['old.yaml'], sources: sourcesOf(from) } : undefined;
   const input = await loadInput({
@@ -48,6 +50,8 @@ export async function check(
     config: readConfig(input),
     seed: 1,
     only,
+    failOn,
+    patchesText,
     map: (items, work) => Promise.all(items.map((item) => work(item, runSeed))),
     replayOf: (_, file) => String(replays.push(file) - 1),
   });
