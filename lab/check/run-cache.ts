@@ -1,5 +1,4 @@
 // Remembers the results of runs. A run is deterministic, so a repeated check simulates only what its changes affect.
-import { createHash } from 'node:crypto';
 import { deserialize, serialize } from 'node:v8';
 import type { RunSeed } from './trial.ts';
 
@@ -12,12 +11,12 @@ export class RunCache {
 
   around(runSeed: RunSeed): RunSeed {
     return async (options) => {
-      const key = createHash('sha256').update(JSON.stringify(options)).digest('base64');
+      const key = JSON.stringify(options);
       const known = this.#results.get(key);
       if (known) return deserialize(known);
       const result = await runSeed(options);
       const bytes = serialize(result);
-      this.#bytes += bytes.length;
+      this.#bytes += key.length + bytes.length;
       if (this.#bytes <= MAX_BYTES) this.#results.set(key, bytes);
       return result;
     };

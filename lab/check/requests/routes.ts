@@ -130,7 +130,9 @@ function missingBackend(app: Application, route: Route): Found[] {
       advice: 'Name a port of the Service, not of its pods',
       edits: meant && [{ object, path: portPath, value }],
       ...(other && {
-        cause: `Either the port or the name is wrong: ${labelOf(service)} has no port ${port}, but ${labelOf(other)} has`,
+        cause:
+          'Either the port or the name is wrong: ' +
+          `${labelOf(service)} has no port ${port}, but ${labelOf(other)} has`,
         advice: `Name a port of ${labelOf(service)}, or name ${labelOf(other)}`,
         edits: undefined,
       }),

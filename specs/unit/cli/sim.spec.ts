@@ -37,8 +37,8 @@ test.each([
   ['sim check', 'no manifests to check'],
   ['sim check broken.yaml', 'error parsing broken.yaml: line '],
   ['sim check typo.yaml', 'no objects to check in typo.yaml'],
-  ['sim check app.yaml --fail-on old', 'must be all or new'],
-  ['sim check app.yaml --fail-on new', 'pass --from'],
+  ['sim check app.yaml --fail-on old', 'invalid argument "old" for "--fail-on"'],
+  ['sim check app.yaml --fail-on new', '--fail-on new needs a release'],
   ['sim check app.yaml --only drain', 'invalid argument "drain" for "--only"'],
   [
     'sim check app.yaml -o xml',
