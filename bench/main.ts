@@ -5,6 +5,7 @@ import { coldStart } from './cold-start.ts';
 import { configChange } from './config-change.ts';
 import { dnsQueries } from './dns.ts';
 import { endpointChange } from './endpoint-change.ts';
+import { simExplore } from './explore.ts';
 import { failoverHost, failoverLeader } from './failover.ts';
 import { fairness } from './fairness.ts';
 import { type Figure, formatFigure } from './figures.ts';
@@ -78,6 +79,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   dashboard: async () => (await import('./dashboard.ts')).dashboard(),
   telemetry: telemetryCost,
   'sim-check': simCheck,
+  'sim-explore': simExplore,
   'sim-idle': simIdle,
   'sim-kernel': simKernel,
   'sim-sample': simSample,

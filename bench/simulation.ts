@@ -19,7 +19,7 @@ interface KernelSeeds {
   runSeed(options: { seed: number; swarm: object }): Promise<{ broken?: Error }>;
 }
 
-function cpuSeconds(): number {
+export function cpuSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
 }

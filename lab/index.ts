@@ -20,6 +20,18 @@ export type { ClusterState, StateFilter } from './engine/state.ts';
 export { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from './engine/summary.ts';
 export { always, type Condition, eventually, type Invariant, isInvariant } from './engine/user-invariants.ts';
 export type { RunningContainer } from './engine/world.ts';
+export { ExploreError, explore } from './explore/explore.ts';
+export type {
+  ExploredActor,
+  ExploredApp,
+  ExploredCall,
+  ExploredState,
+  ExploreFault,
+  ExploreOptions,
+  ExploreTools,
+  SampleTools,
+} from './explore/options.ts';
+export type { Exploration, ExploreFailure } from './explore/result.ts';
 export type { OperatorDifference } from './operator/expectation.ts';
 export type { OperatorFaultType } from './operator/faults.ts';
 export type { OperatorManifests, OperatorStep, OperatorTestOptions } from './operator/options.ts';

@@ -1,9 +1,10 @@
 // `troupe actor rollback`: prepares the stored actors of a kind for an earlier release of its service.
+import { definitionName, requestRollback } from '../../client/actor-rollback.ts';
 import type { Client } from '../../client/client.ts';
 import { definitionKind } from '../../schemas/custom/definition.ts';
-import { latestFirst, ROLLBACK, type Rollback, releasesOf } from '../../schemas/custom/releases.ts';
+import { ROLLBACK } from '../../schemas/custom/releases.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { groupOf, type Kind, resourceOf } from '../../schemas/kind.ts';
+import type { Kind } from '../../schemas/kind.ts';
 import { type CommandDefinition, collectRepeated } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { resolveKindName } from '../resources.ts';
@@ -71,43 +72,10 @@ export const rollback: CommandDefinition<RollbackFlags> = {
   },
 };
 
-function definitionName(kind: Kind): string {
-  return `${resourceOf(kind)}.${groupOf(kind)}`;
-}
-
 function parseMove(text: string): [string, string] {
   const [, from, to] = /^([^=]+)=([^=]+)$/.exec(text) ?? [];
   if (!from || !to) throw new UsageError(`--move ${text}: expected FROM=TO`, COMMAND);
   return [from, to];
-}
-
-/** Adds to an earlier request for the same release. Resolves to the record versions that must disappear. */
-export async function requestRollback(
-  client: Client,
-  kind: Kind,
-  { version, moves = {} }: Partial<Omit<Rollback, 'serial'>>,
-): Promise<number[]> {
-  const name = definitionName(kind);
-  const releases = releasesOf(await client.get(definitionKind.plural, name));
-  const [latest, former = latest] = latestFirst(releases);
-  if (!latest)
-    throw new TroupeError(
-      'CONFLICT',
-      `${name}: its service must first be upgraded to this version of Troupe`,
-    );
-  const { serial } = latest;
-  const earlier =
-    releases.rollback && releases.rollback.serial >= former!.serial ? releases.rollback : undefined;
-  const isSame = earlier?.serial === serial;
-  const request: Rollback = {
-    serial,
-    version: version ?? (isSame ? earlier.version : Math.min(latest.version, former!.version)),
-    moves: { ...earlier?.moves, ...moves },
-  };
-  const annotations = { [ROLLBACK]: JSON.stringify(request) };
-  await client.patch(definitionKind.plural, name, { metadata: { annotations } });
-  const newest = Math.max(...releases.started.map((one) => one.version));
-  return Array.from({ length: Math.max(0, newest - request.version) }, (_, at) => request.version + 1 + at);
 }
 
 async function countIn(client: Client, { plural }: Kind, versions: readonly number[]): Promise<number> {

@@ -4,6 +4,7 @@ import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { POINT_FORMS } from '../point-in-time.ts';
 import { type CheckFlags, check, declareCheck } from '../sim/check.ts';
+import { declareExplore, type ExploreFlags, runExplore } from '../sim/explore.ts';
 import { declareInputs, declareModulesAndReport, ERROR_EXIT_CODE } from '../sim/flags.ts';
 import { declareOperator, type OperatorFlags, runOperator } from '../sim/operator.ts';
 import { deliverReport, prepareOutput } from '../sim/output.ts';
@@ -13,6 +14,7 @@ import { DEFAULT_SEEDS, runSeeds, type SimFlags } from '../sim/run-seeds.ts';
 const EXAMPLES = `
 Examples:
   troupe sim check app/
+  troupe sim explore shop.ts
   troupe sim run -f app/
   troupe sim run -f app/ --scenario node-loss.yaml --seeds 200 --report out/
   troupe sim run --from-cluster --as-of 10m
@@ -22,6 +24,7 @@ Examples:
 function declare(sim: Command): void {
   sim.argument('[words...]').usage('COMMAND [options]').addHelpText('after', EXAMPLES);
   declareCheck(sim);
+  declareExplore(sim);
   declareOperator(sim);
   const run = sim
     .command('run')
@@ -42,15 +45,16 @@ function declare(sim: Command): void {
   }
 }
 
-export const command: CommandDefinition<SimFlags & CheckFlags & OperatorFlags> = {
+export const command: CommandDefinition<SimFlags & CheckFlags & OperatorFlags & ExploreFlags> = {
   declare,
   errorExitCode: () => ERROR_EXIT_CODE,
   async run(session, [verb, ...paths], flags) {
     if (verb === 'check') return check(session, paths, flags);
+    if (verb === 'explore') return runExplore(session, paths[0]!, flags);
     if (verb === 'operator') return runOperator(session, paths, flags);
     if (verb !== 'run' && verb !== 'replay') {
       const problem = verb === undefined ? 'a command is required' : `unknown command "${verb}"`;
-      throw new UsageError(`${problem}: use check, operator, run or replay`, 'sim', { verb });
+      throw new UsageError(`${problem}: use check, explore, operator, run or replay`, 'sim', { verb });
     }
     await prepareOutput(flags);
     const report =

@@ -6,6 +6,7 @@ import type { Jiti, TransformOptions } from 'jiti';
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import { UsageError } from '../../daemon/usage-error.ts';
 import { type Invariant, isInvariant } from '../../lab/engine/user-invariants.ts';
+import type { AppSource } from '../../lab/explore/options.ts';
 import type { RunCode } from '../../lab/sim/user-code.ts';
 import { packageFile } from '../../messaging/system/package-files.ts';
 import { isPlainObject } from '../../schemas/json.ts';
@@ -17,7 +18,7 @@ import { isPlainObject } from '../../schemas/json.ts';
 export const requireOwn: NodeJS.Require = createRequire(packageFile('package.json'));
 
 /** These resolve to this package's copies, so that a module also works outside a project. */
-const PROVIDED = ['troupe', 'troupe/lab', 'xstate', 'io-ts'];
+const PROVIDED = ['troupe', 'troupe/actors', 'troupe/lab', 'xstate', 'io-ts'];
 
 export interface UserCode {
   readonly definitions: readonly ActorDefinition[];
@@ -31,6 +32,30 @@ const isKind = (value: unknown): value is ActorDefinition => !!(value as ActorDe
 /** Returns a loader that evaluates the user's files again on each call, so that runs share no module state. */
 export function moduleLoader(paths: readonly string[]): () => UserCode {
   if (paths.length === 0) return () => ({ definitions: [], invariants: [] });
+  const load = freshModules(paths);
+  return () => {
+    const modules = load().map((module, at) => exportsOf(module, paths[at]!));
+    const values = [...new Set(modules.flatMap((module) => module.values))];
+    const releases = Object.assign({}, ...modules.map((module) => module.releases));
+    return { definitions: values.filter(isKind), invariants: values.filter(isInvariant), releases };
+  };
+}
+
+/** The application for `explore`: the module's default export, or else its kinds. Each run evaluates it again. */
+export function appLoader(path: string): AppSource {
+  const load = freshModules([path]);
+  return (tools) => {
+    const module = load()[0] ?? {};
+    const given = (Object.hasOwn(module, 'default') ? module.default : undefined) as AppSource | undefined;
+    if (typeof given === 'function') return given(tools);
+    if (given?.kinds) return given;
+    const kinds = [...new Set(Object.values(module).flat())].filter(isKind);
+    if (kinds.length > 0) return { kinds };
+    throw new UsageError(`${path} exports no kind, and its default export is no argument of explore()`);
+  };
+}
+
+function freshModules(paths: readonly string[]): () => Record<string, unknown>[] {
   const { createJiti } = requireOwn('jiti') as typeof import('jiti');
   const compiler = createJiti(resolve(paths[0]!), { fsCache: false });
   const compiled = new Map<string, string>();
@@ -47,23 +72,22 @@ export function moduleLoader(paths: readonly string[]): () => UserCode {
       const isDependency = relative(dirname(paths[0]!), file).split(sep).includes('node_modules');
       if (!isDependency) delete jiti.cache[file];
     }
-    const modules = paths.map((path) => exportsOf(jiti, path));
-    const values = [...new Set(modules.flatMap((module) => module.values))];
-    const releases = Object.assign({}, ...modules.map((module) => module.releases));
-    return { definitions: values.filter(isKind), invariants: values.filter(isInvariant), releases };
+    return paths.map((path) => evaluate(jiti, path));
   };
 }
 
-function exportsOf(jiti: Jiti, path: string): { values: unknown[]; releases?: object } {
+function evaluate(jiti: Jiti, path: string): Record<string, unknown> {
   if (!existsSync(path)) throw new UsageError(`the module "${path}" does not exist`);
-  let module: Record<string, unknown>;
   try {
-    module = jiti(resolve(path));
+    return jiti(resolve(path));
   } catch (error) {
     const { message = String(error), stack = '' } = (error ?? {}) as Partial<Error>;
     const line = /^:\d+/.exec(stack.split(resolve(path))[1] ?? '')?.[0] ?? '';
     throw new UsageError(`cannot load ${path}${line}: ${message}`);
   }
+}
+
+function exportsOf(module: Record<string, unknown>, path: string): { values: unknown[]; releases?: object } {
   const values = Object.values(module ?? {}).flat();
   const isReleases = (value: unknown) => isPlainObject(value) && Object.values(value).flat().some(isKind);
   const releases = isReleases(module?.releases) ? (module.releases as object) : undefined;

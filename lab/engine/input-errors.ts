@@ -5,6 +5,7 @@ import { appliedObjects, flattenSteps, type Scenario } from '../scenarios/scenar
 import type { ObjectIndex } from './objects.ts';
 import { servicePortOf } from './service-ports.ts';
 import { victimKind } from './targets.ts';
+import type { LabWorld } from './world.ts';
 import { nodesByZone } from './zones.ts';
 
 /** `field` is a path in the scenario file. */
@@ -14,7 +15,8 @@ export function invalidField(field: string, message: string): TroupeError {
 }
 
 /** Errors: `INVALID`. */
-export function checkReferences(scenario: Scenario, objects: ObjectIndex, kinds: KindTable): void {
+export function checkReferences(scenario: Scenario, world: LabWorld, kinds: KindTable): void {
+  const { objects } = world;
   const steps = flattenSteps(scenario.steps);
   const later = appliedObjects(scenario.steps);
   const checkKind = (field: string, word: string): string => {
@@ -34,7 +36,10 @@ export function checkReferences(scenario: Scenario, objects: ObjectIndex, kinds:
     if (step.type === 'zone-outage') checkZone(step, objects);
     if ('object' in step && step.object) {
       const { kind, namespace, name } = step.object;
-      checkObject(`${step.id}.object`, checkKind(`${step.id}.object`, kind), `${namespace}/${name}`);
+      const known = checkKind(`${step.id}.object`, kind);
+      const isSentTo = steps.some((one) => one.type === 'send' && one.object.name === name);
+      if (!(isSentTo && world.createsOnMessage?.(known)))
+        checkObject(`${step.id}.object`, known, `${namespace}/${name}`);
     }
     if (!('target' in step)) continue;
     const { kind, namespace, selector, state } = step.target;

@@ -6,6 +6,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
 import { appliedObjects, type InvariantSpec, type Scenario } from '../scenarios/scenario.ts';
+import { actorProblem } from './actor-problems.ts';
 import type { Check, Problem } from './check.ts';
 import { convergenceProblem } from './convergence.ts';
 import { blockedDrains } from './drains.ts';
@@ -47,7 +48,11 @@ export function builtInCheck(spec: InvariantSpec, world: LabWorld, scenario: Sce
     case 'request-outcomes':
       return undefined;
     case 'converges':
-      return check((state) => [convergenceProblem(state, objects) ?? []].flat(), spec.withinMs, 'eventually');
+      return check(
+        (state) => [convergenceProblem(state, objects) ?? actorProblem(objects) ?? []].flat(),
+        spec.withinMs,
+        'eventually',
+      );
   }
 }
 

@@ -38,6 +38,10 @@ export interface StoredObject<T = KubeObject> {
   readonly state?: unknown;
   /** The reason, if the actor is quarantined. */
   readonly quarantine?: string;
+  /** Why a user's actor is stuck or has stopped. */
+  readonly halt?: string;
+  /** The keys of the actors whose reply it waits for. */
+  readonly awaited?: readonly string[];
 }
 
 export class ObjectIndex {

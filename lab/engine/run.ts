@@ -65,7 +65,7 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
     scenario.images.reduce((sum, one) => sum + (one.pullTimeMs ?? 0) + (one.startTimeMs ?? 0), SETUP_MS);
   const problem = await settle(world, setupMs, signal);
   signal?.throwIfAborted();
-  checkReferences(scenario, world.objects, kinds);
+  checkReferences(scenario, world, kinds);
   if (problem) options.onCheckpoint?.();
   const outcome = problem
     ? failedSetup(world, problem, setupMs)

@@ -77,6 +77,8 @@ export interface StepWorld {
   /** Leases a drain, so that the node is uncordoned even if this process dies. */
   lease?(node: string, durationMs: number): Promise<Heal>;
   readonly streams?: Pick<ClusterStreams, 'publish'>;
+  /** True if an event creates a missing actor of this kind. */
+  createsOnMessage?(kind: string): boolean;
   /** Restarts a host with the kinds of a release. Returns a function that tells why it is not running yet. */
   deploy?(host: string, release: string): () => Problem | undefined;
   inject(fault: WorldFault, injection: Injection): Promise<Heal> | Heal;

@@ -12,6 +12,7 @@ import {
 } from '../../messaging/memory/index.ts';
 import type { Entry, Random, Trace } from '../../messaging/ports.ts';
 import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
+import { awaitedBy, haltOf } from '../engine/actor-problems.ts';
 import { labelOf, ObjectIndex } from '../engine/objects.ts';
 import type { Seed } from '../engine/result.ts';
 import { ProcessClock } from './clock.ts';
@@ -146,6 +147,8 @@ export class SimCluster {
         object: record.object,
         state: record.actor.value,
         quarantine: record.actor.quarantine?.message,
+        halt: haltOf(record)?.text,
+        awaited: awaitedBy(record),
       });
   }
 }

@@ -16,7 +16,7 @@ import { CLUSTER } from './trace.ts';
  */
 export async function openStreams(
   cluster: SimCluster,
-  { streams: declared = {} }: Scenario,
+  { streams: declared = {} }: Pick<Scenario, 'streams'>,
   definitions: readonly ActorDefinition[],
 ): Promise<ClusterStreams | undefined> {
   const streams = new Map(Object.entries(declared));

@@ -3,7 +3,7 @@
 //
 // A promise does its work at its start, and the result arrives later. If its actor stops waiting in between, or gets an
 // error instead, the work is done but the actor does not know. Doing it again is safe only under the same key.
-import type { SimulatedInvocation } from '../../messaging/simulated-invocation.ts';
+import { type SimulatedInvocation, WORK_NOTES } from '../../messaging/simulated-invocation.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Problem } from '../engine/check.ts';
@@ -12,6 +12,7 @@ import type { EffectCount, Heal, Injection, WorkRecord } from '../engine/world.t
 import type { WorkFault } from '../scenarios/scenario.ts';
 import type { SimCluster } from './cluster.ts';
 import type { SimHost } from './host.ts';
+import { LostResults } from './lost-results.ts';
 
 /** Outside work represents I/O, so its result takes up to this long. A crash in that time makes it run again. */
 export const MAX_WORK_MS = 100;
@@ -22,12 +23,6 @@ const MAX_TRACKED = 100_000;
 interface ActiveFault {
   readonly fault: WorkFault;
   readonly injection: Injection;
-}
-
-/** Work that is done, and whose result its actor has not got. */
-interface Unconfirmed {
-  readonly key: string;
-  readonly signal: AbortSignal;
 }
 
 interface Tally {
@@ -44,8 +39,7 @@ export class OutsideWork implements WorkRecord {
   readonly #hosts: () => ReadonlyMap<string, SimHost>;
   readonly #warnings: Set<string>;
   readonly #faults = new Set<ActiveFault>();
-  /** By the object's UID, the name of the work and its input. */
-  readonly #unconfirmed = new Map<string, Unconfirmed[]>();
+  readonly #lost = new LostResults();
   readonly #tallies = new Map<string, Tally>();
   /** The steps after which a host has crashed. A second crash there would prevent all progress. */
   readonly #crashed = new Set<string>();
@@ -84,6 +78,7 @@ export class OutsideWork implements WorkRecord {
         signal.addEventListener('abort', () => timer.cancel());
       };
       if (hits('invocation-failure', 'before').length > 0) return wait(0, () => finish(failure()));
+      WORK_NOTES.set(signal, {});
       invocation.start((result, usesKey) => {
         this.#cluster.trace.effect(host, object, name, `${input} ${Object.keys(result)}`);
         const confirm = 'output' in result ? this.#noteDone(invocation, usesKey) : undefined;
@@ -116,23 +111,21 @@ export class OutsideWork implements WorkRecord {
   /** Returns the function to call when the actor gets the result. */
   #noteDone({ name, object, key, input, signal }: SimulatedInvocation, usesKey: boolean): () => void {
     if (!this.#count(object, name, usesKey ? key : this.#runs, input)) return () => {};
-    const [work, label] = [`${object.metadata.uid} ${name} ${input}`, labelOf(object)];
-    const earlier = this.#unconfirmed.get(work) ?? [];
-    const lost = earlier.filter((one) => one.signal.aborted);
-    if (lost.length > 0 && !usesKey) {
-      const advice = 'If it changes anything outside, pass invocationOf(self).key as an idempotency key';
-      this.#warnings.add(`${name} of ${object.kind} ran again after its result was lost. ${advice}`);
-    } else if (lost.some((one) => one.key !== key)) {
+    const { handler, usesKey: readsKey = !handler && usesKey } = WORK_NOTES.get(signal)!;
+    const own = { work: `${name} ${input}`, key, signal };
+    const { repeat, confirm } = this.#lost.noteDone(object.metadata.uid!, own, readsKey);
+    const label = labelOf(object);
+    if (repeat === 'no-key') {
+      const source = handler ? "the context's key" : 'invocationOf(self).key';
+      const advice = `If it changes anything outside, pass ${source} as an idempotency key`;
+      this.#warnings.add(
+        `${handler?.name ?? name} of ${object.kind} ran again after its result was lost. ${advice}`,
+      );
+    } else if (repeat) {
       const message = `${name} of ${label} ran twice under different keys, because the first result was lost`;
       this.repeated.push({ subject: label, message, related: [label] });
     }
-    const own = { key, signal };
-    this.#unconfirmed.set(work, [...earlier.filter((one) => !lost.includes(one)), own]);
-    return () => {
-      const others = this.#unconfirmed.get(work)?.filter((one) => one !== own) ?? [];
-      if (others.length > 0) this.#unconfirmed.set(work, others);
-      else this.#unconfirmed.delete(work);
-    };
+    return confirm;
   }
 
   /** Returns false if the run is not tracked. */

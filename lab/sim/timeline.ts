@@ -62,7 +62,7 @@ export class Timeline {
   steps = 0;
   /** Enable it only if every change and fault is reported to `idle`. */
   skipsIdleTime = false;
-  readonly idle = new IdleDetector(() => this.elapsedMs);
+  idle = new IdleDetector(() => this.elapsedMs);
   readonly #timers: Readonly<Record<TimerClass, Heap<PendingTimer>>> = {
     normal: new Heap(isBefore),
     background: new Heap(isBefore),
@@ -101,9 +101,10 @@ export class Timeline {
     this.#failure ??= error;
   }
 
-  async advance(ms: number): Promise<void> {
+  /** If `continues` returns false, the remaining timers do not run, and the timeline must not be used again. */
+  async advance(ms: number, continues = (): boolean => true): Promise<void> {
     const endMs = this.elapsedMs + ms;
-    await this.#run(endMs, () => true);
+    await this.#run(endMs, continues);
     this.elapsedMs = endMs;
   }
 

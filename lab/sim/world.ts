@@ -141,6 +141,12 @@ export class SimWorld extends SimCluster implements LabWorld {
     };
   }
 
+  createsOnMessage(name: string): boolean {
+    return [...this.#releases.values()]
+      .flat()
+      .some(({ kind, initialSpec }) => kind.kind === name && initialSpec);
+  }
+
   deploy(host: string, release: string): () => Problem | undefined {
     const definitions = this.#releases.get(release)!.map((one) => this.#traced(one, host));
     return restartWith(this.simHosts.get(host)!, definitions);

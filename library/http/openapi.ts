@@ -106,7 +106,7 @@ function schemasOf(definition: ActorDefinition): Record<string, Schema> {
   };
 }
 
-function eventSchemaOf(definition: ActorDefinition): Schema {
+export function eventSchemaOf(definition: ActorDefinition): Schema {
   const { eventCodec, machine, replies = {}, kind } = definition;
   if (eventCodec && !isStandardSchema(eventCodec)) return schemaOf(describe(eventCodec as t.Mixed));
   const given =

@@ -2,7 +2,7 @@
 // accepted message is applied once, and each piece of outside work has one key. `SEED=7` replays one seed, and
 // `SEEDS=200` runs more of them.
 import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
-import { requestRollback } from '../../cli/actor/rollback.ts';
+import { requestRollback } from '../../client/actor-rollback.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';

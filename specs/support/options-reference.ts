@@ -15,6 +15,7 @@ import { REMOTE_ACTOR_OPTIONS } from '../../browser/options.ts';
 import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
 import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
+import { APP_OPTIONS, EXPLORE_OPTIONS } from '../../lab/explore/options.ts';
 import { OPERATOR_OPTIONS } from '../../lab/operator/options.ts';
 import { SCENARIO_OPTIONS } from '../../lab/scenarios/parse.ts';
 import { REPLAY_OPTIONS } from '../../lab/sim/replay.ts';
@@ -153,6 +154,8 @@ const SECTIONS: readonly Section[] = [
     table: EVENTUALLY_OPTIONS,
     types: ['lab/engine/user-invariants.ts EventuallyOptions'],
   },
+  { title: 'explore', table: APP_OPTIONS, types: ['lab/explore/options.ts ExploredApp'] },
+  { title: 'explore options', table: EXPLORE_OPTIONS, types: ['lab/explore/options.ts ExploreOptions'] },
   { title: 'testOperator', table: OPERATOR_OPTIONS, types: ['lab/operator/options.ts OperatorTestOptions'] },
   { title: 'defineActor', table: ACTOR_OPTIONS, types: DEFINITION },
   {

@@ -133,3 +133,51 @@ test('the test kit works in Vitest, with real timers and with fake ones from bef
   );
   expect(JSON.parse(report).numPassedTests).toBe(4);
 });
+
+test('explore prints the failure of its guide in Vitest and in Jest, under fake timers', async () => {
+  const guide = blockOf('guides/explore.md', /```js\n(.*?)```/s);
+  const lines = blockOf('guides/explore.md', /```text\n(.*?)…/s).split('\n');
+  const expecting = guide.replace(
+    /\}\);\n\}, 120_000/,
+    `}).catch(({ message }) => ${JSON.stringify(lines)}.forEach((line) => expect(message).toContain(line)));
+    expect.assertions(${lines.length}); }, 120_000`,
+  );
+  await write('guide.spec.mjs', `${expecting}vi.useFakeTimers();`);
+  await write(
+    'guide.spec.cjs',
+    `jest.useFakeTimers();${expecting.replace(/import (.+) from (.+);/g, 'const $1 = require($2);')}`,
+  );
+  const reports = [
+    await node(
+      join(ROOT, 'node_modules/vitest/vitest.mjs'),
+      'run',
+      '--globals',
+      '--reporter=json',
+      'guide.spec.mjs',
+    ),
+    await node(join(ROOT, 'node_modules/jest/bin/jest.js'), '--json', '--runInBand', 'guide.spec.cjs'),
+  ];
+  expect(reports.map((report) => JSON.parse(report).numPassedTests)).toEqual([1, 1]);
+});
+
+test('sim explore exits with 0 for a pass, 1 for a failure and 2 if it lacks samples', async () => {
+  const own = join(installed.directory, 'node_modules/troupe');
+  const explore = (example: string, runs: string) =>
+    promisify(execFile)(process.execPath, [
+      `${own}/dist/bin/main.js`,
+      'sim',
+      'explore',
+      `${own}/examples/${example}`,
+      '--runs',
+      runs,
+    ]);
+  expect((await explore('simulation/explore-saga.ts', '5')).stdout).toContain('PASS: 5 runs');
+  await expect(explore('simulation/payment.ts', '200')).rejects.toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining('was done twice'),
+  });
+  await expect(explore('kinds/saga.ts', '2')).rejects.toMatchObject({
+    code: 2,
+    stdout: expect.stringContaining('needs a sample'),
+  });
+});

@@ -21,9 +21,11 @@ import {
   withNewFields,
   withRetry,
 } from '../../../actors/machines/index.ts';
+import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import { OtherActors } from './context.ts';
+import { runObserved } from './observed.ts';
 import type { HandlerFunction, HandlerScope } from './types.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
@@ -49,7 +51,11 @@ export function handlersMachine(initial: object, handlers: Handlers, retry?: Ret
     const others = new OtherActors(() => messagesOfInvocation(self, signal));
     const { call, send } = others;
     const context = Object.freeze({ state, id: actor.id, signal, call, send, ...invocationOf(self) });
-    const output = await handlers[event.type]!(context as HandlerScope<never>, event.input as never);
+    const [run, scope] = [handlers[event.type]!, context as HandlerScope<never>];
+    const notes = WORK_NOTES.get(scopeOfInvocation(self)?.signal ?? signal);
+    const output = await (notes
+      ? runObserved(handlers, scope, event, notes)
+      : run.call(handlers, scope, event.input as never));
     const sends = await others.end();
     return { sends, state: storable(state, 'state'), output: storable(plainJson(output), 'the result') };
   });

@@ -1,7 +1,7 @@
 // Replicas of two releases run side by side during a deploy or a rollback, and lose no message.
 import { assign, createMachine, raise, sendTo } from 'xstate';
 import { z } from 'zod';
-import { requestRollback } from '../../../cli/actor/rollback.ts';
+import { requestRollback } from '../../../client/actor-rollback.ts';
 import { actorOf, defineKind, renameStates } from '../../../index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';

@@ -1,0 +1,33 @@
+// The CPU cost of `explore`, against as many seeds of a simulated cluster with the same kinds.
+import { assertPassed, explore, simulate } from 'troupe/lab';
+import saga from '../examples/simulation/explore-saga.ts';
+import type { Figure } from './figures.ts';
+import { cpuSeconds } from './simulation.ts';
+
+const RUNS = 200;
+const BASELINE_SEEDS = 10;
+
+async function cpuSecondsOf(work: () => Promise<unknown>): Promise<number> {
+  const start = cpuSeconds();
+  await work();
+  return cpuSeconds() - start;
+}
+
+export async function simExplore(): Promise<Figure[]> {
+  const value = await cpuSecondsOf(() => explore(saga, { runs: RUNS }));
+  const object = (kind: string, name: string, spec: object) => ({
+    apiVersion: 'actors.troupe.dev/v1',
+    kind,
+    metadata: { name },
+    spec,
+  });
+  const manifests = [
+    object('Wallet', 'a', { cents: 100 }),
+    object('Wallet', 'b', { cents: 100 }),
+    object('Transfer', 't1', { from: 'a', to: 'b', cents: 30 }),
+  ];
+  const seconds = await cpuSecondsOf(() =>
+    simulate({ definitions: saga.kinds, manifests, seeds: BASELINE_SEEDS }).then(assertPassed),
+  );
+  return [{ name: 'sim-explore', value, unit: 'CPU-s', baseline: (seconds * RUNS) / BASELINE_SEEDS }];
+}

@@ -1,0 +1,61 @@
+// `troupe sim explore`: searches the actors of a user's module for a failure.
+import type { Command } from 'commander';
+import type { ExploreFault } from '../../lab/index.ts';
+import { UsageError } from '../errors.ts';
+import { documentText } from '../print/output.ts';
+import type { Session } from '../session.ts';
+import { ERROR_EXIT_CODE, firstSeed, integerFlag, type RunFlags } from './flags.ts';
+import { localError } from './inputs.ts';
+import { appLoader, requireOwn } from './user-modules.ts';
+
+export interface ExploreFlags extends RunFlags {
+  readonly runs?: string;
+  readonly depth?: string;
+  readonly faults?: string;
+  readonly replay?: string;
+}
+
+const HELP = `
+The module's default export is the first argument of explore(). Without one, its exported kinds are explored.
+Their invocations, effects and handlers really run, so give them fakes.
+
+Exit codes: 0 if it passes, 1 for a failure, 2 for invalid input or if something could not be tested.
+
+Examples:
+  troupe sim explore shop.ts
+  troupe sim explore shop.ts --runs 5000 --seed 7`;
+
+export function declareExplore(sim: Command): void {
+  sim
+    .command('explore')
+    .description('Search your actors for a failure, with generated events, crashes and deploys')
+    .argument('<module>', 'TypeScript or JavaScript module')
+    .option('--runs <number>', 'number of runs (default: 200)')
+    .option('--depth <number>', 'most events that a run adds (default: 16)')
+    .option('--seed <number>', 'seed of the runs (default: 1)')
+    .option('--faults <list>', 'none, or some of crash,failure,lost-result,delay,rollback (default: all)')
+    .option('--replay <value>', 'repeat the run of a failure (default: $TROUPE_REPLAY)')
+    .option('-o, --output <format>', 'output format: json')
+    .addHelpText('after', HELP);
+}
+
+/** Resolves to the exit code. */
+export async function runExplore({ io }: Session, path: string, flags: ExploreFlags): Promise<number> {
+  if (flags.output !== undefined && flags.output !== 'json')
+    throw new UsageError(`invalid argument "${flags.output}" for "--output" flag: must be json`);
+  const options = {
+    runs: integerFlag('runs', flags.runs, 1, 100_000_000),
+    depth: integerFlag('depth', flags.depth, 1, 1_000),
+    seed: firstSeed(flags),
+    faults: flags.faults === 'none' ? [] : (flags.faults?.split(',') as ExploreFault[] | undefined),
+    replay: flags.replay,
+    signal: io.signal,
+  };
+  const { explore, ExploreError } = requireOwn('troupe/lab') as typeof import('../../lab/index.ts');
+  const report = await explore(appLoader(path), options).catch((error) => {
+    if (error instanceof ExploreError) return error.report;
+    throw localError(error);
+  });
+  io.stdout.write(flags.output ? documentText(report, 'json') : `${report.summary}\n`);
+  return report.passed ? 0 : report.failure?.check === 'untested' ? ERROR_EXIT_CODE : 1;
+}

@@ -1,0 +1,243 @@
+// Follows the commits of the user's actors in one run: their states, their paths and what they wait for.
+import {
+  asDurable,
+  type HandlersContext,
+  isOutdated,
+  type Microstep,
+  upgradeStep,
+  withNewFields,
+} from '../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { type ActorRecord, inNewestVersion } from '../../actors/runtime/index.ts';
+import { isActive, stateLabel } from '../../dashboard/model/states.ts';
+import { idOfKey } from '../../messaging/identity.ts';
+import { idOf } from '../../schemas/custom/actor-name.ts';
+import { type DeadLetterSpec, deadLetterKind } from '../../schemas/dead-letter.ts';
+import { orElse } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { refuse } from '../../schemas/options.ts';
+import { awaitedBy, cycleFrom } from '../engine/actor-problems.ts';
+import { activeNodes, type Edge, KindChart } from './chart.ts';
+import type { ExploredActor } from './options.ts';
+import { type RunScope, show } from './scope.ts';
+
+export interface TrackedActor {
+  readonly key: string;
+  readonly kind: string;
+  readonly id: string;
+  /** Such as `Booking a`. */
+  readonly label: string;
+  /** Of the newest release that has the kind. */
+  readonly definition: ActorDefinition;
+  readonly record: ActorRecord;
+}
+
+export interface Deadline {
+  readonly actor: TrackedActor;
+  /** The same each time that the timer is set again. */
+  readonly name: string;
+  readonly atMs: number;
+  readonly isExpiry: boolean;
+}
+
+export const labelOf = (object: KubeObject): string => `${object.kind} ${idOf(object)}`;
+
+export class Actors {
+  /** By key. */
+  readonly live = new Map<string, TrackedActor>();
+  readonly deleted: TrackedActor[] = [];
+  readonly deadLetters: string[] = [];
+  readonly charts: ReadonlyMap<ActorDefinition, KindChart>;
+  /** By label: the names of the transitions that the actor has committed. */
+  readonly paths = new Map<string, string[]>();
+  /** The label of the receiver and the type of each event that a client has sent. */
+  readonly sent = new Set<string>();
+  /** By label: the last cycle of waiting actors that the actor was in. */
+  readonly cycles = new Map<string, string>();
+  /** Set while the explorer tries a step that the actor does not take. */
+  isProbing = false;
+  readonly #run: RunScope;
+  readonly #definitions: readonly ActorDefinition[];
+  /** By label: the transitions since the actor's last commit. */
+  readonly #uncommitted = new Map<string, Set<Edge>>();
+  readonly #views = new WeakMap<TrackedActor, ExploredActor>();
+
+  constructor(run: RunScope) {
+    this.#run = run;
+    this.#definitions = [...run.app.kinds, ...(run.app.from ?? [])];
+    this.charts = new Map(this.#definitions.map((one) => [one, new KindChart(one)]));
+    for (const one of this.#definitions.filter(({ handlers }) => !handlers))
+      one.stepper!.charts.onMicrostep = (id, microstep) => this.#onMicrostep(one, id, microstep);
+    for (const one of run.app.kinds) this.#observeSelection(one);
+  }
+
+  close(): void {
+    for (const { stepper } of this.#definitions) stepper!.charts.onMicrostep = undefined;
+    for (const { machine } of this.#run.app.kinds) Reflect.deleteProperty(machine, 'getTransitionData');
+  }
+
+  find(label: string): TrackedActor | undefined {
+    return [...this.live.values()].find((one) => one.label === label);
+  }
+
+  /** Errors: `BAD_REQUEST` for an unknown kind. */
+  views<Context>(kind: string, among: Iterable<TrackedActor> = this.live.values()): ExploredActor<Context>[] {
+    const names = new Set(this.#definitions.map((one) => one.kind.kind));
+    if (!names.has(kind)) refuse('actors(kind)', `must be one of the names ${[...names].join(', ')}`);
+    return [...among]
+      .filter((one) => one.kind === kind)
+      .map((one) => this.view(one) as ExploredActor<Context>);
+  }
+
+  /** As the newest release would load it, so that an invariant needs to know only that release. */
+  view(actor: TrackedActor): ExploredActor {
+    if (this.#views.has(actor)) return this.#views.get(actor)!;
+    const definition = asDurable(actor.definition);
+    const { layout, handlers } = definition;
+    const { value, context: stored } = orElse(layout.stateOf(actor.record), () => {
+      const record = inNewestVersion(actor.record, definition, actor.key);
+      const needsUpgrade = this.#run.app.from && !handlers && isOutdated(record, definition);
+      return needsUpgrade
+        ? upgradeStep(record, definition, this.#run.world.clock.now())
+        : layout.stateOf(record);
+    });
+    const context = layout.readContext(
+      handlers ? withNewFields(stored as HandlersContext, handlers.initial) : stored,
+    );
+    this.#views.set(actor, { id: actor.id, value, context, matches: (state) => isActive(state, value) });
+    return this.#views.get(actor)!;
+  }
+
+  /** The timers that are not due yet, the earliest first. */
+  deadlines(): Deadline[] {
+    const nowMs = this.#run.world.clock.now();
+    const of = (actor: TrackedActor) =>
+      Object.entries(actor.record.actor.deadlines).map(([id, atMs]) => {
+        const event = actor.record.actor.machine?.timers?.[id]?.event as { type: string } | undefined;
+        return {
+          actor,
+          atMs,
+          name: `${actor.label} ${event?.type ?? id}`,
+          isExpiry: id.startsWith('troupe.expire.'),
+        };
+      });
+    return [...this.live.values()]
+      .flatMap(of)
+      .filter(({ atMs }) => atMs > nowMs)
+      .sort((left, right) => left.atMs - right.atMs);
+  }
+
+  /** The labels along the cycle of waiting actors that this one is in. */
+  cycleOf(key: string): string[] | undefined {
+    return cycleFrom(key, (one) => awaitedBy(this.live.get(one)?.record))?.map(
+      (one) => this.live.get(one)!.label,
+    );
+  }
+
+  /** Drops the transitions that a crash has kept from being committed. */
+  noteCrash(): void {
+    this.#uncommitted.clear();
+  }
+
+  /** Returns the actor, if it is the user's. */
+  onRecord(key: string, record: ActorRecord | undefined): TrackedActor | undefined {
+    if (record?.object.kind === deadLetterKind.kind) this.#onDeadLetter(record.object.spec as DeadLetterSpec);
+    const [definition, before] = [this.#definitionAt(key), this.live.get(key)];
+    if (!definition) return undefined;
+    if (!record) {
+      if (!before) return undefined;
+      this.live.delete(key);
+      this.deleted.push(before);
+      this.#run.tell(() => `${before.label} is deleted`);
+      return before;
+    }
+    const { object } = record;
+    const actor = { key, kind: object.kind, id: idOf(object), label: labelOf(object), definition, record };
+    this.live.set(key, actor);
+    const edges = [...(this.#uncommitted.get(actor.label) ?? [])];
+    this.#uncommitted.delete(actor.label);
+    if (edges.length > 0)
+      this.paths.set(actor.label, [...(this.paths.get(actor.label) ?? []), ...edges.map(({ name }) => name)]);
+    this.#learn(actor);
+    this.#run.tell(() => this.#changeText(before, actor, edges));
+    return actor;
+  }
+
+  #definitionAt(key: string): ActorDefinition | undefined {
+    return this.#definitions.find(({ kind }) => key.startsWith(`${kind.plural}.`));
+  }
+
+  #learn({ key, definition, record }: TrackedActor): void {
+    const { reached, internal } = this.#run.knowledge;
+    const { states } = this.charts.get(definition)!;
+    for (const node of activeNodes(definition.machine.root, record.actor.value))
+      reached.add(states.get(node) ?? '');
+    for (const message of record.actor.outgoing?.messages ?? [])
+      if ('to' in message) internal.add(`${this.#definitionAt(message.to)?.kind.kind}.${message.event.type}`);
+    const cycle = this.cycleOf(key) ?? [];
+    for (const label of cycle) this.cycles.set(label, cycle.join(' → '));
+  }
+
+  /** `refuse` and `defer` end a step before its microstep is reported. The machine is Troupe's private copy. */
+  #observeSelection(definition: ActorDefinition): void {
+    const { machine } = definition;
+    const { edges } = this.charts.get(definition)!;
+    const select = machine.getTransitionData.bind(machine);
+    machine.getTransitionData = (snapshot, event) => {
+      const selected = select(snapshot, event);
+      for (const one of this.isProbing ? [] : selected)
+        this.#run.knowledge.reached.add(edges.get(one)?.name ?? '');
+      return selected;
+    };
+  }
+
+  #onMicrostep(definition: ActorDefinition, id: string | undefined, microstep: Microstep): void {
+    if (this.isProbing) return;
+    const { event, snapshot, _transitions: transitions } = microstep;
+    const { app, knowledge } = this.#run;
+    const { states, edges } = this.charts.get(definition)!;
+    const { kind } = definition.kind;
+    const [label, release] = [`${kind} ${id}`, app.kinds.includes(definition) ? '' : 'earlier '];
+    const taken = this.#uncommitted.get(label) ?? new Set();
+    this.#uncommitted.set(label, taken);
+    for (const transition of transitions.filter((one) => edges.has(one))) {
+      taken.add(edges.get(transition)!);
+      knowledge.reached
+        .add(release + edges.get(transition)!.name)
+        .add(release + states.get(transition.source));
+      if (transition.source.machine === definition.machine && !this.sent.has(`${label} ${event.type}`))
+        knowledge.internal.add(`${kind}.${event.type}`);
+    }
+    for (const node of snapshot._nodes) knowledge.reached.add(release + (states.get(node) ?? ''));
+  }
+
+  #onDeadLetter({ origin, type, receiver, sender, message }: DeadLetterSpec): void {
+    // A client has got the error.
+    if (origin === 'client') return;
+    const kind = this.#definitions.find(({ crd }) => crd!.metadata.name === receiver?.kind)?.kind.kind;
+    const from = sender ? ` from ${this.live.get(sender)?.label ?? idOfKey(sender).name}` : '';
+    const text = `${type}${from}${receiver ? ` to ${kind ?? receiver.kind} ${receiver.name}` : ''}: ${message}`;
+    this.deadLetters.push(text);
+    this.#run.tell(() => `dead letter: ${text}`);
+    this.#run.knowledge.warn(`letter ${kind} ${receiver && type}`, `A message became a dead letter: ${text}`);
+  }
+
+  /** Empty if nothing has changed that the user would see. */
+  #changeText(before: TrackedActor | undefined, actor: TrackedActor, edges: readonly Edge[]): string {
+    const [was, now] = [before && this.view(before), this.view(actor)];
+    const [from, to] = [was ? stateLabel(was.value) : '', stateLabel(now.value)];
+    const fields = Object.keys({ ...was?.context, ...now.context })
+      .filter(
+        (name) =>
+          name !== 'object' &&
+          (was ? show(was.context[name]) !== show(now.context[name]) : !actor.definition.handlers),
+      )
+      .map((name) => `${name} = ${show(now.context[name])}`);
+    const changes = [
+      ...(from === to || actor.definition.handlers ? [] : [`${from} → ${to}`.trim()]),
+      ...fields,
+    ].join(', ');
+    const cause = edges.map(({ trigger }) => trigger).join(', ');
+    return cause || changes ? `  ${actor.label}${cause && ` on ${cause}`}${changes && `: ${changes}`}` : '';
+  }
+}

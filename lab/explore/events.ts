@@ -1,0 +1,131 @@
+// What a client can send to a kind: the user's samples, or the types of its chart with fields from its schema.
+import { toJson } from '../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { eventSchemaOf } from '../../library/http/openapi.ts';
+import type { Random } from '../../messaging/ports.ts';
+import { RESERVED_EVENT } from '../../messaging/user-event.ts';
+import type { CustomResourceDefinition } from '../../schemas/custom/definition.ts';
+import { orElse } from '../../schemas/errors.ts';
+import { refuse } from '../../schemas/options.ts';
+import { isEvent, type SampleEvent, type SampleTools } from './options.ts';
+import type { Run } from './run.ts';
+import type { SendStep } from './steps.ts';
+import { drawValue, pick, type Schema, type ValueSource } from './values.ts';
+
+export const DEFAULT_IDS = ['a', 'b'];
+const MAX_DRAWS = 50;
+
+/** An event whose fields are drawn only if it is chosen. */
+export interface Candidate {
+  readonly type: string;
+  draw(): Pick<SendStep, 'event' | 'fields'> | undefined;
+}
+
+const stored = <T>(value: T): T => JSON.parse(JSON.stringify(toJson(value, 'the sample', () => {})));
+
+/** It is built in the first run, and serves the same kind of all later runs. */
+export class KindEvents {
+  /** The types that a client can send, each with the schemas that describe it. */
+  readonly types = new Map<string, Schema[]>();
+  readonly #definition: ActorDefinition;
+  readonly #document: object;
+
+  constructor(definition: ActorDefinition) {
+    const { kind, machine, replies = {}, eventCodec } = definition;
+    const root: Schema = eventCodec ? eventSchemaOf(definition) : {};
+    this.#definition = definition;
+    this.#document = { '#': { components: { schemas: { [`${kind.kind}Event`]: root } } } };
+    const variantsOf = (schema: Schema): Schema[] =>
+      schema.$ref
+        ? variantsOf(this.#resolve(schema.$ref))
+        : ((schema.anyOf ?? schema.oneOf)?.flatMap(variantsOf) ?? [schema]);
+    for (const variant of variantsOf(root)) {
+      const names = variantsOf(variant.properties?.type ?? {}).flatMap((one) => one.enum ?? one.const ?? []);
+      for (const name of names.map(String)) this.types.set(name, [...(this.types.get(name) ?? []), variant]);
+    }
+    if (this.types.size > 0) return;
+    for (const type of [...machine.events, ...Object.keys(replies)] as string[])
+      if (
+        type &&
+        !type.endsWith('*') &&
+        !RESERVED_EVENT.test(type) &&
+        (eventCodec || this.#accepts({ type }))
+      )
+        this.types.set(type, eventCodec ? [root] : []);
+  }
+
+  knows(type: string): boolean {
+    const matches = (known: string) => known.endsWith('*') && type.startsWith(known.slice(0, -1));
+    return this.types.has(type) || this.#definition.machine.events.some(matches);
+  }
+
+  /** Errors: `BAD_REQUEST` for a sample. */
+  candidates(run: Run, id: string, random: Random): Candidate[] {
+    const { kind } = this.#definition.kind;
+    return (run.app.events?.[kind] ?? [...this.types.keys()]).flatMap((sample): Candidate[] => {
+      if (typeof sample === 'string') return [{ type: sample, draw: () => this.#draw(run, sample, random) }];
+      const event = typeof sample === 'function' ? sample(toolsOf(run, id, random)) : sample;
+      if (event === undefined) return [];
+      if (!isEvent(event))
+        refuse(`app.events.${kind}`, 'a function must return an event with a type, or nothing');
+      return [{ type: event.type, draw: () => ({ event: stored(event) }) }];
+    });
+  }
+
+  /** Undefined if a client does not or cannot create the actor. */
+  spec(run: Run, id: string, random: Random): object | undefined {
+    const { kind, crd, isPlain } = this.#definition;
+    const samples = run.app.specs?.[kind.kind];
+    if (samples) {
+      const sample = pick(random, samples);
+      const spec = typeof sample === 'function' ? sample(toolsOf(run, id, random)) : sample;
+      return spec && stored(spec);
+    }
+    if (isPlain) return void run.knowledge.needsSample.set(kind.kind, 'is not created by an event');
+    const schema = (crd as CustomResourceDefinition).spec!.versions[0]!.schema!.openAPIV3Schema as Schema;
+    return drawValue(schema.properties!.spec!, this.#source(run, random)) ?? {};
+  }
+
+  #draw(run: Run, type: string, random: Random): ReturnType<Candidate['draw']> {
+    const name = `${this.#definition.kind.kind}.${type}`;
+    const schemas = this.types.get(type) ?? [];
+    if (schemas.length === 0) return { event: { type }, fields: 'none' };
+    const { described, needsSample } = run.knowledge;
+    const hasSchema =
+      !this.#definition.handlers || Object.keys(schemas[0]!.properties?.input ?? {}).length > 0;
+    for (let draws = 0; draws < MAX_DRAWS; draws += 1) {
+      const event = stored({
+        ...(drawValue(pick(random, schemas), this.#source(run, random)) as object),
+        type,
+      });
+      if (!this.#accepts(event)) continue;
+      if (hasSchema) described.add(name);
+      return { event, fields: 'schema' };
+    }
+    if (!described.has(name)) needsSample.set(name, 'has a schema that refuses the generated values');
+    return undefined;
+  }
+
+  #accepts(event: SampleEvent): boolean {
+    return orElse(false, () => Boolean(this.#definition.decodeEvent(event)));
+  }
+
+  #resolve(ref: string): Schema {
+    return ref.split('/').reduce<object>((parent, name) => Reflect.get(parent, name) ?? {}, this.#document);
+  }
+
+  /** A string is the ID of an actor: of the kind that its field names, or else of any. */
+  #source({ app }: Run, random: Random): ValueSource {
+    const words = (field: string) => {
+      const names = app.kinds.map(({ kind }) => kind.kind);
+      const named = names.filter((name) => field.toLowerCase().includes(name.toLowerCase()));
+      const ids = (named.length > 0 ? named : names).flatMap((name) => app.ids?.[name] ?? DEFAULT_IDS);
+      return ids.length > 0 ? ids : DEFAULT_IDS;
+    };
+    return { random, words, resolve: (ref) => this.#resolve(ref) };
+  }
+}
+
+function toolsOf({ state, steps }: Run, id: string, random: Random): SampleTools {
+  return { id, serial: steps.length + 1, actors: state.actors, pick: (choices) => pick(random, choices) };
+}

@@ -1,0 +1,36 @@
+// What an exploration learns across its runs: what was reached, and which events a client must not or cannot send.
+import type { ExploredApp } from './options.ts';
+import type { Step } from './steps.ts';
+
+const MAX_WARNINGS = 20;
+
+export class Knowledge {
+  /** The names of states, transitions and handlers. */
+  readonly reached = new Set<string>();
+  /** `Kind.type` of each event that an actor, its work or its timer has sent. */
+  readonly internal = new Set<string>();
+  /** By `Kind.type`, or by `Kind` for a spec: why the explorer cannot generate it. */
+  readonly needsSample = new Map<string, string>();
+  /** By `Kind.name` of the work that has started: whether a run of it has ended. */
+  readonly work = new Map<string, boolean>();
+  /** `Kind.type` of each event for which a schema has given a valid value. */
+  readonly described = new Set<string>();
+  /** By `Kind.type`, or by `Kind` for a spec: the error of its schema, unless it has accepted one. */
+  readonly invalid = new Map<string, string | undefined>();
+  readonly warnings = new Map<string, string>();
+
+  /** Keeps the first warning of each topic. */
+  warn(topic: string, text: string): void {
+    if (this.warnings.size < MAX_WARNINGS && !this.warnings.has(topic)) this.warnings.set(topic, text);
+  }
+
+  maySend({ events }: ExploredApp, kind: string, type: string): boolean {
+    const name = `${kind}.${type}`;
+    return events?.[kind] !== undefined || !(this.internal.has(name) || this.needsSample.has(name));
+  }
+
+  /** Without the events that have turned out not to be a client's. */
+  validSteps(app: ExploredApp, steps: readonly Step[]): Step[] {
+    return steps.filter((step) => step.type !== 'send' || this.maySend(app, step.kind, step.event.type));
+  }
+}

@@ -1,0 +1,174 @@
+// What a user gives to `explore`, and its validation. The comments of the options are the reference.
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { isPlainObject } from '../../schemas/json.ts';
+import {
+  arrayOf,
+  checkArgument,
+  fields,
+  integer,
+  mandatory,
+  mapOf,
+  must,
+  ofType,
+  oneOf,
+  refuse,
+  text,
+} from '../../schemas/options.ts';
+import { isSeed } from '../sim/run.ts';
+
+/** What the function that builds an application gets, for its fakes. */
+export interface ExploreTools {
+  /** True now and then, where the explorer chooses. The report shows `what`, such as `the card is declined`. */
+  sometimes(what: string): boolean;
+  /** Waits in virtual time. It never ends if the replica crashes first. */
+  sleep(ms: number): Promise<void>;
+  /** The virtual time, in epoch milliseconds. */
+  now(): number;
+}
+
+/** What a function among `events` or `specs` gets. */
+export interface SampleTools extends Pick<ExploredState, 'actors'> {
+  /** The ID of the receiver. */
+  readonly id: string;
+  /** Differs for each sample of a run. */
+  readonly serial: number;
+  pick<const T>(choices: readonly T[]): T;
+}
+
+export interface SampleEvent {
+  readonly type: string;
+  readonly [field: string]: unknown;
+}
+
+/** The committed state of an actor. */
+export interface ExploredActor<Context = Record<string, unknown>> {
+  readonly id: string;
+  /** The machine's state value. For handlers it is `idle` or `running`. */
+  readonly value: unknown;
+  /** The machine's context, or the state of handlers. */
+  readonly context: Context;
+  /** Whether the state with this path, such as `shipping.packed`, is active. */
+  matches(state: string): boolean;
+}
+
+/** An event that the explorer has sent as a client. */
+export interface ExploredCall {
+  readonly kind: string;
+  readonly id: string;
+  readonly event: SampleEvent;
+  /** `refused` includes an unhandled event and an exception. An `unknown` call may be applied, or not. */
+  readonly outcome: 'accepted' | 'refused' | 'unknown';
+  /** The declared reply, or the result of the handler. */
+  readonly reply?: unknown;
+}
+
+/** What an invariant gets. */
+export interface ExploredState {
+  actors<Context = Record<string, unknown>>(kind: string): ExploredActor<Context>[];
+  /** The last state of each actor that has expired or deleted itself. */
+  deleted<Context = Record<string, unknown>>(kind: string): ExploredActor<Context>[];
+  readonly calls: readonly ExploredCall[];
+  /** A description of each message that was given up on. */
+  readonly deadLetters: readonly string[];
+}
+
+export interface ExploredApp {
+  /** The kinds to explore. Their invocations, effects and handlers really run, so give them fakes. */
+  readonly kinds: readonly ActorDefinition[];
+  /** The kinds of an earlier release. Half of the runs start with them, and then deploy and roll back. */
+  readonly from?: readonly ActorDefinition[];
+  /**
+   * By kind, all that clients send: types, events, and functions that return an event or nothing. Default: each event
+   * of the kind that no actor sends.
+   */
+  readonly events?: Readonly<
+    Record<string, readonly (string | SampleEvent | ((tools: SampleTools) => SampleEvent | undefined))[]>
+  >;
+  /** By kind, the specs with which clients create actors, or functions that return one. Default: from the schema. */
+  readonly specs?: Readonly<
+    Record<
+      string,
+      readonly (Readonly<Record<string, unknown>> | ((tools: SampleTools) => object | undefined))[]
+    >
+  >;
+  /** By kind, the IDs that clients use. Default: `a` and `b`. */
+  readonly ids?: Readonly<Record<string, readonly string[]>>;
+  /** The subjects of each JetStream stream that the kinds publish to. */
+  readonly streams?: Readonly<Record<string, readonly string[]>>;
+  /** The invocations, effects and handlers that may run twice, as `name` or `Kind.name`. */
+  readonly safeToRepeat?: readonly string[];
+  /** Must hold after each commit and each piece of outside work. It fails by throwing, or with `false` or a text. */
+  readonly always?: (state: ExploredState) => unknown;
+  /** Must hold at the end of a run, when work, messages and timers have finished. It fails in the same ways. */
+  readonly atRest?: (state: ExploredState) => unknown;
+}
+
+export type AppSource = ExploredApp | ((tools: ExploreTools) => ExploredApp | Promise<ExploredApp>);
+
+export const FAULTS = ['crash', 'failure', 'lost-result', 'delay', 'rollback'] as const;
+export type ExploreFault = (typeof FAULTS)[number];
+
+export interface ExploreOptions {
+  /** The number of runs. Default: 200. */
+  readonly runs?: number;
+  /** The most events that a run adds to the steps that it takes over from an earlier one. Default: 16. */
+  readonly depth?: number;
+  /** The same seed repeats the same runs. Default: 1. */
+  readonly seed?: number | string;
+  /** Of `crash`, `failure`, `lost-result`, `delay` and `rollback`. Default: all. */
+  readonly faults?: readonly ExploreFault[];
+  /** Repeats only the run of this failure. Default: the environment variable `TROUPE_REPLAY`. */
+  readonly replay?: string;
+  /** Ends the exploration after the current run, with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+const KINDS = must(
+  'an array with at least one result of defineKind or defineHandlers',
+  (all) => Array.isArray(all) && all.length > 0 && all.every((one) => one?.stepper && one.crd),
+);
+
+export const isEvent = (value: unknown): value is SampleEvent =>
+  isPlainObject(value) && typeof value.type === 'string';
+
+export const APP_OPTIONS = fields<ExploredApp>({
+  kinds: mandatory(KINDS),
+  from: KINDS,
+  events: mapOf(
+    arrayOf(
+      must(
+        'a type, an event with a type, or a function',
+        (one) => ['string', 'function'].includes(typeof one) || isEvent(one),
+      ),
+    ),
+  ),
+  specs: mapOf(
+    arrayOf(must('an object or a function', (one) => typeof one === 'function' || isPlainObject(one))),
+  ),
+  ids: mapOf(arrayOf(text)),
+  streams: mapOf(arrayOf(text)),
+  safeToRepeat: arrayOf(text),
+  always: ofType('function'),
+  atRest: ofType('function'),
+});
+
+export const EXPLORE_OPTIONS = fields<ExploreOptions>({
+  runs: integer(1),
+  depth: integer(1, 1_000),
+  seed: must('a number or a string', isSeed),
+  faults: arrayOf(oneOf(...FAULTS)),
+  replay: text,
+  signal: must('an AbortSignal', (signal) => typeof (signal as AbortSignal)?.throwIfAborted === 'function'),
+});
+
+/** Errors: `BAD_REQUEST`. */
+export function checkApp(app: ExploredApp): void {
+  if (!app) refuse('app', 'must be an object with kinds, or a function that returns one');
+  checkArgument(APP_OPTIONS, app, 'app');
+  const names = app.kinds.map(({ kind }) => kind.kind);
+  if (new Set(names).size < names.length) refuse('app.kinds', 'two kinds have the same name');
+  const known = [...new Set([...names, ...(app.from ?? []).map(({ kind }) => kind.kind)])];
+  for (const option of ['events', 'specs', 'ids'] as const)
+    for (const kind of Object.keys(app[option] ?? {}))
+      if (!known.includes(kind)) refuse(`app.${option}.${kind}`, `the kinds are ${known.join(', ')}`);
+}

@@ -1,0 +1,260 @@
+// The promises, effects and handlers of one run. It gives them a duration and faults, and finds unsafe repetitions.
+// Work is done at its start, and its result arrives later.
+import type { AnyEventObject } from 'xstate';
+import {
+  DELETE_SELF,
+  type EffectScope,
+  messageOf,
+  type PerformEffect,
+  readStored,
+} from '../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import {
+  type InvocationResult,
+  type SimulatedInvocation,
+  WORK_NOTES,
+  type WorkNotes,
+} from '../../messaging/simulated-invocation.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { awaitedBy } from '../engine/actor-problems.ts';
+import { LostResults } from '../sim/lost-results.ts';
+import { type Actors, labelOf } from './actors.ts';
+import { durationText } from './chart.ts';
+import { isMistake, type RunScope, show } from './scope.ts';
+import type { Choice } from './steps.ts';
+
+export const WORK_MS = 100;
+/** Beyond the default timeout of `askActor`. */
+const ASK_DELAY_MS = 35_000;
+const DELAY_MS = 2_000;
+/** A result is not delayed for a timer that is further away. */
+const MAX_OWN_TIMER_MS = 3_600_000;
+const MAX_OTHER_TIMER_MS = 120_000;
+/** A failure lasts for this many attempts under one key, so that most retry policies give up. */
+const FAILED_ATTEMPTS = 12;
+
+const KEYS = { promise: 'invocationOf(self).key', handler: "the context's key", effect: "the scope's uid" };
+
+export interface Job {
+  readonly invocation: SimulatedInvocation;
+  readonly sort: keyof typeof KEYS;
+  readonly label: string;
+  readonly name: string;
+  /** As the user's code gets it. */
+  readonly input: unknown;
+  readonly notes: WorkNotes & { usesActors?: boolean };
+  /** The time at which its result arrives, once it has one. */
+  dueMs?: number;
+}
+
+export class Work {
+  readonly jobs = new Set<Job>();
+  readonly #run: RunScope;
+  readonly #actors: Actors;
+  readonly #crash: () => void;
+  readonly #lost = new LostResults();
+  /** By each key that has started: the number of attempts that still have to fail. */
+  readonly #failures = new Map<string, number>();
+  readonly #doneKeys = new Set<string>();
+  #effects = 0;
+
+  constructor(run: RunScope, actors: Actors, crash: () => void) {
+    this.#run = run;
+    this.#actors = actors;
+    this.#crash = crash;
+  }
+
+  readonly simulate = (invocation: SimulatedInvocation): void => {
+    const { object, name, signal } = invocation;
+    const { app } = this.#run;
+    const [label, notes] = [labelOf(object), {}];
+    const input = readStored(JSON.parse(invocation.input || 'null')) ?? undefined;
+    WORK_NOTES.set(signal, notes);
+    if (
+      [...app.kinds, ...(app.from ?? [])].some(({ kind, handlers }) => handlers && kind.kind === object.kind)
+    )
+      this.#start({
+        invocation,
+        sort: 'handler',
+        label,
+        notes,
+        name: input.event.type,
+        input: input.event.input,
+      });
+    else this.#start({ invocation, sort: 'promise', label, notes, name, input });
+  };
+
+  /** The definition with effects that this class controls. */
+  readonly prepare = (definition: ActorDefinition): ActorDefinition => {
+    const isOwn = (name: string) => name !== DELETE_SELF && definition.stepper!.charts.effects.has(name);
+    const effects = Object.entries(definition.effects).map(([name, perform]) => [
+      name,
+      isOwn(name) ? this.#effect(name, perform) : perform,
+    ]);
+    return { ...definition, effects: Object.fromEntries(effects) };
+  };
+
+  #effect(name: string, perform: PerformEffect): PerformEffect {
+    return (input, given) =>
+      new Promise((resolve, reject) => {
+        const { object, world } = given;
+        const notes: Job['notes'] = {};
+        const noting =
+          <Args extends unknown[], Result>(request: (...args: Args) => Result) =>
+          (...args: Args) => {
+            notes.usesActors = true;
+            return request(...args);
+          };
+        const scope: EffectScope = { ...given, ask: noting(given.ask), callActor: noting(given.callActor!) };
+        WORK_NOTES.set(scope, notes);
+        given.signal.addEventListener('abort', () => resolve(undefined));
+        const invocation: SimulatedInvocation = {
+          name,
+          object,
+          key: `effect ${this.#effects++}`,
+          input: JSON.stringify(input) ?? '',
+          signal: given.signal,
+          after: (ms, run) => world.clock.after(ms, run),
+          start: (onResult) =>
+            void perform(input, scope).then(
+              (output) => onResult({ output }, false),
+              (error) => onResult({ error }, false),
+            ),
+          finish: (result) =>
+            'output' in result ? resolve(result.output as AnyEventObject) : reject(result.error),
+        };
+        this.#start({ invocation, sort: 'effect', label: labelOf(object), name, input, notes });
+      });
+  }
+
+  #start(job: Job): void {
+    const { invocation, sort, label, name, input } = job;
+    const { key, signal, object } = invocation;
+    const { tell, choose, knowledge } = this.#run;
+    const fullName = `${object.kind}.${name}`;
+    if (!signal.aborted) this.jobs.add(job);
+    signal.addEventListener('abort', () => {
+      if (this.jobs.delete(job)) tell(() => `  ${label} stops waiting for ${name}`);
+    });
+    const call = () => `${name}(${input === undefined ? '' : show(input)})`;
+    // Only a first attempt meets an error, so work that is retried under its key always learns what has happened.
+    const isFirst = !this.#failures.has(key);
+    // A handler can catch the errors of what it calls, and an effect may only be sending to other actors.
+    const fails = isFirst && sort === 'promise' && choose(`${label} starts ${name}`, ['failure']);
+    const failures = fails ? FAILED_ATTEMPTS : (this.#failures.get(key) ?? 0);
+    this.#failures.set(key, Math.max(0, failures - 1));
+    if (failures > 0) {
+      if (isFirst) tell(() => `${call()} of ${label} fails at each attempt, and does nothing`);
+      this.#deliver(job, WORK_MS, {
+        error: new TroupeError('UNAVAILABLE', `${name} failed with a simulated fault`),
+      });
+      return;
+    }
+    tell(() => `  ${label} runs ${call()}${isFirst ? '' : ' again'}`);
+    if (!knowledge.work.has(fullName)) knowledge.work.set(fullName, false);
+    invocation.start((result, usesKey) => {
+      knowledge.work.set(fullName, true);
+      if (sort === 'promise') job.notes.usesKey = usesKey;
+      if (this.jobs.has(job)) this.#onResult(job, result, isFirst);
+    });
+  }
+
+  #onResult(job: Job, result: InvocationResult, isFirst: boolean): void {
+    const { invocation, sort, label, name, notes } = job;
+    const { tell, choose, noteChange } = this.#run;
+    if ('error' in result) tell(() => `  ${name} of ${label} throws: ${messageOf(result.error)}`);
+    if (sort === 'handler') this.#checkHandler(job, result);
+    const isOutside = sort === 'handler' ? notes.waitsOutside : !notes.usesActors;
+    const confirm = 'output' in result && isOutside ? this.#noteDone(job) : undefined;
+    noteChange();
+    const choices: Choice[] = ['crash'];
+    if (isFirst && isOutside) choices.push('delay');
+    if (isFirst && confirm && sort !== 'handler') choices.push('lost-result');
+    const choice = choose(`${label} ends ${name}`, choices);
+    if (choice === 'crash') invocation.after(0, this.#crash);
+    if (choice === 'lost-result') {
+      tell(() => `${name} of ${label} is done, but its reply is lost, so it fails`);
+      this.#deliver(job, WORK_MS, {
+        error: new TroupeError('TIMEOUT', `${name} timed out with a simulated fault`),
+      });
+    } else if (choice === 'delay') {
+      const delayMs = this.#delayFor(label);
+      tell(() => `${name} of ${label} has ended, but its result takes ${durationText(delayMs)}`);
+      this.#deliver(job, delayMs, result, confirm);
+    } else this.#deliver(job, isOutside ? WORK_MS : 1, result, confirm);
+  }
+
+  /** Just beyond the next timer or timeout that the result races. */
+  #delayFor(label: string): number {
+    const key = this.#actors.find(label)?.key ?? '';
+    const callers = [...this.#actors.live.values()].filter(({ record }) => awaitedBy(record).includes(key));
+    const timers = this.#actors.deadlines().filter(({ isExpiry }) => !isExpiry);
+    const own = timers.find(({ actor }) => actor.key === key || callers.includes(actor));
+    const untilMs = ((own ?? timers[0])?.atMs ?? Infinity) - this.#run.world.clock.now();
+    if (untilMs <= (own ? MAX_OWN_TIMER_MS : MAX_OTHER_TIMER_MS)) return untilMs + WORK_MS;
+    return callers.some(({ definition }) => !definition.handlers) ? ASK_DELAY_MS : DELAY_MS;
+  }
+
+  #deliver(job: Job, delayMs: number, result: InvocationResult, confirm?: () => void): void {
+    job.dueMs = this.#run.world.clock.now() + delayMs;
+    job.invocation.after(delayMs, () => {
+      if (!this.jobs.delete(job)) return;
+      confirm?.();
+      job.invocation.finish(result);
+      this.#run.noteChange();
+    });
+  }
+
+  #checkHandler({ invocation, label, name, notes }: Job, result: InvocationResult): void {
+    const { knowledge, fail, app } = this.#run;
+    const { kind } = invocation.object;
+    const subject = `${kind}.${name}`;
+    if (notes.handler?.lacksInput && !app.events?.[kind] && !knowledge.described.has(subject))
+      knowledge.needsSample.set(subject, 'takes an input');
+    knowledge.reached.add('output' in result ? subject : `${subject} throws`);
+    const cycle = this.#actors.cycles.get(label);
+    this.#actors.cycles.delete(label);
+    if ('output' in result) return;
+    const cause = result.error;
+    if (isMistake(cause))
+      fail({ check: 'exception', subject, cause, message: `${name} of ${label} throws ${cause}` });
+    // A call to the handler's own actor has the same error, but fails at once and every time.
+    else if (cycle && hasCode(cause, 'CONFLICT') && cause.details.cycle)
+      fail({
+        check: 'deadlock',
+        message: `Actors wait for each other, so ${name} of ${label} fails: ${cycle}`,
+      });
+  }
+
+  /** Returns the function to call when the actor gets the result. */
+  #noteDone({ invocation, sort, label, name, notes }: Job): () => void {
+    const { object, input, signal } = invocation;
+    const [uid, subject] = [object.metadata.uid!, `${object.kind}.${name}`];
+    const key = sort === 'effect' ? uid : invocation.key;
+    // Two calls of a handler with the same input are two requests.
+    const work = sort === 'handler' ? key : `${name} ${input}`;
+    const { repeat, confirm } = this.#lost.noteDone(uid, { work, key, signal }, notes.usesKey === true);
+    const isUnsafe = repeat || (!notes.usesKey && this.#doneKeys.has(invocation.key));
+    this.#doneKeys.add(invocation.key);
+    if (isUnsafe && !this.#run.app.safeToRepeat?.some((one) => one === name || one === subject)) {
+      const [how, advice] =
+        repeat === 'other-key'
+          ? [
+              'under different keys',
+              'Entering a state again makes a new key, so retry with withRetry and wait for it',
+            ]
+          : ['without an idempotency key', `Pass ${KEYS[sort]} to the other system`];
+      const otherwise = `If it only reads, or has a key of its own, add '${subject}' to safeToRepeat.`;
+      this.#run.fail({
+        check: 'repeated-work',
+        subject,
+        message: `${name} of ${label} was done twice ${how}.\n${advice}. ${otherwise}`,
+      });
+    }
+    return () => {
+      confirm();
+      // This work may have undone the work whose result was lost, or looked it up.
+      this.#lost.forget(uid);
+    };
+  }
+}

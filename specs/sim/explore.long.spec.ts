@@ -1,0 +1,275 @@
+// The checks and the options of `explore`, each on a minimal kind, and the same checks in `simulate`.
+import { assign, createMachine, fromPromise, sendTo } from 'xstate';
+import { z } from 'zod';
+import { explore, simulate } from '../../lab/index.ts';
+import {
+  actorOf,
+  askActor,
+  defer,
+  defineHandlers,
+  defineKind,
+  renameStates,
+} from '../../library/actors/index.ts';
+import { failedReport } from './support/explored-shop.ts';
+
+const few = { runs: 15, depth: 6 };
+const DOORS = 'doors.actors.troupe.dev';
+const door = (states: object, options: object = {}, on: object = {}) =>
+  defineKind({
+    kind: 'Door',
+    machine: createMachine({
+      context: { count: 0 },
+      initial: 'shut',
+      states: { shut: { on: { push: 'open', ...on } }, ...states },
+    } as any),
+    ...options,
+  });
+const till = (handlers: Record<string, (scope: any, input: any) => any>, options: object = {}): any =>
+  defineHandlers({ kind: 'Till', state: { count: 0 }, handlers, ...options });
+const other = (id: string) => (id === 'a' ? 'b' : 'a');
+const throwing = assign(({ context }: any) => context.missing.field);
+const counting = assign({ count: ({ context }: any) => context.count + 1 });
+const bank = { charge: async () => {} };
+
+const Stuck = door({ open: { after: { 1000: { actions: throwing } } } });
+const Stopped = door({ open: { invoke: { src: fromPromise(() => Promise.reject(new Error('jammed'))) } } });
+const knock = ({ self }: any) => ({ id: other(self.id), event: { type: 'knock' }, timeoutMs: null });
+const Deadlocked = door(
+  {
+    open: { after: { 1500: 'asking' }, on: { knock: { actions: defer() } } },
+    asking: {
+      invoke: { src: askActor(DOORS), input: knock, onDone: 'shut', onError: 'shut' },
+      on: { knock: { actions: defer() } },
+    },
+  },
+  {},
+  { knock: { actions: counting } },
+);
+const Echo = door({
+  open: {
+    on: { push: { actions: sendTo(({ self }: any) => actorOf(DOORS, other(self.id)), { type: 'push' }) } },
+  },
+});
+const Cyclic = till({ swap: async ({ call, id }) => call(Cyclic, other(id)).add(), add: async () => 1 });
+
+describe('explore without an invariant', () => {
+  test.each([
+    ['stuck', Stuck, /is stuck \(StepFailed\)/],
+    ['stopped', Stopped, /no onError handles/],
+    ['deadlock', Deadlocked, /Door . → Door . → Door ./],
+    ['endless', Echo, /is in a loop/],
+    ['exception', door({ open: { entry: throwing } }), /throws on push: TypeError/],
+    [
+      'untested',
+      door({ open: { invoke: { src: fromPromise(() => new Promise(() => {})), onError: 'shut' } } }),
+      /never ends/,
+    ],
+  ])('fails a machine: %s', async (check, kind, message) => {
+    const { failure } = await failedReport({ kinds: [kind], events: { Door: ['push'] } }, { depth: 6 });
+    expect(failure).toMatchObject({ check, message: expect.stringMatching(message) });
+  });
+
+  test('fails handlers that call each other', async () => {
+    expect((await failedReport({ kinds: [Cyclic], events: { Till: ['swap'] } })).failure.check).toBe(
+      'deadlock',
+    );
+  });
+
+  test('passes handlers without a key that only change state and call actors', async () => {
+    const Till = till({
+      add: async ({ state }) => ++state.count,
+      async pass({ call }) {
+        const next = call(Till, 'b');
+        await next.add();
+      },
+    });
+    expect(
+      (await explore({ kinds: [Till] }, { ...few, faults: ['crash'] })).neverReached.transitions,
+    ).toEqual([]);
+  });
+
+  test('fails outside work after a call, unless it is safe to repeat', async () => {
+    const Till = till({
+      add: async () => 1,
+      async pay({ call }) {
+        await call(Till, 'b').add();
+        await bank.charge();
+      },
+    });
+    const app = { kinds: [Till], events: { Till: ['pay'] } };
+    const { check, replay } = (await failedReport(app)).failure;
+    expect(check).toBe('repeated-work');
+    expect((await explore({ ...app, safeToRepeat: ['Till.pay'] }, { replay })).passed).toBe(true);
+  });
+
+  test.each([
+    [
+      door({ open: { entry: assign({ count: ({ event }: any) => event.by.age }) } }),
+      'Door.push reads by, so it needs a sample',
+    ],
+    [till({ add: async (_, input) => input.cents }), 'Till.add takes an input'],
+    [
+      till({ add: async () => 1 }, { inputs: { add: z.string().regex(/^x\d$/) } }),
+      'Till.add has a schema that refuses',
+    ],
+    [door({ open: {} }, { createOnMessage: false }), 'specs: { Door'],
+    [door({ shut: {} }), 'nothing was tested'],
+  ])('does not pass what it cannot test (%#)', async (kind, text) => {
+    const { failure } = await failedReport({ kinds: [kind] }, { runs: 3 });
+    expect(failure).toMatchObject({ check: 'untested', message: expect.stringContaining(text) });
+  });
+});
+
+describe('explore', () => {
+  test('fires a timer of 30 days before atRest, and lists what it never reached', async () => {
+    const kinds = [
+      door({ open: { after: { [30 * 86_400_000]: 'shut' } }, broken: { on: { mend: 'shut' } } }),
+    ];
+    const report = await explore(
+      { kinds, atRest: ({ actors }) => actors('Door').every((one) => one.matches('shut')) },
+      { runs: 4 },
+    );
+    expect(report).toMatchObject({
+      neverReached: { states: ['Door.broken'], transitions: ['Door.broken: mend → shut'] },
+      warnings: [],
+    });
+  });
+
+  test('comes to rest beside a periodic timer', async () => {
+    const kinds = [door({ open: { after: { 1000: { target: 'open', reenter: true, actions: counting } } } })];
+    const atRest = jest.fn();
+    await explore({ kinds, atRest }, { runs: 3 });
+    expect(atRest).toHaveBeenCalledTimes(3);
+  });
+
+  test('gives invariants the outcomes of calls, and fakes virtual time', async () => {
+    const report = await explore(
+      ({ sleep, now }) => ({
+        kinds: [
+          till({
+            add: async ({ state }) => {
+              const start = now();
+              await sleep(300);
+              state.count += 1;
+              return now() - start;
+            },
+          }),
+        ],
+        ids: { Till: ['only'] },
+        safeToRepeat: ['add'],
+        atRest: ({ actors, calls }) =>
+          expect(calls.map(({ reply }) => reply)).toEqual(Array(actors('Till')[0]!.context.count).fill(300)),
+      }),
+      few,
+    );
+    expect(report.events).toBeGreaterThan(few.runs);
+  });
+
+  test('shrinks values, draws the path, repeats with its seed, and reads TROUPE_REPLAY', async () => {
+    const events = z.object({ type: z.literal('push'), force: z.number().min(2).max(900) });
+    const app = {
+      kinds: [door({ open: {} }, { events })],
+      events: { Door: ['push'] },
+      always: ({ actors }: any) => actors('Door').length === 0,
+    };
+    const [first, second] = await Promise.all([failedReport(app), failedReport(app)]);
+    expect(second).toEqual(first);
+    expect(first.summary).toContain('a client sends push { force: 2 }');
+    expect(first.summary).toContain('  ○ shut\n      ━━ push ━━▶ open  (1)\n  ● open');
+    process.env.TROUPE_REPLAY = first.failure.replay;
+    try {
+      expect((await failedReport(app)).summary).toContain('The replayed run');
+      expect((await explore({ kinds: [till({ add: async () => 1 })] }, { runs: 2 })).runs).toBe(2);
+    } finally {
+      delete process.env.TROUPE_REPLAY;
+    }
+  });
+
+  test('fails a release that lacks an upgrade, and passes one that has it', async () => {
+    const app = (upgrades: unknown[]) => ({
+      from: [door({ open: {} })],
+      kinds: [door({ ajar: {} }, { upgrades }, { push: 'ajar' })],
+      events: { Door: ['push'] },
+    });
+    expect((await failedReport(app([]))).failure.check).toBe('deploy');
+    expect(
+      (await explore(app([renameStates({ up: { open: 'ajar' }, down: { ajar: 'open' } })]), { runs: 25 }))
+        .warnings,
+    ).toEqual([]);
+  });
+
+  test('finds an upgrade whose down is wrong', async () => {
+    const scaled = (factor: number) => (record: any) => ({
+      ...record,
+      actor: { ...record.actor, context: { count: record.actor.context.count * factor } },
+    });
+    const release = (count: number, upgrades: unknown[]) => [
+      door({ open: { entry: assign({ count }) } }, { upgrades }),
+    ];
+    const { failure } = await failedReport({
+      from: release(1, []),
+      kinds: release(100, [{ up: scaled(100), down: scaled(1) }]),
+      events: { Door: ['push'] },
+      atRest: ({ actors }) => actors('Door').every(({ context }) => context.count === 100),
+    });
+    expect(failure.check).toBe('atRest');
+  });
+
+  test('only warns about a rollback that needs a move', async () => {
+    const app = {
+      from: [door({ open: {} })],
+      kinds: [door({ open: { on: { lock: 'locked' } }, locked: {} })],
+    };
+    expect((await explore(app, { runs: 40 })).warnings).toEqual([expect.stringContaining('--move locked')]);
+  });
+
+  test.each([
+    [{ kinds: [] }, {}, 'app.kinds'],
+    [{ kinds: [Stuck], atrest: () => true }, {}, 'atrest'],
+    [{ kinds: [Stuck], ids: { Gate: [] } }, {}, 'the kinds are Door'],
+    [{ kinds: [Stuck], events: { Door: ['pull'] } }, {}, 'no event "pull"'],
+    [{ kinds: [Stuck] }, { replay: 'r1abc' }, 'options.replay'],
+    [{ kinds: [Stuck] }, { runs: 0 }, 'options.runs'],
+  ])('refuses an invalid option (%#)', async (app, options, text) => {
+    await expect(explore(app, options)).rejects.toMatchObject({
+      code: 'BAD_REQUEST',
+      message: expect.stringContaining(text),
+    });
+  });
+});
+
+describe('simulate', () => {
+  const run = (kind: any, type: string, more: object) => {
+    const steps = ['a', 'b'].map((id) => ({
+      type: 'send' as const,
+      object: `${kind.kind.singular}/${id}`,
+      event: { type },
+      at: '1s',
+    }));
+    return simulate({
+      definitions: [kind],
+      scenario: { cluster: { nodes: 1 }, duration: '12s', steps, ...more },
+      seeds: 1,
+      shrink: false,
+    });
+  };
+
+  test.each([
+    ['is stuck', Stuck],
+    ['has stopped', Stopped],
+    ['is in a deadlock', Deadlocked],
+  ])('does not converge if an actor that an event has created %s', async (text, kind) => {
+    const result = await run(kind, 'push', { invariants: [{ type: 'converges', within: '5s' }] });
+    expect(result).toMatchObject({ passed: false, summary: expect.stringContaining(text) });
+  });
+
+  test('warns about a repeated handler only if it does not read its key', async () => {
+    const Till = till({ pay: async () => bank.charge(), payOnce: async ({ key }) => key });
+    const faults = [{ type: 'step-crash', at: '0s' }];
+    expect(await run(Till, 'pay', { faults })).toMatchObject({
+      passed: true,
+      summary: expect.stringContaining('pay of Till ran again'),
+    });
+    expect((await run(Till, 'payOnce', { faults })).summary).not.toContain('ran again');
+  });
+});
