@@ -64,6 +64,8 @@ export interface Release {
   readonly generated: readonly string[];
   /** The Secrets whose templates look up their current values, as labels. */
   readonly reused: readonly string[];
+  /** The new side is a chart, so Helm may release it with server-side apply. */
+  readonly isChart: boolean;
   /** It is installed with Helm's `--wait`. */
   readonly waits: boolean;
 }

@@ -89,6 +89,8 @@ export interface Observation {
   readonly unverifiable?: string;
   /** It rests on a guess about an image or the cluster. Notes are always advisory, and errors never. */
   readonly advisory?: boolean;
+  /** What must hold for it not to be an error, as a sentence without its full stop. */
+  readonly assumption?: string;
   /** The workload does not start. */
   readonly isBlocking?: boolean;
   readonly run: { readonly description: string; readonly replay: ReplayFile };
@@ -103,7 +105,7 @@ export interface Patch {
 }
 
 export interface Finding
-  extends Omit<Observation, 'edits' | 'unverifiable' | 'isBlocking' | 'run' | 'workload'> {
+  extends Omit<Observation, 'edits' | 'unverifiable' | 'assumption' | 'isBlocking' | 'run' | 'workload'> {
   readonly advisory: boolean;
   readonly workload: string;
   /** The experiment, the effect and the cause as one text. */

@@ -5,13 +5,14 @@ import { type Manifest, parseManifests } from '../../schemas/manifest.ts';
 import { labelErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import { asCreated } from '../engine/helm-apply.ts';
 import { hookEventsOf, isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
 import type { Release } from './application.ts';
 import { keysOf } from './created-stubs.ts';
 import type { Edit } from './findings.ts';
 import { withEdits, withField, withFieldEdits } from './patch.ts';
-import { changedKeys, counterpart, inNextVersion, uniqueOf } from './release.ts';
+import { changedKeys, counterpart, inNextVersion, isDefinition, uniqueOf } from './release.ts';
 import { stubsFor } from './stubs.ts';
 
 export const LAB_API_VERSION = 'lab.troupe.dev/v1';
@@ -92,7 +93,9 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
   const warnings = [...parsed.warnings];
   const previous = old?.manifests;
   const sources = sourcesOf(manifests, options, warnings);
-  const own = uniqueOf(manifests.map((one) => withNamespace(one, options.namespace)).filter(isInstalled));
+  const own = uniqueOf(manifests.map((one) => withNamespace(one, options.namespace)).filter(isInstalled)).map(
+    asCreated,
+  );
   if (own.length === 0) throw new UsageError(`no objects to check in ${options.paths.join(', ')}`);
   const stubs = stubsFor(own);
   const marked = stubs.map(({ object, creator }) =>
@@ -116,11 +119,15 @@ function inputOf(options: InputOptions, parsed: Parsed, old?: Parsed): CheckInpu
     reused: [...sources].flatMap(([label, source]) =>
       label.startsWith('Secret ') && source.looksUp?.() ? label : [],
     ),
+    isChart: upgraded !== undefined,
     waits: options.waits ?? false,
   };
   const assumptions = [
     ...stubs.map(({ assumption }) => assumption),
     ...(installed.length < manifests.length ? ['The hooks for tests and deletions do not run'] : []),
+    ...(manifests.some((one) => !isDefinition(one.value as KubeObject) && one.looksUp?.())
+      ? ['What the templates read with lookup changes only the values of Secrets']
+      : []),
     ...(previous && !upgraded
       ? ['The upgrade deletes the objects that the new manifests no longer have']
       : []),

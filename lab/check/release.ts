@@ -1,6 +1,7 @@
 // Derives the two sides of an upgrade, and what a cluster has before the release is installed or upgraded.
 import { isPlainObject } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { asCreated } from '../engine/helm-apply.ts';
 import { isDeletedAt, isHook, isInstalled } from '../engine/hooks.ts';
 import { labelOf } from '../engine/objects.ts';
 import { type Application, applicationOf, podSpecOf } from './application.ts';
@@ -91,14 +92,17 @@ export function firstDifference(left: unknown, right: unknown, path: string): st
   );
 }
 
+export const expires = ({ kind, spec }: KubeObject): boolean =>
+  kind === 'Job' && typeof spec?.ttlSecondsAfterFinished === 'number';
+
 /** What a release leaves in the cluster some time after it was installed. */
 export function survivorsOf(objects: readonly KubeObject[]): KubeObject[] {
-  return objects.filter(
-    (object) =>
-      isInstalled(object) &&
-      !(isHook(object) && isDeletedAt(object, 'hook-succeeded')) &&
-      !(object.kind === 'Job' && object.spec?.ttlSecondsAfterFinished !== undefined),
-  );
+  return objects
+    .filter(
+      (object) =>
+        isInstalled(object) && !(isHook(object) && isDeletedAt(object, 'hook-succeeded')) && !expires(object),
+    )
+    .map(asCreated);
 }
 
 export const isDefinition = ({ kind }: KubeObject): boolean => kind === 'CustomResourceDefinition';

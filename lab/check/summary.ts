@@ -45,7 +45,12 @@ export function summarize(options: CheckOptions, collected: Collected): CheckRep
     findings: byWorkload(findings).flatMap(([, group]) => group),
     accepted: all.filter(({ acceptedBy }) => acceptedBy !== undefined),
     experiments,
-    assumptions: [...cluster, ...input.assumptions, ...collected.assumptions],
+    assumptions: [
+      ...cluster,
+      ...input.assumptions,
+      ...collected.assumptions,
+      ...unique.flatMap(({ observation }) => observation.assumption ?? []),
+    ],
     warnings: [
       ...input.warnings,
       ...scenarios.map(({ file }) => `${file} is not used: run it with troupe sim run --scenario`),

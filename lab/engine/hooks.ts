@@ -29,6 +29,7 @@ function wordsOf({ metadata }: KubeObject, ...keys: string[]): string[] {
 export const hookEventsOf = (object: KubeObject): string[] => wordsOf(object, HELM_HOOK, ARGO_HOOK);
 
 export const isHook = (object: KubeObject): boolean => hookEventsOf(object).length > 0;
+export const isHelmHook = (object: KubeObject): boolean => wordsOf(object, HELM_HOOK).length > 0;
 
 /** False for the hooks of tests, rollbacks and deletions. */
 export function isInstalled(object: KubeObject): boolean {
@@ -37,9 +38,14 @@ export function isInstalled(object: KubeObject): boolean {
 
 /** Whether a release that no longer has the object leaves it in the cluster. */
 export function isKept(object: KubeObject): boolean {
-  const words = wordsOf(object, 'helm.sh/resource-policy', 'argocd.argoproj.io/sync-options');
-  return words.includes('keep') || words.includes('prune=false');
+  const policy = object.metadata.annotations?.['helm.sh/resource-policy'];
+  return policy === 'keep' || wordsOf(object, 'argocd.argoproj.io/sync-options').includes('prune=false');
 }
+
+/** Whether the object has the label and the annotations with which Helm marks the objects of a release. */
+export const isOwned = ({ metadata: { labels, annotations } }: KubeObject): boolean =>
+  labels?.['app.kubernetes.io/managed-by'] === 'Helm' &&
+  ['name', 'namespace'].every((part) => annotations?.[`meta.helm.sh/release-${part}`]);
 
 /** Helm never deletes a CustomResourceDefinition that is a hook. */
 export function isDeletedAt(hook: KubeObject, moment: 'before-hook-creation' | 'hook-succeeded'): boolean {
@@ -64,7 +70,7 @@ export function hooksAt(objects: readonly KubeObject[], phase: 'pre' | 'post', a
   const events = [`${phase}-${action}`, ...(phase === 'pre' ? ['presync'] : ['sync', 'postsync'])];
   const hooks = objects.filter((one) => hookEventsOf(one).some((event) => events.includes(event)));
   // Argo CD creates the hooks of one wave together, so their names do not order them.
-  const nameOf = (hook: KubeObject): string => (wordsOf(hook, HELM_HOOK)[0] ? hook.metadata.name : '');
+  const nameOf = (hook: KubeObject): string => (isHelmHook(hook) ? hook.metadata.name : '');
   const byName = (left: string, right: string): number => Number(left > right) - Number(left < right);
   return inKindOrder(hooks).sort(
     (left, right) => weightOf(left) - weightOf(right) || byName(nameOf(left), nameOf(right)),

@@ -6,7 +6,8 @@ import { BUILT_IN } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ReleaseStep } from '../scenarios/scenario.ts';
 import type { Problem } from './check.ts';
-import { hooksAt, inKindOrder, isDeletedAt, isHook, isKept, waveOf } from './hooks.ts';
+import { asAdopted, asCreated, asPatched, clearsClass, repeatedItem, withOwnDefault } from './helm-apply.ts';
+import { hooksAt, inKindOrder, isDeletedAt, isHelmHook, isHook, isKept, isOwned, waveOf } from './hooks.ts';
 import { hasCondition, labelOf, pathOf } from './objects.ts';
 import { refusalOf } from './refusal.ts';
 import type { ViolationDetails } from './result.ts';
@@ -49,6 +50,9 @@ function inNamespace(object: KubeObject): KubeObject {
   return { ...object, metadata: { ...object.metadata, namespace: 'default' } };
 }
 
+const copiesOf = (objects: readonly KubeObject[], object: KubeObject): KubeObject[] =>
+  objects.filter((one) => labelOf(one) === labelOf(object));
+
 /** Each method resolves to false if the release has failed. */
 export class Release {
   readonly #step: ReleaseStep;
@@ -64,7 +68,12 @@ export class Release {
   }
 
   async run(): Promise<boolean> {
-    return (await this.#runHooks('pre')) && (await this.#update()) && this.#runHooks('post');
+    return (
+      this.#checkOwnership() &&
+      (await this.#runHooks('pre')) &&
+      (await this.#update()) &&
+      this.#runHooks('post')
+    );
   }
 
   async #update(): Promise<boolean> {
@@ -72,34 +81,32 @@ export class Release {
     const waves = [...new Set(own.map(waveOf))].sort((left, right) => left - right);
     for (const wave of waves) {
       const members = own.filter((one) => waveOf(one) === wave);
-      for (const object of members) if (!(await this.#adopt(object))) return false;
+      for (const object of members) if (!(await this.#write(object))) return false;
       if (wave !== waves.at(-1) && !(await this.#untilReady(members))) return false;
     }
     const labels = new Set(own.map(labelOf));
     for (const old of this.#previous)
-      if (!isHook(old) && !isKept(old) && !labels.has(labelOf(old))) await this.#delete(old);
+      if (!isHook(old) && !isKept(this.#stored(old) ?? old) && !labels.has(labelOf(old)))
+        await this.#delete(old);
     return !this.#step.wait || this.#untilReady(own);
   }
 
-  /** Helm does not mark the objects of hooks as its own, so it refuses to take one over. */
-  async #adopt(object: KubeObject): Promise<boolean> {
-    const earlier = this.#previous.filter((one) => labelOf(one) === labelOf(object));
-    const isForeign =
-      earlier.length > 0 && earlier.every((one) => one.metadata.annotations?.['helm.sh/hook']);
-    if (this.#step.action === 'upgrade' && isForeign && this.#stored(object))
-      return this.#fail(object, 'already exists as a hook, and cannot be imported into the release', {
-        refusal: 'OwnedByHook',
-      });
-    return this.#apply(object);
+  /** Before any hook runs, an upgrade refuses to take over what a hook left, unless it has the marks of a release. */
+  #checkOwnership(): boolean {
+    const foreign = this.#objects.find((object) => {
+      const [earlier, stored] = [copiesOf(this.#previous, object), this.#stored(object)];
+      return !isHook(object) && earlier[0] && earlier.every(isHelmHook) && stored && !isOwned(stored);
+    });
+    if (this.#step.action !== 'upgrade' || !foreign) return true;
+    const reason = 'already exists as a hook, and cannot be imported into the release';
+    return this.#fail(foreign, reason, { refusal: 'OwnedByHook' });
   }
 
   async #runHooks(phase: 'pre' | 'post'): Promise<boolean> {
     const hooks = hooksAt(this.#objects, phase, this.#step.action);
     for (const hook of hooks) {
       if (isDeletedAt(hook, 'before-hook-creation') && !(await this.#remove(hook))) return false;
-      if (hook.kind !== 'CustomResourceDefinition' && this.#stored(hook))
-        return this.#fail(hook, 'already exists', { refusal: 'HookExists' });
-      if (!(await this.#apply(hook)) || !(await this.#untilComplete(hook))) return false;
+      if (!(await this.#write(hook)) || !(await this.#untilComplete(hook))) return false;
     }
     for (const hook of hooks.reverse())
       if (isDeletedAt(hook, 'hook-succeeded') && !(await this.#remove(hook))) return false;
@@ -135,9 +142,34 @@ export class Release {
     );
   }
 
+  async #write(object: KubeObject): Promise<boolean> {
+    const { action, serverSide } = this.#step;
+    const repeated = serverSide && repeatedItem(object);
+    if (repeated)
+      return this.#fail(object, `is refused: ${repeated}: duplicate entries for key`, { refusal: 'Other' });
+    const live = this.#stored(object);
+    if (!live) return this.#apply(asCreated(object));
+    // Without server-side apply, Helm sends a create for each hook, and for every object of an install.
+    const meetsHook =
+      isHook(object) || (action === 'install' && isHelmHook(live) && object.kind !== 'Namespace');
+    if (meetsHook && !serverSide && object.kind !== 'CustomResourceDefinition')
+      return this.#fail(object, 'already exists', { refusal: 'HookExists' });
+    const earlier = copiesOf(this.#previous, object);
+    const last = earlier.findLast((one) => !isHook(one));
+    if (clearsClass(live, last, object)) {
+      const reason = 'is refused: spec: Forbidden: spec is immutable after creation';
+      return this.#fail(object, reason, { refusal: 'ImmutableField', field: 'spec.storageClassName' });
+    }
+    if (serverSide) return this.#apply(asCreated(object));
+    if (last) return this.#apply(asPatched(live, last, object));
+    const hook = earlier.find(isHelmHook);
+    return this.#apply(hook ? asAdopted(hook, object) : object);
+  }
+
   async #apply(object: KubeObject): Promise<boolean> {
+    const method = this.#step.serverSide && { serverSide: true, fieldManager: 'helm' };
     try {
-      await this.#scope.world.client.apply(object, { fieldValidation: 'Strict' });
+      await this.#scope.world.client.apply(withOwnDefault(object), { fieldValidation: 'Strict', ...method });
       this.#scope.hit(labelOf(object));
       return true;
     } catch (error) {

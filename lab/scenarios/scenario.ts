@@ -230,6 +230,8 @@ export type ReleaseStep = StepOf<
     readonly objects: readonly KubeObject[];
     readonly previous?: readonly KubeObject[];
     readonly wait?: boolean;
+    /** Writes with server-side apply instead of a three-way patch. */
+    readonly serverSide?: boolean;
     readonly timeoutMs: number;
   }
 >;

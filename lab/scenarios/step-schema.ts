@@ -177,6 +177,7 @@ export function stepReader(readFile: ReadFile | undefined): Read<Step> {
       action: optional(oneOf(...RELEASE_ACTIONS), 'upgrade'),
       previous: optional(listOf(manifest)),
       wait: optional(flag),
+      serverSide: optional(flag),
       timeoutMs,
     },
     delete: { object },

@@ -140,6 +140,11 @@ export function releaseFailure(
 
 function refusal(object: KubeObject, message: string, details: ViolationDetails): Found {
   const base = { severity: 'error', object: labelOf(object) } as const;
+  if (details.refusal === 'HookExists' && !details.isHook) {
+    const cause = 'A hook of the same name has created it, which Helm accepts only with server-side apply';
+    const advice = 'Give the hook another name, or delete it with hook-succeeded';
+    return { ...base, id: 'hook-exists', severity: 'warning', path: 'metadata.name', cause, advice };
+  }
   if (details.refusal === 'HookExists') {
     const path = annotationPath(DELETE_POLICY);
     const value = `before-hook-creation,${object.metadata.annotations?.[DELETE_POLICY]}`;

@@ -1,6 +1,9 @@
 // Upgrades the release under traffic, and rolls it back.
+
+import { BUILT_IN } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Container } from '../../../schemas/pod/container.ts';
+import { withOwnDefault } from '../../engine/helm-apply.ts';
 import { hooksAt, isHook } from '../../engine/hooks.ts';
 import { labelOf } from '../../engine/objects.ts';
 import type { StepSpec } from '../../scenarios/spec.ts';
@@ -9,6 +12,7 @@ import {
   applicationOf,
   isBatch,
   objectsOf,
+  podSpecOf,
   type Release,
   type Workload,
 } from '../application.ts';
@@ -17,6 +21,7 @@ import type { Observation } from '../findings.ts';
 import { withNamespaces } from '../input.ts';
 import { servingServices } from '../measure.ts';
 import { valueAt, withField } from '../patch.ts';
+import { isAllowed } from '../permissions.ts';
 import {
   changedKeys,
   counterpart,
@@ -29,6 +34,7 @@ import {
 } from '../release.ts';
 import { stubsFor } from '../stubs.ts';
 import { patienceFor, type ReleaseExperiment, type Run, type Trials } from '../trial.ts';
+import { confusedItems, serverSideRefusals } from './apply-methods.ts';
 import { changeEffects } from './change-effects.ts';
 import { hookPod, releaseFailure } from './hooks.ts';
 import { allowedSeconds } from './margins.ts';
@@ -46,7 +52,7 @@ export const upgrade: ReleaseExperiment = {
   name: 'upgrade',
   isPlanned: true,
   appliesTo: ({ app: { release } }) =>
-    release!.origin === 'given' ||
+    release!.origin !== 'manifests' ||
     release!.after.some(isHook) ||
     JSON.stringify(release!.before) !== JSON.stringify(release!.after),
   async perform(trials) {
@@ -57,31 +63,48 @@ export const upgrade: ReleaseExperiment = {
     for (let round = 1; round <= MAX_ROUNDS; round += 1) {
       const run = await runUpgrade(trials, after, false);
       const lost = deletions(run, sideOf(release.before), sideOf(after));
-      const failure = failureOf(run, app, release.before, after);
+      const failure = withDeletingHook(failureOf(run, app, release.before, after), release);
       if (run.violation?.invariant === 'release' && failure && !isStall(run)) {
         refusals.push(...(lost.length > 0 ? [] : [failure]));
         const failed = run.violation.subject;
         const old = release.before.filter((one) => labelOf(one) === failed && !isHook(one));
-        after = [...after.filter((one) => labelOf(one) !== failed), ...old];
+        after = [...after.filter((one) => labelOf(one) !== failed), ...old.map((one) => asStored(run, one))];
         if (lost.length === 0) continue;
       }
       const found = [...refusals, ...lost, ...(failure && lost.length === 0 ? [failure] : [])];
       const effects = [
         ...downtimeOf(run, sideOf(release.before), sideOf(after)),
+        ...confusedItems(run, release.before, after),
         ...staleConfig(run, release, after),
         ...changeEffects(run, release, after),
       ];
-      const all = [...found, ...effects];
+      // An object that a hook replaces has kept its old version in the run, which thus says nothing about it.
+      const replaced = refusals.flatMap(({ assumption, object }) => (assumption ? object : []));
+      const all = [...found, ...effects.filter((one) => !replaced.includes(one.workload ?? one.object))];
+      if (all.some(({ severity }) => severity === 'error')) return all;
       const hasHooks = (['pre', 'post'] as const).some(
         (phase) => hooksAt(release.before, phase, 'rollback')[0],
       );
-      const rollsBack =
-        (release.origin === 'given' || hasHooks) && !all.some(({ severity }) => severity === 'error');
-      return rollsBack ? [...all, ...(await rollback(trials, after, all))] : all;
+      const back = release.origin === 'given' || hasHooks ? await rollback(trials, after, all) : [];
+      // A patch is verified on the last run, which must be one with traffic.
+      const { last } = trials;
+      const refused = release.isChart
+        ? await serverSideRefusals(trials, presentBefore(app, after), after)
+        : [];
+      trials.last = last;
+      const isNew = ({ id, object }: Observation): boolean =>
+        !back.some((one) => one.id === id && one.object === object);
+      return [...all, ...back, ...refused.filter(isNew)];
     }
     return refusals;
   },
 };
+
+/** Even the old manifest of a claim is refused if it clears what the cluster has set. */
+function asStored({ snapshot }: Run, object: KubeObject): KubeObject {
+  const stored = object.kind === 'PersistentVolumeClaim' && counterpart(snapshot.objects, object);
+  return stored ? { ...object, spec: stored.spec } : object;
+}
 
 const isStall = ({ violation }: Run): boolean =>
   violation?.details?.isTimeout === true && !violation.details.isHook;
@@ -100,17 +123,23 @@ function withoutRollouts({ before, after }: Release): KubeObject[] {
   });
 }
 
+/** What the cluster has when the upgrade to `after` begins. */
+function presentBefore(app: Application, after: readonly KubeObject[]): KubeObject[] {
+  const { before } = app.release!;
+  const stubs = stubsFor(sideOf(before).objects).map(({ object }) => object);
+  const surroundings = surroundingsOf(app).filter((one) => isDefinition(one) || !counterpart(before, one));
+  const present = [
+    ...stubs.filter((one) => !counterpart(after, one)),
+    ...survivorsOf(before).map(withOwnDefault),
+    ...surroundings,
+  ];
+  return withNamespaces(uniqueOf(present));
+}
+
 function runUpgrade(trials: Trials, after: readonly KubeObject[], rollsBack: boolean): Promise<Run> {
   const { app } = trials;
   const { before, origin, waits: wait } = app.release!;
   const [old, next] = [sideOf(before), sideOf(after)];
-  const stubs = stubsFor(old.objects).map(({ object }) => object);
-  const surroundings = surroundingsOf(app).filter((one) => isDefinition(one) || !counterpart(before, one));
-  const present = [
-    ...stubs.filter((one) => !counterpart(after, one)),
-    ...survivorsOf(before),
-    ...surroundings,
-  ];
   const minutes = next.workloads.map((one) =>
     Number.parseInt(patienceFor(one, trials, Math.max(one.replicas, 3)), 10),
   );
@@ -142,7 +171,7 @@ function runUpgrade(trials: Trials, after: readonly KubeObject[], rollsBack: boo
   return trials.run({
     description: `Upgrade ${target} under traffic${rollsBack ? ', and roll back' : ''}`,
     initial: {
-      objects: withNamespaces(uniqueOf(present)),
+      objects: presentBefore(app, after),
       services: served(old).filter((one) => counterpart(objectsOf(next.objects, 'services'), one)),
     },
     edits: next.workloads
@@ -221,8 +250,11 @@ function immutable(run: Run, { release }: Application, old: KubeObject, object: 
   const [from, to] = [old, object].map(
     (one) => JSON.stringify(valueAt(one, path))?.slice(0, 100) ?? 'nothing',
   );
-  const advice =
-    kind === 'Job'
+  // Both releases can have the same empty value for a field that the cluster has filled in.
+  const isCleared = kind === 'PersistentVolumeClaim' && !changed;
+  const advice = isCleared
+    ? 'Leave out a field that has no value, and set the value of the existing claim for this upgrade'
+    : kind === 'Job'
       ? 'Make the Job a hook, or put the version in its name'
       : /abels|selector/.test(path)
         ? 'Keep the labels in this field the same in all versions, or delete the object before the upgrade'
@@ -234,9 +266,42 @@ function immutable(run: Run, { release }: Application, old: KubeObject, object: 
     object: labelOf(object),
     path,
     effect: `The API refuses the ${kind}: ${reason.slice(0, 200)}`,
-    cause: `${path} changes${isShown ? ` from ${from} to ${to}` : ''}, but is immutable`,
+    cause: isCleared
+      ? `The manifest clears a value that the cluster has set, but ${path} is immutable`
+      : `${path} changes${isShown ? ` from ${from} to ${to}` : ''}, but is immutable`,
     advice,
     run,
+  };
+}
+
+/** Images do not run, so a hook whose roles let it delete the object is assumed to do so. */
+function withDeletingHook(
+  failure: Observation | undefined,
+  { before, after }: Release,
+): Observation | undefined {
+  if (failure?.id !== 'immutable-field') return failure;
+  const object = after.find((one) => labelOf(one) === failure.object)!;
+  const definition = after
+    .concat(before)
+    .find((one) => isDefinition(one) && valueAt(one, 'spec.names.kind') === object.kind);
+  const resource = BUILT_IN.of(object)?.plural ?? String(valueAt(definition, 'spec.names.plural'));
+  const { namespace, name } = object.metadata;
+  const hook = hooksAt(after, 'pre', 'upgrade').find((one, index, hooks) => {
+    const existing = uniqueOf([...survivorsOf(before), ...hooks.slice(0, index)]);
+    return (
+      podSpecOf(one) &&
+      ['delete', 'deletecollection'].some((verb) =>
+        isAllowed(one, verb, { resource, namespace, name }, existing),
+      )
+    );
+  });
+  if (!hook) return failure;
+  return {
+    ...failure,
+    severity: 'warning',
+    effect: `The upgrade succeeds only if the hook ${labelOf(hook)} deletes the ${object.kind}, as its role allows`,
+    advice: 'Confirm that the hook deletes it, and delete it before a rollback too',
+    assumption: `The hook ${labelOf(hook)} deletes ${failure.object} before the upgrade`,
   };
 }
 
