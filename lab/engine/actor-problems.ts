@@ -28,7 +28,8 @@ export function haltOf(
   const { error } = resultOf(actor.machine);
   if (error !== undefined)
     return { check: 'stopped', text: `has stopped, because no onError handles this error: ${error}` };
-  const cause = actor.stuck?.find(counts);
+  // A receiver may defer a message until a client acts, as a lock does.
+  const cause = actor.stuck?.find((one) => one.reason !== 'OutboxBlocked' && counts(one));
   return cause && { check: 'stuck', text: `is stuck (${cause.reason}): ${cause.message}` };
 }
 

@@ -234,20 +234,23 @@ export class Run implements RunScope {
       if (dueMs < Infinity || this.#sleeps.size > 0 || world.isChanging) waiting = '';
       else if (nowMs - this.#changedMs >= QUIET_MS) {
         const senders = [...actors.live.values()].filter(({ record }) => record.actor.outgoing?.messages);
-        const unstarted = [...actors.live.values()].filter((one) => this.#waitsForStart(one));
-        if (senders.length + unstarted.length + clients.pending === 0) return;
+        const acting = [...actors.live.values()].filter((one) => this.#isAboutToAct(one));
+        if (senders.length + acting.length + clients.pending === 0) return;
         const oldest = senders.map(({ key, record }) => key + record.actor.outgoing!.messages![0]!.sequence);
         const now = `${clients.pending} ${oldest}`;
         if (now !== waiting) [waiting, sinceMs] = [now, nowMs];
-        if (nowMs - sinceMs >= BLOCKED_MS) return this.#checkDeadlock(senders);
-        waitMs = Math.min(waitMs, sinceMs + BLOCKED_MS - nowMs);
+        const leftMs = sinceMs + BLOCKED_MS - nowMs;
+        if (leftMs > 0) waitMs = Math.min(waitMs, leftMs);
+        else if (acting.length === 0 || leftMs < -BLOCKED_MS) return this.#checkDeadlock(senders);
       }
     }
   }
 
-  /** After a second crash, Troupe starts the interrupted invocations only after a while. */
-  #waitsForStart({ record }: TrackedActor): boolean {
-    return this.replicas.isRecovering && !record.actor.settled;
+  /** True if a timer of the actor is due, or if its invocations may not have started again after a crash. */
+  #isAboutToAct({ record: { actor } }: TrackedActor): boolean {
+    const nowMs = this.world.clock.now();
+    if (!actor.stuck && Object.values(actor.deadlines).some((atMs) => atMs <= nowMs)) return true;
+    return this.replicas.isRecovering && !actor.settled;
   }
 
   /** Fires timers until only expiries and periodic ones are left. Returns false if there are too many. */
@@ -303,6 +306,7 @@ export class Run implements RunScope {
     return new Promise((resolve) => {
       const timer = this.world.clock.after(ms, () => {
         this.#sleeps.delete(timer);
+        this.#changedMs = this.world.clock.now();
         resolve();
       });
       this.#sleeps.add(timer);
@@ -328,8 +332,7 @@ export class Run implements RunScope {
   }
 
   #checkHalt({ label, kind, record }: TrackedActor, counts: (cause: StuckCause) => boolean): void {
-    // A receiver may defer a message until a client acts, as a lock does.
-    const halt = haltOf(record, (cause) => cause.reason !== 'OutboxBlocked' && counts(cause));
+    const halt = haltOf(record, counts);
     if (halt) this.fail({ check: halt.check, subject: kind, message: `${label} ${halt.text}` });
   }
 

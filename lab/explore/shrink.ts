@@ -6,7 +6,7 @@ import { simplerValues } from './values.ts';
 
 const MAX_RUNS = 300;
 /** Each takes thousands of commits. */
-const MAX_ENDLESS_RUNS = 12;
+const MAX_ENDLESS_RUNS = 6;
 
 export async function shrinkSteps(
   failed: Run,

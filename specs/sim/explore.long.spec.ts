@@ -1,6 +1,7 @@
 // The checks and the options of `explore`, each on a minimal kind, and the same checks in `simulate`.
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
 import { z } from 'zod';
+import { encodeReplay } from '../../lab/explore/steps.ts';
 import { explore, simulate } from '../../lab/index.ts';
 import {
   actorOf,
@@ -133,6 +134,18 @@ describe('explore', () => {
       neverReached: { states: ['Door.broken'], transitions: ['Door.broken: mend → shut'] },
       warnings: [],
     });
+  });
+
+  test('is not at rest in the moment between a timer and its commit', async () => {
+    const app = {
+      kinds: [door({ open: { after: { 1000: 'shut' } } })],
+      atRest: ({ actors }: any) => actors('Door').every(({ value }: any) => value === 'shut'),
+    };
+    const push = (id: string) => ({ type: 'send' as const, kind: 'Door', id, event: { type: 'push' } });
+    for (const ms of [9, 10, 11, 19, 20, 21, 30]) {
+      const replay = encodeReplay({ kinds: 'Door', steps: [push('a'), { type: 'wait', ms }, push('b')] });
+      expect((await explore(app, { replay })).events).toBe(2);
+    }
   });
 
   test('comes to rest beside a periodic timer', async () => {

@@ -136,7 +136,11 @@ export const shop =
       if (!charges.has(key) && sometimes('the card is declined')) throw new Error('declined');
       charges.set(key, who);
     };
-    const kinds = { kinds: kindsOf(charge, bug), from: deploys ? kindsOf(charge, bug, true) : undefined };
+    const kinds = {
+      events: bug && { Order: ['place', 'pay', 'cancel'], Stock: ['buy'] },
+      kinds: kindsOf(charge, bug),
+      from: deploys ? kindsOf(charge, bug, true) : undefined,
+    };
     if (bug && !['always', 'atRest'].includes(SHOP_BUGS[bug])) return kinds;
     return {
       ...kinds,
