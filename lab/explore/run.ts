@@ -224,6 +224,7 @@ export class Run implements RunScope {
   /** Waits for work, messages and replicas, but not for timers. */
   async #settle(): Promise<void> {
     const { world, work, actors, clients } = this;
+    this.#changedMs = world.clock.now();
     let [waiting, sinceMs] = ['', 0];
     for (let waitMs = QUIET_MS; !this.isOver; ) {
       await this.#advance(waitMs);
