@@ -125,7 +125,9 @@ export class Timeline {
     this.idle.noteChange();
     return new Promise((resolve, reject) => {
       // A tick that a microtask requests runs when no microtask is left, and is much cheaper than setImmediate.
-      const afterMicrotasks = (): void => process.nextTick(turn);
+      // Jest's fake timers hold ticks back, and mark the function with their clock.
+      const afterMicrotasks = (): void =>
+        'clock' in process.nextTick ? void settled().then(turn) : process.nextTick(turn);
       const turn = (): void => {
         try {
           if (this.#failure) throw this.#failure;
