@@ -27,6 +27,7 @@ const FIRST = [
   'up',
   'lab-network-policy',
   'charts',
+  'helm-releases',
   'lab-machines',
   'store-recovery',
   'lifecycle',
