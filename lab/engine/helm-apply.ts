@@ -83,7 +83,7 @@ function patchedItems(
   ];
 }
 
-/** Helm takes over the object of a hook without removing any of its fields. */
+/** An upgrade takes over the object of a hook without removing any of its fields. */
 export const asAdopted = (hook: KubeObject, wanted: KubeObject): KubeObject =>
   threeWayMerge(hook, undefined, wanted, schemaOf(wanted)) as KubeObject;
 

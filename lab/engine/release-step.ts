@@ -162,7 +162,7 @@ export class Release {
     }
     if (serverSide) return this.#apply(asCreated(object));
     if (last) return this.#apply(asPatched(live, last, object));
-    const hook = earlier.find(isHelmHook);
+    const hook = action === 'upgrade' && earlier.find(isHelmHook);
     return this.#apply(hook ? asAdopted(hook, object) : object);
   }
 
