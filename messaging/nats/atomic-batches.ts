@@ -18,7 +18,7 @@ import { toWire } from './wire.ts';
 import { parseAcknowledgement, unacknowledged } from './write-outcome.ts';
 
 /** Batches exist from 2.12 on, but this is the first version that is known not to sync each of their messages. */
-const SYNCS_ONCE = '2.15.1';
+export const SYNCS_ONCE = '2.15.1';
 /** A batch costs the server four syncs and a temporary store, which on ext4 take as long as about 20 single writes. */
 const MIN_WRITES = 24;
 const CHECK_INTERVAL_MS = 10_000;

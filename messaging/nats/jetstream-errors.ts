@@ -10,6 +10,7 @@ export const JS_ERROR = {
   subjectsOverlap: 10065,
   messageNotFound: 10037,
   sequenceNotFound: 10043,
+  purgeFailed: 10110,
   messageDeleteFailed: 10057,
   consumerNotFound: 10014,
   wrongLastSequence: 10071,

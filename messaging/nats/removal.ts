@@ -2,16 +2,23 @@
 //
 // A request to delete a message names only its sequence, and a server that has lost writes issues their sequences
 // again. So a sequence is deleted only if the server has just shown it to be obsolete, and a deletion is never retried.
-import { TroupeError } from '../../schemas/errors.ts';
+
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { inParallel } from '../parallel.ts';
 import type { Bucket, Entry, ObsoleteRevision } from '../ports.ts';
+import { SYNCS_ONCE } from './atomic-batches.ts';
+import { compareVersions } from './features.ts';
 import { type EntryHeader, type HeaderSource, readHeaders } from './header-reader.ts';
+import { isJetStreamError, JS_ERROR } from './jetstream-errors.ts';
+import type { Link } from './link.ts';
 import { RemovalList, type RemovalRecords } from './removal-list.ts';
 
 const PARALLEL_KEYS = 16;
 /** The deletions in flight. Reads wait behind them in the server's queue of API requests. */
 const WINDOW = 128;
+/** Fewer entries of a key do not pay for a purge. */
+const MIN_PURGED = 3;
 /** Fewer entries do not pay for a consumer. */
 const MIN_BULK = 16;
 /** Reading this many headers costs about as much as trimming one key. */
@@ -181,32 +188,64 @@ class Deletions implements Disposable {
    * again by the next index or before its key's tombstone is removed.
    */
   async send(): Promise<void> {
-    const { api, link, stream, prefix, canDelete } = this.#input;
-    for (const window of windowsOf(this.#revisions.splice(0), canDelete)) {
-      if (this.hasReconnected || link.clock.monotonic() - this.#heardAt > MAX_SILENCE_MS)
-        throw new TroupeError('UNAVAILABLE', `the removal of entries from ${stream} was interrupted`);
-      if (canDelete)
-        await api.deleteMessages(
-          stream,
-          window.map(({ revision }) => revision),
-        );
-      else await Promise.all(window.map(({ key, revision }) => api.purge(stream, prefix + key, revision)));
-      this.heard();
+    const { api, stream } = this.#input;
+    const byKey = [...groupBy(this.#revisions.splice(0), ({ key }) => key).values()];
+    for (const window of windowsOf(await this.#purge(byKey), WINDOW)) {
+      const revisions = window.map(({ revision }) => revision);
+      await this.#request(() => api.deleteMessages(stream, revisions));
     }
+  }
+
+  /** Purges the keys for which that is cheaper, or the only way. Resolves to the others. */
+  async #purge(byKey: readonly Revision[][]): Promise<readonly Revision[][]> {
+    const { api, link, stream, prefix, canDelete } = this.#input;
+    if (canDelete && !arePurgesCheap(link)) return byKey;
+    const min = canDelete ? MIN_PURGED : 1;
+    const newest = byKey.filter(({ length }) => length >= min).map((ofKey) => ofKey.slice(-1));
+    const rangeOf = ({ key, revision }: Revision) => ({ subject: prefix + key, seq: revision });
+    try {
+      for (const window of windowsOf(newest, canDelete ? WINDOW : PARALLEL_KEYS))
+        await this.#request(() => api.purgeAll(stream, window.map(rangeOf)));
+    } catch (error) {
+      const isRefused = hasCode(error, 'FORBIDDEN') || isJetStreamError(error, JS_ERROR.purgeFailed);
+      if (!canDelete || !isRefused) throw error;
+      refusedPurges.add(link);
+      return byKey;
+    }
+    return byKey.filter(({ length }) => length < min);
+  }
+
+  async #request(send: () => Promise<unknown>): Promise<void> {
+    const { link, stream } = this.#input;
+    if (this.hasReconnected || link.clock.monotonic() - this.#heardAt > MAX_SILENCE_MS)
+      throw new TroupeError('UNAVAILABLE', `the removal of entries from ${stream} was interrupted`);
+    await send();
+    this.heard();
   }
 }
 
-/** No window has a key twice, because a server handles requests concurrently. A purge needs only a key's newest. */
-function* windowsOf(revisions: readonly Revision[], canDelete: boolean): Generator<Revision[]> {
+const refusedPurges = new WeakSet<Link>();
+
+/**
+ * A server syncs once for a purge, and once for each deletion. Where it also syncs only once for a batch of writes,
+ * deletions cannot keep up with them.
+ */
+function arePurgesCheap(link: Link): boolean {
+  return (
+    !link.mayBeReplicated && compareVersions(link.serverVersion, SYNCS_ONCE) >= 0 && !refusedPurges.has(link)
+  );
+}
+
+/** No window has a key twice, because a server handles requests concurrently. */
+function* windowsOf(byKey: readonly Revision[][], size: number): Generator<Revision[]> {
   const rounds: Revision[][] = [];
-  for (const ofKey of groupBy(revisions, ({ key }) => key).values()) {
-    for (const [round, revision] of (canDelete ? ofKey : ofKey.slice(-1)).entries()) {
+  for (const ofKey of byKey) {
+    for (const [round, revision] of ofKey.entries()) {
       rounds[round] ??= [];
       rounds[round].push(revision);
     }
   }
   // The first request goes alone, so that a missing permission costs one error.
   if (rounds[0]) yield rounds[0].splice(0, 1);
-  for (const round of rounds)
-    while (round.length > 0) yield round.splice(0, canDelete ? WINDOW : PARALLEL_KEYS);
+  for (const round of rounds) while (round.length > 0) yield round.splice(0, size);
 }

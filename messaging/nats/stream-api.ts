@@ -163,10 +163,17 @@ export class StreamApi {
 
   /** Removes a subject's messages up to and including `seq`. */
   async purge(stream: string, subject: string, seq: number): Promise<void> {
-    // nats-server 2.9.10 moves every consumer whose filter contains the purged one forward, past messages of other
-    // keys that it has not delivered. This filter selects the same messages, but no `$KV.…` filter contains it.
-    const filter = subject.replace('$KV.', '*.');
-    await this.#request(`STREAM.PURGE.${stream}`, { filter, seq: seq + 1 }, this.#timeoutMs);
+    await this.#request(`STREAM.PURGE.${stream}`, purgeRequest(subject, seq), this.#timeoutMs);
+  }
+
+  /** Only the last purge is confirmed. */
+  purgeAll(stream: string, ranges: readonly { subject: string; seq: number }[]): Promise<void> {
+    const link = this.#link;
+    const route = link.route(`$JS.API.STREAM.PURGE.${stream}`);
+    for (const { subject, seq } of link.status === 'connected' ? ranges.slice(0, -1) : [])
+      link.connection.publish(route, encode(purgeRequest(subject, seq)));
+    const last = ranges.at(-1)!;
+    return this.purge(stream, last.subject, last.seq);
   }
 
   /** Resolves when the stream's Raft group has committed a removal that matches no message. */
@@ -245,4 +252,12 @@ export function entryOf(prefix: string, stored: StoredMessage): Entry {
 /** True for a deletion by any KV client, and for the marker that a server writes when an entry expires. */
 function isDeletion(headers: string): boolean {
   return /^(KV-Operation: *(DEL|PURGE)|Nats-Marker-Reason:)/m.test(headers);
+}
+
+/**
+ * nats-server 2.9.10 moves every consumer whose filter contains the purged one forward, past messages of other keys
+ * that it has not delivered. This filter selects the same messages, but no `$KV.…` filter contains it.
+ */
+function purgeRequest(subject: string, seq: number): object {
+  return { filter: subject.replace('$KV.', '*.'), seq: seq + 1 };
 }

@@ -15,6 +15,7 @@ import { prepareStore } from '../../daemon/store/private-store.ts';
 import { takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
+import { compareVersions } from '../../messaging/nats/features.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { Link } from '../../messaging/nats/link.ts';
 import { StreamApi } from '../../messaging/nats/stream-api.ts';
@@ -201,13 +202,28 @@ describe.each([
     const [bytesBefore, sentBefore] = [bytes(), connection.stats().outMsgs];
     await compact(compaction);
     expect(requests.mock.calls.length / 2_000).toBeLessThan(0.05);
-    expect((connection.stats().outMsgs - sentBefore) / 2_000).toBeLessThan(1.05);
+    const purgesKeys = compareVersions(connection.info!.version, '2.15.1') >= 0;
+    expect((connection.stats().outMsgs - sentBefore) / 2_000).toBeLessThan(purgesKeys ? 0.3 : 1.05);
     expect((bytes() - bytesBefore) / 2_000).toBeLessThan(500);
     // The compaction mark and the removal list.
     await until(
       'nothing else is left',
       async () => (await bucket.usage()).keys === before.keys + 2 || undefined,
     );
+  });
+
+  test('a bucket that denies purges is compacted', async () => {
+    const requests = jest.spyOn(StreamApi.prototype, 'info');
+    const { keys } = await bucket.usage();
+    const [api, stream] = [requests.mock.contexts[0] as StreamApi, `KV_${bucket.name}`];
+    await api.call(`STREAM.UPDATE.${stream}`, {
+      ...(await api.info(stream)).config,
+      deny_purge: true,
+      allow_rollup_hdrs: false,
+    });
+    for (const key of keysOf(20)) await bucket.delete(key, await write(key, 5));
+    await compact(await indexed());
+    await until('nothing is left', async () => (await bucket.usage()).keys === keys + 2 || undefined);
   });
 
   test('among many tombstones, one that holds a request ID stays', async () => {
