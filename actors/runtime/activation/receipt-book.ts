@@ -1,13 +1,15 @@
 // The receipts of one activation: decides what each one keeps, and answers repeated requests from them.
 
-import { asTroupeError, HEADER, isReply, statusOf } from '../../../messaging/envelope.ts';
+import { asTroupeError, HEADER, isReply, type Reply, statusOf } from '../../../messaging/envelope.ts';
 import { asFinal } from '../../../messaging/outcome.ts';
+import type { WaitTicket } from '../../../messaging/state-wait.ts';
 import { busyError, fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import type { Decision } from '../behavior.ts';
 import type { Result } from '../ledger/ledger.ts';
 import { type CurrentRequest, DEFAULT_KEY_RETENTION, type GroupedRequest } from '../ledger/outcomes.ts';
 import type { Completion } from '../ledger/pending.ts';
 import {
+  asExtra,
   type KeyRetention,
   MAX_REPLY_BYTES,
   type NewReceipt,
@@ -78,8 +80,8 @@ export class ReceiptBook {
   /** Errors: `TOO_MANY_REQUESTS`. No receipt is ever dropped to make room. */
   checkRoom(): void {
     const { maxBytes, retentionMs } = this.retention;
-    const { bytes, extraBytes } = this.pages.usage();
-    if (bytes - extraBytes < maxBytes) return;
+    const { bytes } = this.pages.usage();
+    if (bytes < maxBytes) return;
     const text = `"${this.actor.key}" remembers ${bytes} bytes of request IDs and replies`;
     const advice = this.keepsReplies ? ', or raise requestIds.maxBytes' : '';
     throw busyError(`${text} from the last ${retentionMs / 1_000} s; try again later${advice}`);
@@ -124,7 +126,8 @@ export class ReceiptBook {
     const own = hasKey ? [{ ...entry, ...stored(digestOf(id), this.retention) }] : stamp ? [entry] : [];
     if (name === undefined) return own;
     const named = stored(keyOfName(name, type), isNameRetained ? this.retention : DEFAULT_KEY_RETENTION);
-    return [...own, { id: '', isCompletion: true, ...named }];
+    const receipt = asExtra(named.receipt, this.actor.cache.revision);
+    return [...own, { id: '', isCompletion: true, ...named, receipt }];
   }
 
   private completedReceipt(key: string, type: string, result: Result, retention: KeyRetention): NewReceipt {
@@ -138,15 +141,28 @@ export class ReceiptBook {
 
   /** Returns a copy, because the kind's code may modify the reply later; null if there is no room for it. */
   private kept(reply: StoredReply, isCounted: boolean): readonly [StoredReply | null, extraBytes?: number] {
+    if (isCounted && isReply(reply.value) && reply.value.isTicket) return this.keptTicket(reply, reply.value);
     const text = JSON.stringify(reply);
     const bytes = Buffer.byteLength(text);
     if (text === '{}' || (isCounted && bytes <= MAX_REPLY_BYTES)) return [JSON.parse(text)];
     const maxBytes = reply.object
       ? MAX_OBJECT_BYTES
       : this.actor.host.world.bus.maxPayloadBytes * MAX_REPLY_SHARE;
+    return bytes <= maxBytes && this.hasExtraRoom(bytes) ? [JSON.parse(text), bytes] : [null];
+  }
+
+  /** The event in a ticket is extra. Without room, its digest still tells a repeat with another body apart. */
+  private keptTicket(reply: StoredReply, value: Reply): readonly [StoredReply, extraBytes: number] {
+    const { body, event, ...counted } = value.value as WaitTicket;
+    const sizeOf = (json: unknown) => Buffer.byteLength(JSON.stringify(json));
+    const ticket = { ...counted, body, ...(event && this.hasExtraRoom(sizeOf(event)) && { event }) };
+    const text = JSON.stringify({ ...reply, value: { ...value, value: ticket } });
+    return [JSON.parse(text), sizeOf(ticket) - sizeOf(counted)];
+  }
+
+  private hasExtraRoom(bytes: number): boolean {
     const usedBytes = this.pages.usage().extraBytes + this.rememberedBytes;
-    const fits = bytes <= maxBytes && usedBytes + bytes <= this.retention.maxBytes && !this.hasMoveFailed;
-    return fits ? [JSON.parse(text), bytes] : [null];
+    return usedBytes + bytes <= this.retention.maxBytes && !this.hasMoveFailed;
   }
 
   /** Returns true if it has taken the reply. A commit may be in flight, so the table cannot change now. */
@@ -155,11 +171,12 @@ export class ReceiptBook {
     if (this.remembered.has(key) || this.pages.find(key) !== undefined) return false;
     const [, until, kept, stored, form] = this.completedReceipt(key, type, { value }, this.retention);
     const reply = kept && revision ? { ...kept, revision } : kept;
-    const bytes = Buffer.byteLength(JSON.stringify([key, until, reply, stored, form]));
+    const receipt = asExtra([key, until, reply, stored, form], this.actor.cache.revision);
+    const bytes = receipt[5]!;
     const maxBytes = isReply(value) || this.isChosen ? MAX_REPLY_BYTES : MAX_OBJECT_BYTES;
     const roomBytes = this.actor.host.world.bus.maxPayloadBytes * MAX_REPLY_SHARE - this.rememberedBytes;
     if (!reply || bytes > Math.min(maxBytes, roomBytes)) return false;
-    this.remembered.set(key, [key, until, reply, stored, form, bytes]);
+    this.remembered.set(key, receipt);
     this.rememberedBytes += bytes;
     return true;
   }

@@ -5,7 +5,7 @@
 // does no harm. The keys of all pages are in memory, so a new request costs no read.
 
 import { updateWithRetry } from '../../../messaging/retry.ts';
-import { bytesOf, extraBytesOf, type Receipt, type Receipts, supersedes } from '../ledger/receipts.ts';
+import { bytesOf, type Receipt, type Receipts, supersedes, type Usage, usageOf } from '../ledger/receipts.ts';
 import { readPlainRecord, writePlainRecord } from '../store/plain-records.ts';
 import { pageId, pageRecord } from '../store/request-pages.ts';
 import type { ActiveActor } from './cached-record.ts';
@@ -16,12 +16,10 @@ export const RECEIPT_LIMITS = { recentBytes: 4 * 1024, pageBytes: 64 * 1024 };
 const BRIEF_PAGE_SHARE = 0.25;
 const PARALLEL_READS = 16;
 
-interface PageIndex {
+interface PageIndex extends Readonly<Usage> {
   /** By key, when its receipt expires. */
   readonly keys: ReadonlyMap<string, number>;
   readonly until: number;
-  readonly bytes: number;
-  readonly extraBytes: number;
 }
 
 export class ReceiptPages {
@@ -91,8 +89,7 @@ export class ReceiptPages {
     this.pages.set(page, {
       keys,
       until: Math.max(0, ...keys.values()),
-      bytes: bytesOf(receipts),
-      extraBytes: extraBytesOf(receipts),
+      ...usageOf(receipts, bytesOf(receipts)),
     });
   }
 
@@ -163,10 +160,9 @@ export class ReceiptPages {
       : found;
   }
 
-  /** The size of all receipts, and the part of it that extra replies take. */
-  usage(): { bytes: number; extraBytes: number } {
+  usage(): Usage {
     const nowMs = this.actor.host.world.clock.now();
-    const total = { bytes: this.receipts?.bytes ?? 0, extraBytes: extraBytesOf(this.receipts?.recent ?? []) };
+    const total = usageOf(this.receipts?.recent ?? [], this.receipts?.bytes ?? 0);
     for (const page of this.pages.values()) {
       if (page.until <= nowMs) continue;
       total.bytes += page.bytes;

@@ -32,7 +32,7 @@ export interface StoredReply {
 
 /**
  * The reply is null if it is only in history. request-shape.ts defines `type` and `form`, which built-in kinds and
- * 0.4.0 omit. An extra reply is kept only if there is room, so its size never causes a request to be refused.
+ * 0.4.0 omit. `extraBytes` of the receipt count towards the extra room, and never cause a request to be refused.
  */
 type Content = readonly [reply: StoredReply | null, type?: string, form?: string, extraBytes?: number];
 
@@ -68,10 +68,27 @@ export function storedReplyOf(
   };
 }
 
-export function extraBytesOf(receipts: readonly Receipt[]): number {
-  let bytes = 0;
-  for (const receipt of receipts) bytes += receipt[6] ?? 0;
-  return bytes;
+export interface Usage {
+  /** What counts towards `maxBytes`. */
+  bytes: number;
+  extraBytes: number;
+}
+
+/** `size` is that of the receipts as JSON. The short fields after the reply count towards neither limit. */
+export function usageOf(receipts: readonly Receipt[], size: number): Usage {
+  const usage = { bytes: size, extraBytes: 0 };
+  for (const { 4: type, 5: form, 6: extraBytes } of receipts) {
+    if (type !== undefined) usage.bytes -= `,"${type}","${form}"`.length;
+    if (extraBytes === undefined) continue;
+    usage.bytes -= extraBytes + `,${extraBytes}`.length;
+    usage.extraBytes += extraBytes;
+  }
+  return usage;
+}
+
+/** Counts a whole receipt towards the extra room. `revision` is close to that of its commit. */
+export function asExtra([key, until, reply, type, form]: NewReceipt, revision: number): NewReceipt {
+  return [key, until, reply, type, form, bytesOf([[key, until, revision, reply]])];
 }
 
 /** For two receipts with one key. A completion replaces that of its pending request, whatever the clocks say. */

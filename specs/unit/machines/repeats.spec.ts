@@ -120,6 +120,26 @@ test('replies beyond the limit are left to history, and refuse no request', asyn
   expect(await add(4, 9_999)).toMatchObject(APPLIED);
 });
 
+test.each([
+  ['send', undefined, 420],
+  ['ask with until', 'paid', 90],
+])('[long] maxBytes holds as many IDs of %s as in 0.4.0', async (_, until, count) => {
+  const { host, bill, ask } = await start({ retention: '24h', maxBytes: 16_384 });
+  const event = { type: 'pay', cents: 1, note: 'n'.repeat(1_000) };
+  const pay = (requestId: string) =>
+    until ? bill.ask(event, { requestId, until }) : bill.send(event, { requestId });
+  const payAll = async (from: number, to: number) => {
+    for (let id = from; id < to; id += 1) await pay(`id-${id}`);
+  };
+  await host.run(payAll(0, count));
+  await expect(host.run(payAll(count, count * 1.3))).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
+  if (!until) return;
+  // The extra room was full before the last ID.
+  expect(await ask({ ...event, cents: 9 }, 'id-0', until)).toMatchObject({ cents: 1, total: 1 });
+  expect(await ask(event, `id-${count - 1}`, until)).toMatchObject({ cents: 1, total: count });
+  expect(await ask({ ...event, cents: 9 }, `id-${count - 1}`, until)).toBeInstanceOf(Error);
+});
+
 test('IDs with the default retention stay in the record while no page can be written', async () => {
   injectLimits(RECEIPT_LIMITS, { recentBytes: 50 });
   const { host, ask, newest } = await start();
