@@ -4,6 +4,7 @@
 
 import { fromToken, keyOf } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { asDurable, isQuery, type ObjectWrite } from '../../machines/index.ts';
 import { type ActorMessage, CREATE, type Decision } from '../../runtime/index.ts';
@@ -39,7 +40,22 @@ export async function admitFirstMessage(
     options: { fieldValidation: 'Strict', ...(isRead && { dryRun: true }) },
     answer: () => {},
   };
-  return admitOnce(actor, creation, undefined, host, (write) => decide(creation, write));
+  if (!isRead) return admitOnce(actor, creation, undefined, host, (write) => decide(creation, write));
+  // A dry run reports an exception as `INTERNAL`, which an outbox would retry for ever.
+  let fault: unknown;
+  const read = (write: ObjectWrite): Decision => {
+    try {
+      return decide(creation, write);
+    } catch (error) {
+      fault = error;
+      throw error;
+    }
+  };
+  try {
+    return await admitOnce(actor, creation, undefined, host, read);
+  } catch (error) {
+    throw hasCode(error, 'INTERNAL') ? (fault ?? error) : error;
+  }
 }
 
 /** A query creates an actor that follows other objects, or starts with an effect or an invocation. */

@@ -200,7 +200,8 @@ export function defineHandlers<
       const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);
       return outputOf(reply as Partial<CallResult>);
     });
-    for (const type of Object.keys(queries)) methods[type] = (input) => actor.ask({ type, input });
+    for (const type of Object.keys(queries))
+      methods[type] = (input) => actor.ask({ type, input }).catch(throwWithOwnFields);
     return methods as never;
   };
   return { ...definition, of };

@@ -1,9 +1,39 @@
-// The exception of a handler, as a caller in the library gets it.
-import { hasCode } from '../../../schemas/errors.ts';
+// The exception of a handler or a query, as it is stored and as a caller in the library gets it.
+import { type CallEnd, showStored, toJson } from '../../../actors/machines/index.ts';
+import { hasCode, orElse } from '../../../schemas/errors.ts';
+
+const MAX_ERROR_FIELDS = 100;
+const MAX_ERROR_FIELDS_BYTES = 4 * 1024;
+const MAX_MESSAGE_LENGTH = 1_000;
 
 /** Copies the exception's own fields from `details.fields` to the error, except names that it has, such as `code`. */
 export function throwWithOwnFields(error: unknown): never {
   if (!hasCode(error, 'STEP_FAILED')) throw error;
   const own = Object.entries(error.details.fields ?? {}).filter(([field]) => !(field in error));
   throw Object.assign(error, Object.fromEntries(own));
+}
+
+export function errorOf(thrown: unknown): NonNullable<CallEnd['error']> {
+  const { name = 'Error', message = thrown } = Object(thrown) as { name?: unknown; message?: unknown };
+  return {
+    name: orElse('Error', () => String(name)).slice(0, 100),
+    message: orElse('', () => String(message)).slice(0, MAX_MESSAGE_LENGTH),
+    fields: typeof thrown === 'object' && thrown ? ownFieldsOf(thrown) : undefined,
+  };
+}
+
+/** Errors often hold sockets and responses, so a field is omitted unless it can be stored and fits. */
+function ownFieldsOf(error: object): object | undefined {
+  const kept: [string, unknown][] = [];
+  for (const field of Object.keys(error).slice(0, MAX_ERROR_FIELDS)) {
+    if (['name', 'message', 'stack', 'cause'].includes(field)) continue;
+    const value = orElse(undefined, () => showStored(toJson(Reflect.get(error, field), field, () => {})));
+    if (value !== undefined && sizeOf([...kept, [field, value]]) <= MAX_ERROR_FIELDS_BYTES)
+      kept.push([field, value]);
+  }
+  return kept.length > 0 ? Object.fromEntries(kept) : undefined;
+}
+
+export function sizeOf(json: unknown): number {
+  return Buffer.byteLength(JSON.stringify(json) ?? '');
 }

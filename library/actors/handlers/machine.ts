@@ -2,7 +2,6 @@
 // The kernel takes its two usual steps itself (actors/machines/handlers/call-steps.ts), so change both together.
 import { type AnyActorRef, type AnyStateMachine, assign, enqueueActions, fromPromise, setup } from 'xstate';
 import {
-  type CallEnd,
   type CallEvent,
   defer,
   fromJson,
@@ -16,23 +15,20 @@ import {
   type RetryPolicy,
   RUNNING,
   scopeOfInvocation,
-  showStored,
   toJson,
   withNewFields,
   withRetry,
 } from '../../../actors/machines/index.ts';
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
-import { orElse, TroupeError } from '../../../schemas/errors.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { OtherActors } from './context.ts';
+import { errorOf, sizeOf } from './errors.ts';
 import { runObserved } from './observed.ts';
 import type { HandlerFunction, HandlerScope } from './types.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
 const MAX_VALUE_BYTES = 256 * 1024;
-const MAX_ERROR_FIELDS = 100;
-const MAX_ERROR_FIELDS_BYTES = 4 * 1024;
-const MAX_MESSAGE_LENGTH = 1_000;
 
 /** No attempt of `retry` can succeed. */
 class HandlerRemoved extends TroupeError {}
@@ -115,29 +111,4 @@ function policyOf(retry: RetryPolicy): RetryPolicy {
   const mayRetry = (error: unknown) => !(error instanceof HandlerRemoved) && retryIf(error);
   // `withRetry` refuses any other value.
   return { attempts: 1, ...retry, retryIf: typeof retryIf === 'function' ? mayRetry : retryIf };
-}
-
-function errorOf(thrown: unknown): CallEnd['error'] {
-  const { name = 'Error', message = thrown } = Object(thrown) as { name?: unknown; message?: unknown };
-  return {
-    name: orElse('Error', () => String(name)).slice(0, 100),
-    message: orElse('', () => String(message)).slice(0, MAX_MESSAGE_LENGTH),
-    fields: typeof thrown === 'object' && thrown ? ownFieldsOf(thrown) : undefined,
-  };
-}
-
-/** Errors often hold sockets and responses, so a field is omitted unless it can be stored and fits. */
-function ownFieldsOf(error: object): object | undefined {
-  const kept: [string, unknown][] = [];
-  for (const field of Object.keys(error).slice(0, MAX_ERROR_FIELDS)) {
-    if (['name', 'message', 'stack', 'cause'].includes(field)) continue;
-    const value = orElse(undefined, () => showStored(toJson(Reflect.get(error, field), field, () => {})));
-    if (value !== undefined && sizeOf([...kept, [field, value]]) <= MAX_ERROR_FIELDS_BYTES)
-      kept.push([field, value]);
-  }
-  return kept.length > 0 ? Object.fromEntries(kept) : undefined;
-}
-
-function sizeOf(json: unknown): number {
-  return Buffer.byteLength(JSON.stringify(json) ?? '');
 }

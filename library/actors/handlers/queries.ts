@@ -1,5 +1,7 @@
 // The `queries` of `defineHandlers`. Each is the reply to an event that has no transition, so it takes no turn.
+import { failureOf } from '../../../actors/machines/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
+import { errorOf } from './errors.ts';
 import type { QueryFunction } from './types.ts';
 
 interface Asked<Context> {
@@ -15,11 +17,16 @@ export function queryReplies<Context, State>(
   const replyOf =
     (name: string) =>
     ({ id, context, event }: Asked<Context>) => {
-      // A copy, because even `state.items.sort()` would change what the next commit stores.
-      const result = queries[name]!({ id, state: structuredClone(stateOf(context)) }, event.input as never);
-      if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return plainJson(result);
-      Promise.resolve(result).catch(() => {});
-      throw new TypeError(`the query "${name}" returned a promise; work that waits belongs in a handler`);
+      try {
+        // A copy, because even `state.items.sort()` would change what the next commit stores.
+        const result = queries[name]!({ id, state: structuredClone(stateOf(context)) }, event.input as never);
+        if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function')
+          return plainJson(result);
+        Promise.resolve(result).catch(() => {});
+        throw new TypeError(`the query "${name}" returned a promise; work that waits belongs in a handler`);
+      } catch (thrown) {
+        throw failureOf(errorOf(thrown));
+      }
     };
   return Object.fromEntries(Object.keys(queries).map((name) => [name, replyOf(name)]));
 }
