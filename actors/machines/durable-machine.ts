@@ -31,11 +31,11 @@ import type { CallActor, HandlerMessages, HandlerRun } from './definition/outbox
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
+import { CALL_FAILED, type FailedCall, reportFailedCall } from './failures/failed-calls.ts';
 import { StuckTracker } from './failures/stuck.ts';
 import { awaitsHandler, checkRebuiltReply } from './handlers/call-outcomes.ts';
 import { CallSteps } from './handlers/call-steps.ts';
 import { Callers, mayEndCall } from './handlers/callers.ts';
-import { CALL_FAILED, type FailedCall, reportFailedCall } from './handlers/failed-calls.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
@@ -172,7 +172,8 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     if (isDeferral(error) && this.openDeferrals().hold(message)) return;
     message.answer({ ok: false, error });
     this.stuck.onFailed(message, error);
-    storeIfDropped(this.host, this.actor.id, message, error);
+    if (this.definition.kind.functions?.get(message.event.type) !== 'query')
+      storeIfDropped(this.host, this.actor.id, message, error);
   }
 
   private openDeferrals(): Deferrals {

@@ -4,8 +4,8 @@
 import type { AnyEventObject } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, Decision } from '../../runtime/index.ts';
+import { CALL_FAILED, type FailedCall, failureMessage } from '../failures/failed-calls.ts';
 import { awaitsHandler, completionsOf, failureOf, formerResultsAfter } from '../handlers/call-outcomes.ts';
-import { CALL_FAILED, type FailedCall } from '../handlers/failed-calls.ts';
 import { EDITED } from '../lifecycle/release.ts';
 import {
   type CallEnd,
@@ -17,11 +17,16 @@ import {
   runningCallOf,
   withNewFields,
 } from '../record/stored-call.ts';
-import { withFields } from '../record/stored-machine.ts';
+import { outboxOf, withFields } from '../record/stored-machine.ts';
+import { fits, withMessages } from '../record/stored-outbox.ts';
 import { ticketOf } from '../visits/visits.ts';
-import { readStored } from '../xstate/json.ts';
+import { readStored, textIfJson } from '../xstate/json.ts';
+import { SEND } from '../xstate/protocol.ts';
 import { isUserEvent } from './decide-durable.ts';
 import type { Commit, DurableTurn } from './turn.ts';
+
+/** The share of the outbox up to which it takes dead letters, so that they never block a handler's sends. */
+const FAILURES_SHARE = 0.5;
 
 export function withCalls(given: Commit, turn: DurableTurn): Commit {
   if (!turn.definition.handlers) return given;
@@ -68,14 +73,16 @@ function started(decision: Commit, { message, before, definition, actor }: Durab
     withContext(decision, { ...context, running: { ...context.running!, ...caller } });
   if (!awaitsHandler(definition.handlers!, message)) {
     const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
-    return withCaller({ from: (recalled ?? message).from ?? 'api' });
+    const { from = 'api', event } = recalled ?? message;
+    const sent = definition.eventCodec ? textIfJson(event) : undefined;
+    return withCaller({ from, ...(sent && sent !== textIfJson(runningEvent(record)) && { sent }) });
   }
   const ticket = message.options!.until ? ticketOf(record, message.options) : undefined;
   const pending = withCaller({ request: actor.pendingRequest(message), ticket });
   return { ...pending, object: undefined, isPending: true };
 }
 
-function ended(given: Commit, running: RunningCall, { before, message, memory }: DurableTurn): Commit {
+function ended(given: Commit, running: RunningCall, { before, message, memory, actor }: DurableTurn): Commit {
   const whole = handlersContextOf(given.record);
   const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
   const end: CallEnd = readStored(stored!);
@@ -90,7 +97,12 @@ function ended(given: Commit, running: RunningCall, { before, message, memory }:
   }
   if (!end.error) return { ...decision, object: undefined };
   const error = failureOf({ ...end.error, fields: undefined });
-  return withFailure(decision, { id: message.id, from, event: runningEvent(before!), error });
+  const event = running.sent ? JSON.parse(running.sent) : runningEvent(before!);
+  const failed = { id: message.id, from, event, error };
+  const letter = failureMessage(actor, failed);
+  if (!fits(withMessages(outboxOf(before), [letter]), FAILURES_SHARE)) return withFailure(decision, failed);
+  const effects = [...decision.effects, { type: SEND, params: letter }];
+  return withFailure({ ...decision, effects }, { ...failed, isInOutbox: true });
 }
 
 /** With `retry`, the input is in the context of the retry machine. */

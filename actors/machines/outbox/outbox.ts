@@ -19,6 +19,7 @@ import {
 } from '../../runtime/index.ts';
 import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
+import { storeFailedCall } from '../failures/failed-calls.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
 import { callOf, laneOf } from '../record/stored-outbox.ts';
@@ -187,6 +188,10 @@ export class Outbox {
     uid: string,
     refuseIfBusy?: string,
   ): Promise<Receipt> {
+    if ('to' in message && message.failure) {
+      await storeFailedCall(this.host, this.actor, message);
+      return { isHeld: false };
+    }
     const { confirmed } = lane;
     const isCurrent = uid === this.uid && this.head(lane)?.sequence === message.sequence;
     const since = Math.max(

@@ -54,8 +54,9 @@ export function eventMessage(to: Target, event: AnyEventObject, sender: ActorId)
   return { to: keyOf(id), event: taggedJson(event) };
 }
 
-/** The message that the parameters of a `sendTo` describe. Throws if they are invalid. */
+/** The message that the parameters of a `sendTo` or of a failed call describe. Throws if they are invalid. */
 export function outboxMessageOf(params: unknown, sender: ActorId): NewMessage {
+  if ((params as EventMessage).failure) return params as EventMessage;
   const { to, event, cause } = params as { to: Target; event: AnyEventObject; cause?: string };
   return event?.type === PUBLISH
     ? publication(event.publication)

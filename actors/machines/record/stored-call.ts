@@ -44,6 +44,8 @@ export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
   readonly ticket?: WaitTicket;
   /** The sender of a call that nobody waits for. */
   readonly from?: string;
+  /** The event of such a call as JSON, if a schema has changed it. A dead letter needs it as it was sent. */
+  readonly sent?: string;
 }
 
 export type HandlersContext = {

@@ -253,6 +253,8 @@ export interface EventMessage {
   readonly traceparent?: string;
   /** What the caller waits for. */
   readonly wants?: 'object' | 'reply';
+  /** The message is not sent: it becomes the dead letter of the failed call in `event.call`. */
+  readonly failure?: { readonly id: string; readonly from?: string; readonly message: string };
 }
 
 export interface Publication {

@@ -1,6 +1,7 @@
 // The `inputs` and `queries` of `defineHandlers`.
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { type App, defineHandlers, type HandlerContext, serve } from 'troupe/actors';
+import { type App, defineHandlers, defineKind, type HandlerContext, serve } from 'troupe/actors';
+import { createMachine } from 'xstate';
 import { z } from 'zod';
 import { recordAt, startKinds } from '../../support/user-kinds.ts';
 
@@ -149,6 +150,39 @@ test('a query that throws fails only its caller, and HTTP hides the message', as
   expect(JSON.stringify(answer)).not.toContain('secret');
   expect(await post(app, 'ask', { type: 'size' })).toEqual([200, { reply: 1 }]);
 });
+
+test.each([true, false])(
+  'the exception of a query reaches each caller (the actor exists: %s)',
+  async (exists) => {
+    const find = () => {
+      throw Object.assign(new RangeError('no such item'), { item: 7 });
+    };
+    const Box = defineHandlers({ kind: 'Box', state: {}, queries: { find }, handlers: { open: ignore } });
+    const Bin = defineKind({ kind: 'Bin', machine: createMachine({ on: { open: {} } }), replies: { find } });
+    const Clerk = defineHandlers({
+      kind: 'Clerk',
+      state: {},
+      handlers: {
+        box: ({ call }) =>
+          call(Box, 'a')
+            .find()
+            .catch((error) => error.item),
+        bin: ({ call }) => (call(Bin, 'a') as any).find().catch((error: any) => error.code),
+      },
+    });
+    const { run, api } = await startKinds(Box, Bin, Clerk);
+    if (exists) await run(Promise.all([Box.of(api, 'a').open(), api.actor(Bin, 'a').send({ type: 'open' })]));
+    await expect(run(Box.of(api, 'a').find())).rejects.toMatchObject({
+      code: 'STEP_FAILED',
+      message: 'no such item',
+      item: 7,
+      details: { name: 'RangeError' },
+    });
+    expect(await run(Clerk.of(api, 'a').box())).toBe(7);
+    expect((await run(api.list('deadletters'))).items).toEqual([]);
+    expect(await run(Clerk.of(api, 'a').bin())).toBe('STEP_FAILED');
+  },
+);
 
 test.each([
   [{ inputs: { b: z.string() } }, 'a schema for "b", which is neither a handler nor a query'],

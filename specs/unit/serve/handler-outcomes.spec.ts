@@ -1,6 +1,7 @@
 // What callers get from a handler, and what a deploy does to its state and its calls.
 import { askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, setup } from 'xstate';
+import { z } from 'zod';
 import { CallSteps } from '../../../actors/machines/handlers/call-steps.ts';
 import { asDurable } from '../../../actors/machines/index.ts';
 import { REPORT } from '../../../actors/machines/xstate/protocol.ts';
@@ -255,6 +256,51 @@ test('[long] calls to a handler that a deploy has removed end at once', async ()
   expect(world.clock.now() - stoppedAt).toBeLessThan(10_000);
   expect((await recordAt(world, 'jobs_actors_troupe_dev.default.a'))!.actor.value).toBe('idle');
 });
+
+test.each([undefined, { timeoutMs: 5_000 }])(
+  '[long] the dead letters of failed calls survive a crash, with their inputs as sent (retry: %j)',
+  async (retry) => {
+    let isBroken = true;
+    const pay = async ({ state }: any, { amount, at }: { amount: number; at: Date }) => {
+      await sleep(50);
+      if (isBroken) throw new Error('closed');
+      state.paid.push(amount + at.getTime());
+    };
+    const Till = defineHandlers({
+      kind: 'Till',
+      state: { paid: [] as number[] },
+      retry,
+      inputs: { euros: z.object({ amount: z.number().transform((euros) => euros * 100), at: z.date() }) },
+      handlers: { euros: pay, cents: pay },
+    });
+    const { world, run, serve, service, api } = await startKinds(Till);
+    sleep = (ms) => world.clock.sleep(ms);
+    const till = api.actor(Till, 'a');
+    const letters = async () => (await run(api.list('deadletters'))).items;
+    world.network.faults = {
+      onWrite: (_client, _bucket, key) => (key.startsWith('deadletters') ? 'loseRequest' : 'ok'),
+    };
+    const types = ['euros', 'euros', 'cents'] as const;
+    await run(
+      Promise.all(types.map((type, at) => till.send({ type, input: { amount: at + 1, at: new Date(5) } }))),
+    );
+    expect((await run(till.get())).status.phase).toBe('idle');
+    service.crash();
+    await world.clock.advance(60_000);
+    world.network.faults = {};
+    expect(await letters()).toEqual([]);
+    isBroken = false;
+    await serve('s2');
+    await world.clock.advance(30_000);
+    const stored = await letters();
+    expect(stored).toMatchObject(
+      types.map(() => ({ spec: { origin: 'client', code: 'STEP_FAILED', message: 'closed' } })),
+    );
+    for (const { metadata } of stored) await run(api.redeliver(`default/${metadata.name}`));
+    expect([...(await run(till.get())).status.state.paid].sort()).toEqual([105, 205, 8]);
+    expect(await letters()).toEqual([]);
+  },
+);
 
 test("the kernel's steps for a call store what the machine's steps would", () => {
   const { stepper, handlers } = asDurable(Wallet);
