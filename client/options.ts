@@ -24,6 +24,7 @@ const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>
   isSimulated: hidden,
   simulatedCallError: hidden,
   simulateInvocation: hidden,
+  simulateAction: hidden,
   subjects: hidden,
   routes: hidden,
   signal: hidden,

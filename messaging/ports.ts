@@ -5,7 +5,7 @@
 import type { TaskCall } from '../schemas/custom/costly.ts';
 import type { TroupeError } from '../schemas/errors.ts';
 import type { JetStream } from './jetstream.ts';
-import type { SimulatedInvocation } from './simulated-invocation.ts';
+import type { SimulatedAction, SimulatedInvocation } from './simulated-invocation.ts';
 import type { Family } from './telemetry/metrics.ts';
 import type { Tracer } from './telemetry/tracer.ts';
 
@@ -352,6 +352,8 @@ export interface World {
   readonly simulatedCallError?: (service: { namespace: string; name: string }) => string | undefined;
   /** @internal In a simulation: takes over each invoked promise. */
   readonly simulateInvocation?: (invocation: SimulatedInvocation) => void;
+  /** @internal In a simulation: takes over each action with a body. */
+  readonly simulateAction?: (action: SimulatedAction) => Promise<void>;
   readonly clock: Clock;
   readonly random: Random;
   readonly bus: Bus;

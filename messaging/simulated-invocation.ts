@@ -1,4 +1,4 @@
-// How a simulation takes over the promises that users' kinds invoke.
+// How a simulation takes over the promises and actions of users' kinds.
 import type { KubeObject } from '../schemas/object.ts';
 
 export type InvocationResult = { readonly output: unknown } | { readonly error: unknown };
@@ -20,6 +20,13 @@ export interface SimulatedInvocation {
   start(onResult: (result: InvocationResult, usesKey: boolean) => void): void;
   /** Gives the actor a result. */
   finish(result: InvocationResult): void;
+}
+
+/** An action with a body, whose step has been committed. */
+export interface SimulatedAction {
+  readonly name: string;
+  readonly object: KubeObject;
+  run(): unknown;
 }
 
 /** What a simulation learns about one run of a handler or an effect. */

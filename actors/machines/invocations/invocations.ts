@@ -204,8 +204,10 @@ export class Invocations implements StepRuntime {
 
   run(name: string, action: () => unknown): void {
     const onError = (error: unknown) => this.warn('ActionFailed', `${name}: ${messageOf(error)}`);
+    const { simulateAction } = this.host.world;
     try {
-      Promise.resolve(action()).catch(onError);
+      const simulated = simulateAction?.({ name, object: this.current.record.object, run: action });
+      Promise.resolve(simulated ?? action()).catch(onError);
     } catch (error) {
       onError(error);
     }
