@@ -40,6 +40,8 @@ export interface MachineOutline {
   readonly machines?: Readonly<Record<string, number>>;
   /** A hash of the inline logic of each `spawnChild`, by the name under which its children are stored. */
   readonly spawns?: Readonly<Record<string, string>>;
+  /** The entry effects, each with the ID of its state and a hash of the source text of its `params`. */
+  readonly effects?: readonly { readonly state: string; readonly type: string; readonly params: string }[];
 }
 
 /** The kind's own machine is the first. */

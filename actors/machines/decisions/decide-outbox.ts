@@ -19,6 +19,7 @@ import {
   UPGRADE,
 } from '../../runtime/index.ts';
 import type { OutboxFailed } from '../definition/outbox-protocol.ts';
+import { outlinesFor, RESUME_EFFECTS } from '../lifecycle/upgrade-record.ts';
 import { applyProgress, type Progress } from '../outbox/progress.ts';
 import { isRunActive, slotsAfter, withMovedSlots } from '../outbox/runs.ts';
 import { outboxMessageOf } from '../outbox/targets.ts';
@@ -33,6 +34,9 @@ import {
   withCallsOf,
   withMessages,
 } from '../record/stored-outbox.ts';
+import { releasesIn } from '../releases/kind-releases.ts';
+import { matchEffects } from '../upgrades/match-effects.ts';
+import { outlineOf } from '../upgrades/outline.ts';
 import { localEffect, SEND } from '../xstate/protocol.ts';
 import { withSlots } from '../xstate/slots.ts';
 import { noChange, storing } from './decide.ts';
@@ -55,13 +59,42 @@ export function deletedError({ message, before, actor: { id }, definition }: Dur
 
 /** Moves the messages that a decision sends into its record. Errors: `TOO_MANY_REQUESTS`. */
 export function withSentMessages(decision: Decision, turn: DurableTurn): Decision {
-  const { message, rules, actor } = turn;
+  const { message, actor } = turn;
   const { record, effects } = decision;
   let outbox = outboxOf(turn.before);
   if (!record || (effects.length === 0 && !outbox) || message.event.type === PROGRESS) return decision;
-  if (message.event.type === UPGRADE && outbox?.slots)
-    outbox = withMovedSlots(outbox, rules.stepper.resume(rules.layout.stateOf(record)).effects);
+  if (
+    message.event.type === UPGRADE &&
+    (outbox?.slots || effects.some(({ type }) => type === RESUME_EFFECTS))
+  )
+    outbox = upgradedOutbox(outbox ?? { sequence: 0 }, decision, turn);
   return withSends(decision, outbox, headroomFor(message), turn, actor.span?.traceparent);
+}
+
+function upgradedOutbox(
+  outbox: StoredOutbox,
+  { record, effects }: Decision,
+  turn: DurableTurn,
+): StoredOutbox {
+  const { before, definition, rules, host, message } = turn;
+  const { charts } = definition.stepper;
+  const active = rules.stepper.resume(rules.layout.stateOf(record!)).effects;
+  const former = {
+    // A state that the machine has left while it settled has no run to continue.
+    slots: Object.keys(slotsAfter(outbox.slots, effects, message.id) ?? {}),
+    outline: [undefined, definition.release()].includes(before!.actor.release?.digest)
+      ? undefined
+      : outlinesFor(before!, definition, releasesIn(host.view, definition))[0],
+    machine: before!.actor.machine,
+  };
+  const current = {
+    slots: active.flatMap(({ slot }) => slot ?? []),
+    outline: charts.all.map((chart) => outlineOf(charts, chart)),
+    machine: record!.actor.machine,
+  };
+  const moved = withMovedSlots(outbox, matchEffects(former, current));
+  // The other effects start their run with this commit.
+  return { ...moved, slots: { ...slotsAfter(undefined, active, message.id), ...moved.slots } };
 }
 
 /** The result of an effect has no sender that could retry it, so only the size of a record limits what it sends. */

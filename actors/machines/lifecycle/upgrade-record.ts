@@ -11,7 +11,7 @@ import type { DurableDefinition } from '../definition/definition.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { renamingsOf } from '../upgrades/renamings.ts';
 import { leaves } from '../upgrades/state-graph.ts';
-import { upgradeMachine } from '../upgrades/upgrade-machine.ts';
+import { type Upgrade, upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { activeMachines, timerKey } from '../xstate/declarations.ts';
 import type { Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
@@ -32,7 +32,7 @@ export function upgradeStep(
   const record = stored.actor.release ? stored : withRelease(stored, definition, past);
   const { object, actor } = record;
   const isEdited = EDITED in actor.deadlines;
-  const step = upgradeMachine(definition.stepper as MachineStepper, definition.layout.stateOf(record), {
+  const step = stepFor(record, definition, {
     declared: actor.release?.declared ?? [],
     renamings: renamingsOf(record),
     outlines: stored.actor.release && !isEdited ? outlinesFor(stored, definition, releases) : [],
@@ -48,8 +48,24 @@ export function upgradeStep(
   return { ...step, effects, disarm: [...step.disarm, EDITED] };
 }
 
+function stepFor(record: ActorRecord, definition: DurableDefinition, upgrade: Upgrade): Step {
+  const [stepper, state] = [definition.stepper as MachineStepper, definition.layout.stateOf(record)];
+  try {
+    return upgradeMachine(stepper, state, upgrade);
+  } catch (error) {
+    // COMPAT(0.4.0): it publishes no transitions, so the one that cannot be taken may be part of an unchanged program.
+    const { isEdited, outlines, renamings } = upgrade;
+    if (isEdited || renamings.states || outlines.some(([root]) => root?.states)) throw error;
+    return upgradeMachine(stepper, state, { ...upgrade, skipsSettling: true });
+  }
+}
+
 /** An idle actor skips the releases that change nothing in its states, so their outlines describe it too. */
-function outlinesFor({ actor }: ActorRecord, { release }: DurableDefinition, releases: Releases): Outline[] {
+export function outlinesFor(
+  { actor }: ActorRecord,
+  { release }: DurableDefinition,
+  releases: Releases,
+): Outline[] {
   const others = latestFirst(releases).filter(({ digest, outline }) => outline && digest !== release());
   const own = others.filter(({ digest, outline }) => digest === actor.release!.digest && outline![0]?.states);
   return [...own, ...others].map(({ outline }) => outline!);

@@ -24,22 +24,13 @@ export function slotsAfter(
   return slots.length > 0 ? Object.fromEntries(slots) : undefined;
 }
 
-/**
- * Follows an upgrade, after which `active` are the entry effects. An effect whose state was renamed continues its run,
- * so that it does not repeat its calls.
- */
-export function withMovedSlots(outbox: StoredOutbox, active: readonly Effect[]): StoredOutbox {
+/** Follows an upgrade. `moved` has the new slot of each effect that continues its run, and so repeats no call. */
+export function withMovedSlots(outbox: StoredOutbox, moved: ReadonlyMap<string, string>): StoredOutbox {
   const { slots = {}, calls, messages } = outbox;
-  const current = active.flatMap(({ slot }) => slot ?? []);
-  const free = current.filter((slot) => !Object.hasOwn(slots, slot));
-  const effectOf = (slot: string) => slot.slice(slot.indexOf('.'));
-  const moved = new Map<string, string>();
-  for (const slot of Object.keys(slots)) {
-    const at = free.findIndex((one) => effectOf(one) === effectOf(slot));
-    if (current.includes(slot)) moved.set(slot, slot);
-    else if (at >= 0) moved.set(slot, free.splice(at, 1)[0]!);
-  }
-  const runOf = (run: string) => run.replace(/^.*(?=@)/, (slot) => moved.get(slot) ?? slot);
+  const taken = new Set(moved.values());
+  // The calls of a removed effect must not pass to the one that has moved into its slot.
+  const slotOf = (slot: string) => moved.get(slot) ?? (taken.has(slot) ? `removed.${slot}` : slot);
+  const runOf = (run: string) => run.replace(/^.*(?=@)/, slotOf);
   return {
     ...outbox,
     slots: Object.fromEntries([...moved].map(([from, to]) => [to, slots[from]!])),

@@ -15,6 +15,7 @@ import { type Candidate, type Former, FormerMachine, RENAMED, stateOfInvoke } fr
 import { type Comparison, type Current, locate, matchByEvidence, type Pairs, renaming } from './match.ts';
 import { invokeRules, isSameWork, matchInvokes } from './match-invokes.ts';
 import { matchSpawn } from './match-spawns.ts';
+import { checkMovedOut } from './moved-out.ts';
 import { outlineOf } from './outline.ts';
 import type { Renamings } from './renamings.ts';
 
@@ -133,6 +134,7 @@ class Children {
     const added = current.filter((one) => one.node && !pairs.has(one));
     for (const [to, from] of matchByEvidence(stopped, added, invokeRules(chart, comparison)))
       if (isSameWork(from, to)) pairs.set(to, this.resume(from));
+    this.checkLost(former, pairs, comparison);
     const kept = new Set([...pairs.values()].map(({ ref }) => ref));
     for (const one of former) if (one.ref !== undefined && !kept.has(one.ref)) this.stop(one);
     this.link(parent, (all) => all.filter(([id]) => !former.some(({ storedId }) => storedId === id)));
@@ -142,6 +144,19 @@ class Children {
       pairs.delete(to);
     }
     return pairs;
+  }
+
+  private checkLost(former: readonly Former[], pairs: Pairs, comparison: Comparison): void {
+    const { charts, actors } = this;
+    const kept = [...pairs].flatMap(([to, from]) => (isSameWork(from, to) || from.hasEnded ? from.ref : []));
+    for (const one of former) {
+      if (one.ref === undefined || kept.includes(one.ref)) continue;
+      const now = charts.all
+        .map((chart) => outlineOf(charts, chart))
+        .filter((its) => its !== comparison.outline);
+      const [, ...descendants] = subtreeOf(actors, one.ref).map((ref) => actors[ref]!);
+      checkMovedOut(one, descendants, { before: comparison.former.others(), now }, comparison);
+    }
   }
 
   /** Assigns a stored child to an invoke. Returns false if the invoke must start again. */

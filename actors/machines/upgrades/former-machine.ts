@@ -22,6 +22,8 @@ export const RENAMED = '=';
 export interface Former extends Activity {
   /** Its ID in the record, after `upgrades`. Undefined if its state was not active. */
   readonly storedId?: string;
+  /** Its former `code`, if `code` is that of this release. */
+  readonly storedCode?: string;
   /** The child of an invoke. Undefined after `stopChild`. */
   readonly ref?: Ref;
   /** True for an invoke whose child no longer runs. */
@@ -103,6 +105,12 @@ export class FormerMachine {
       return { ...known, id, storedId, leftMs: pending.get(storedId), stated: this.stated(id) };
     });
     return [...active, ...this.inactive(this.outline?.timers, this.timerIds)];
+  }
+
+  /** The other machines of the release that has this outline. */
+  others(): MachineOutline[] {
+    const [all = []] = this.source.candidates.find(([outline, at]) => outline[at] === this.outline) ?? [];
+    return all.filter((one) => one !== this.outline);
   }
 
   candidatesOf(src: string): Candidate[] {

@@ -54,7 +54,10 @@ const share = (from: Activity, to: Activity, traits: readonly Trait[]): boolean 
 
 /** False if one has only taken the place of the other, so that its result may mean something else. */
 export function isSameWork(from: Former, to: Current): boolean {
-  return from.stated !== undefined || share(from, to, [givenId, name, logic]);
+  return (
+    from.stated !== undefined ||
+    share({ ...from, code: from.storedCode ?? from.code }, to, [givenId, name, logic])
+  );
 }
 
 export function invokeRules({ sources }: Chart, { outline }: Comparison): Rules {
@@ -87,8 +90,8 @@ export function matchInvokes(
   comparison: Comparison,
 ): Pairs {
   const rules = invokeRules(chart, comparison);
-  const former = given.map((one) =>
-    isUnchanged(one, given, current) ? { ...one, stated: { to: one.storedId! } } : one,
+  const former = withCurrentCode(given, current).map((one, _, all) =>
+    isUnchanged(one, all, current) ? { ...one, stated: { to: one.storedId! } } : one,
   );
   if (comparison.former.outline) return match(former, current, rules, comparison);
   // Without an outline, the invokes of the other states may always have been there.
@@ -111,6 +114,31 @@ export function matchInvokes(
     if (moved) throw movedAway(from, moved, 'invoke', comparison);
   }
   return match(former, active, rules, comparison);
+}
+
+/**
+ * A bundler can change the source text of all invokes at once. If each has kept its ID, state, name and targets, and no
+ * former text is found in another place, only their texts have changed.
+ */
+function withCurrentCode(former: Former[], current: readonly Current[]): Former[] {
+  const isAlike = (from: Former, to: Current) =>
+    (from.state ?? to.state) === to.state &&
+    name(from) === name(to) &&
+    (!from.done || (targets(from) === targets(to) && from.error?.targets === to.error?.targets));
+  const heirOf = (from: Former) =>
+    current.find((to) => to.id === (from.storedId ?? from.id) && isAlike(from, to));
+  const heirs = former.map(heirOf);
+  const isCertain = (from: Former, heir: Current | undefined) => {
+    if (!heir || from.stated || from.isEntered) return false;
+    const changed = [logic, input, actions].filter((trait) => trait(from) !== trait(heir));
+    if (current.some((to) => share(from, to, changed))) return false;
+    if (from.code === heir.code || givenId(from)) return true;
+    const alike = current.filter((to) => isAlike(from, to) && !givenId(to));
+    // COMPAT(0.4.0): it publishes no transitions, and an unchanged program must start, so the order counts.
+    return from.done ? alike.length === 1 : alike.every((to) => heirs.includes(to));
+  };
+  if (!former.every((from, at) => isCertain(from, heirs[at]))) return former;
+  return former.map((from, at) => ({ ...from, code: heirs[at]!.code, storedCode: from.code }));
 }
 
 // COMPAT(0.4.0): it publishes no transitions, and 0.3.0 stores no `code`, so two invokes of a state can look the same.

@@ -3,7 +3,7 @@
 import type { AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import type { MachineOutline, Reaction } from '../../../schemas/custom/outline.ts';
-import { type Chart, type Charts, nodesOf } from '../xstate/charts.ts';
+import { type Chart, type Charts, nameOf, nodesOf } from '../xstate/charts.ts';
 import { isMachine } from '../xstate/internals.ts';
 import { HASH_LENGTH, identityOf, textOf } from '../xstate/invoke-identity.ts';
 import { enteredBy, pathOf } from './state-graph.ts';
@@ -47,6 +47,12 @@ function describe(charts: Charts, chart: Chart): Required<MachineOutline> {
     })),
     machines: Object.fromEntries(machines),
     spawns: Object.fromEntries(spawns.map(([name, logic]) => [name, hashOf([textOf(logic)])])),
+    effects: [...chart.effectStates].flatMap(({ id, entry }) =>
+      entry.flatMap((action) => {
+        const type = nameOf(action) ?? '';
+        return charts.effects.has(type) ? { state: id, type, params: hashOf([Object(action).params]) } : [];
+      }),
+    ),
   };
 }
 

@@ -12,8 +12,9 @@ import {
 import type { Reaction } from '../../../schemas/custom/outline.ts';
 import { orElse } from '../../../schemas/errors.ts';
 import { UPGRADE } from '../../runtime/index.ts';
+import { describes, nameOf, nodesOf } from '../xstate/charts.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
-import type { GuardInternals, XSnapshot } from '../xstate/internals.ts';
+import type { ActionInternals, GuardInternals, XSnapshot } from '../xstate/internals.ts';
 import { isActive, type Member } from '../xstate/snapshots.ts';
 import { evaluate } from './evaluate.ts';
 import type { Comparison } from './match.ts';
@@ -45,10 +46,10 @@ export function settle(
 ): void {
   const { actor, chart } = member;
   if (!isActive(member)) return;
-  const states = doneStates(member, comparison).filter(isOpen);
-  const endings = new Map(
-    [...states, ...ended.filter(isOpen)].map((one) => [{ type: one.type, ...one.payload?.() }, one]),
+  const open = [...doneStates(member, comparison), ...ended].filter(
+    (one) => isOpen(one) && !isIntercepted(one),
   );
+  const endings = new Map(open.map((one) => [{ type: one.type, ...one.payload?.() }, one]));
   const transient = actor.getSnapshot()._nodes.find((node) => isTransient(node, actor.getSnapshot(), nowMs));
   if (!transient && endings.size === 0) return;
   let refusal: UpgradeNeeded | undefined;
@@ -86,6 +87,15 @@ function isOpen({ node, type, former, isNew }: Ending): boolean {
   return isNew || leaves(node, type) || (!!former && !former.targets && !!reactionTo(node, type).targets);
 }
 
+/** True if an inner state may have taken the event in place of a transition that has not changed. */
+function isIntercepted({ node, type, former, isNew }: Ending): boolean {
+  if (isNew || (former && former.targets !== reactionTo(node, type).targets)) return false;
+  // The state was done when its own event was raised, so its other inner states were not active.
+  if (node.type === 'compound' && type.startsWith('xstate.done.state.')) return false;
+  const inner = nodesOf(node).slice(1);
+  return inner.some(({ transitions }) => [...transitions.keys()].some((one) => describes(one, type)));
+}
+
 function transitionsFor(
   ending: Ending,
   event: AnyEventObject,
@@ -103,13 +113,26 @@ function transitionsFor(
 
 /** A guard that reads the event is left to the next event, unless the state is exited in any case. */
 function isTransient({ always = [] }: AnyStateNode, snapshot: XSnapshot, nowMs: number): boolean {
-  if (always.some(({ guard, target }) => !guard && target)) return true;
+  const isExit = (one: AnyTransitionDefinition) => !mayRest(one, snapshot);
+  const last = always.findIndex(({ guard }) => !guard);
+  if (always[last]?.target && always.slice(0, last + 1).every(isExit)) return true;
   const event = watchedEvent(nowMs, () => {
     throw new Error('the event is not stored');
   });
   const enabled = orElse(undefined, () => always.find((one) => passes(one, snapshot, event)));
-  // A transition with neither a guard nor a target runs after every event, and has run after the last.
-  return enabled?.guard !== undefined;
+  return (enabled?.guard ?? enabled?.target) !== undefined && isExit(enabled!);
+}
+
+/** xstate rests after an `always` that changes neither the state nor the context, and repeats it after each event. */
+function mayRest({ source, target = [], actions }: AnyTransitionDefinition, snapshot: XSnapshot): boolean {
+  const isAtStart = (node: AnyStateNode): boolean =>
+    snapshot._nodes.includes(node) &&
+    (node.type === 'compound' ? node.initial.target : Object.values(node.states)).every(isAtStart);
+  const continues = (given: ActionInternals) => {
+    const { type, delay } = Object(source.machine.implementations.actions[nameOf(given) ?? ''] ?? given);
+    return type === 'xstate.assign' || (type === 'xstate.raise' && delay === undefined);
+  };
+  return target.every(isAtStart) && !actions.some(continues);
 }
 
 function passes({ guard }: AnyTransitionDefinition, snapshot: XSnapshot, event: AnyEventObject): boolean {

@@ -32,6 +32,8 @@ export interface Upgrade extends FormerRelease {
   /** The root machine's input. */
   readonly input: unknown;
   readonly nowMs: number;
+  /** Leaves the enabled transitions to the actor's next event. */
+  readonly skipsSettling?: boolean;
 }
 
 /** Throws `UpgradeNeeded`. */
@@ -54,7 +56,8 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
       const ended = [...finishedInvokes(member, machine, finished), ...fired];
       return { member, machine, ended, added: addInvokes(member, machine) };
     });
-    for (const { member, machine, ended } of prepared) settle(member, machine, ended, nowMs);
+    if (!upgrade.skipsSettling)
+      for (const { member, machine, ended } of prepared) settle(member, machine, ended, nowMs);
     // As in xstate, the invoke of a state that is left at once does not start.
     for (const { member, added } of prepared)
       for (const child of added) if (isActive(member) && !isStopped(child)) child.start();

@@ -29,7 +29,7 @@ function published(...all: Release[]) {
   );
 }
 
-/** With `isUnchanged`, the machine stays the same, and the records are those of a release that left no outline. */
+/** With `isUnchanged`, the machine stays the same, and the records are those of 0.4.0 or an earlier release. */
 export function runDeploy(seed: number, isUnchanged = false) {
   const dice = new Dice(seededRandom(seed));
   const [tree, isChild] = [dice.tree(), dice.chance(0.2)];
@@ -49,6 +49,8 @@ export function runDeploy(seed: number, isUnchanged = false) {
   const author: Author = { repeats: new Set(), skips: new Set() };
   const next = releaseFor(root, isChild, upgrades);
   const releases = published(first, next);
+  if (isUnchanged && seed % 2 === 0)
+    releases.started.push({ digest: 'former', serial: 0, outline: [{ invokes: releases.checked.invokes }] });
   while (refusals.length < MAX_UPGRADES) {
     const kind = Object.create(next.kind, { upgrades: { value: upgrades } });
     const second = { ...next, kind, version: upgrades.length + 1 };

@@ -28,7 +28,7 @@ test('an accepted deploy repeats nothing, loses nothing and settles, and a refus
   if (!SEED) expect(refused.length).toBeLessThan(seeds.length / 3);
 }, 600_000);
 
-test('an unchanged machine continues the records of a release that it knows nothing about', () => {
+test('an unchanged machine continues the records of a release that has published at most its invokes', () => {
   for (const seed of seeds.slice(0, Math.ceil(seeds.length / 5)))
     expect({ seed, ...runDeploy(seed, true) }).toMatchObject({ seed, refusals: [], faults: [] });
 }, 600_000);

@@ -26,7 +26,15 @@ async function start(first: any) {
     current = await serve(`next-${++count}`, [next]);
   };
   const status = async () => (await run<any>(api.actor(first, 'a').get())).status;
-  return { ...fixture, deploy, status };
+  /** Leaves what 0.4.0 publishes. */
+  const dropOutlines = async () => {
+    const crd: any = await run(api.get('customresourcedefinitions', 'orders.actors.troupe.dev'));
+    const { annotations } = crd.metadata;
+    const withoutOutline = (key: string, value: unknown) => (key === 'outline' ? undefined : value);
+    annotations[CHECKED_RELEASE] = JSON.stringify(JSON.parse(annotations[CHECKED_RELEASE]), withoutOutline);
+    await run(api.replace(crd));
+  };
+  return { ...fixture, deploy, status, dropOutlines };
 }
 
 const pay = (target: string) => ({ id: 'charge', src: 'charge', onDone: { target, actions: count } });
@@ -37,14 +45,8 @@ const inParent = (upgrades?: unknown) =>
 test.each(['this release', '0.4.0'])(
   'a finished invoke of %s does not run again in its parent',
   async (by) => {
-    const { run, api, deploy, status } = await start(inStep());
-    if (by === '0.4.0') {
-      const crd: any = await run(api.get('customresourcedefinitions', 'orders.actors.troupe.dev'));
-      const { annotations } = crd.metadata;
-      const withoutOutline = (key: string, value: unknown) => (key === 'outline' ? undefined : value);
-      annotations[CHECKED_RELEASE] = JSON.stringify(JSON.parse(annotations[CHECKED_RELEASE]), withoutOutline);
-      await run(api.replace(crd));
-    }
+    const { dropOutlines, deploy, status } = await start(inStep());
+    if (by === '0.4.0') await dropOutlines();
     await expect(deploy(inParent())).rejects.toThrow(
       'renameInvokes({ "charge": "charge" }, { state: "open.shipping" })',
     );
@@ -144,4 +146,122 @@ test('renameTimers refuses an ID that no timer can have', () => {
   expect(() => renameTimers({ 1000: '2000' })).toThrow(
     '"1000" does not have the form xstate.after.DELAY.STATE_ID',
   );
+});
+
+/** Changes the digest, and nothing in the actor's state. */
+const unrelated = { done: { after: { 60000: {} } } };
+const note = ({ event }: any) => void runs.push(`note ${event.by}`);
+
+test.each([
+  ['without a target', { always: [{ guard: () => true, actions: note }, { target: 'done' }] }],
+  [
+    'to the active state',
+    { always: { guard: () => true, target: '.b' }, ...steps({ a: {}, b: { entry: note } }) },
+  ],
+])('an upgrade does not repeat an `always` %s', async (_, open) => {
+  const { deploy } = await start(release(open));
+  runs = [];
+  await deploy(release(open, unrelated));
+  expect(runs).toEqual([]);
+});
+
+test('an added `always` without a target changes the context', async () => {
+  const { deploy, status } = await start(release({}));
+  await deploy(release({ always: { guard: ({ context }: any) => context.n < 2, actions: count } }));
+  expect((await status()).context).toEqual({ n: 2 });
+});
+
+test('a program of 0.4.0 starts although time has enabled an `always` that needs the event', async () => {
+  let isLate = false;
+  const actions = assign(({ event }: any) => ({ n: event.order.n }));
+  const open = { always: { guard: () => isLate, target: 'done', actions } };
+  const { deploy, status, dropOutlines } = await start(release(open));
+  await dropOutlines();
+  isLate = true;
+  await deploy(release(open, unrelated));
+  expect((await status()).phase).toBe('open');
+});
+
+test('an upgrade does not take an `onDone` whose event an inner state has handled', async () => {
+  const open = {
+    invoke: pay('done'),
+    ...steps({ held: { on: { 'xstate.done.actor.charge': 'seen' } }, seen: {} }),
+  };
+  const { deploy, status } = await start(release(open));
+  await deploy(release(open, unrelated));
+  expect((await status()).phase).toEqual({ open: 'seen' });
+});
+
+describe('when a bundler changes the text of all inline logic', () => {
+  const inline = (text: string) => ({
+    src: fromPromise(Object.assign(async () => runs.push(text), { toString: () => text })),
+  });
+
+  test('the only invoke of each state stays finished', async () => {
+    const regions = (a: string, b: string) =>
+      release({ type: 'parallel', states: { a: { invoke: inline(a) }, b: { invoke: inline(b) } } });
+    const { deploy } = await start(regions('a', 'b'));
+    await deploy(regions('c', 'd'));
+    expect(runs).toEqual(['a', 'b']);
+  });
+
+  test('two invokes of one state keep their order only if 0.4.0 has stored them', async () => {
+    const both = (...texts: string[]) => release({ invoke: texts.map(inline) });
+    const { deploy, dropOutlines } = await start(both('a', 'b'));
+    await expect(deploy(both('c', 'd'))).rejects.toThrow('unclear');
+    await dropOutlines();
+    await deploy(both('c', 'd'));
+    expect(runs).toEqual(['a', 'b']);
+  });
+});
+
+test.each([
+  ['charge', 'child'],
+  ['child', 'charge'],
+])('finished work that moves from the invoke of %s to that of %s is refused', async (from, to) => {
+  const child = createMachine({ invoke: { src: 'charge' } } as any, { actors: { charge } });
+  const invoking = (src: string, upgrades?: unknown) =>
+    release(
+      { invoke: { id: src, src } },
+      { actors: { charge, ...(src === 'child' && { child }) }, upgrades },
+    );
+  const { deploy } = await start(invoking(from));
+  await expect(deploy(invoking(to))).rejects.toThrow(`renameInvokes({ "${from}": "stopped" })`);
+  await deploy(invoking(to, [renameInvokes({ [from]: 'stopped' })]));
+  expect(runs).toEqual(['charge', 'charge']);
+});
+
+describe('entry effects of one name', () => {
+  const credit = async (id: string, { send }: any) => void (await send(Wallet, id, { type: 'credit' }));
+  const Wallet: any = defineKind({
+    kind: 'Wallet',
+    machine: createMachine({ context: { n: 0 }, on: { credit: { actions: count } } } as any),
+  });
+  const crediting = (ids: string) => ({ entry: [...ids].map((params) => ({ type: 'credit', params })) });
+
+  test.each([
+    ['change places', crediting('ab'), crediting('ba'), [1, 1]],
+    ['lose the first', crediting('ab'), crediting('b'), [1, 1]],
+    ['gain a first', crediting('b'), crediting('ab'), [1, 1]],
+    ['start as the machine settles', {}, { always: 'done' }, [1, 1]],
+    [
+      'are left and entered as the machine settles',
+      crediting('ab'),
+      { ...crediting('ab'), always: 'done' },
+      [2, 2],
+    ],
+  ])('make each call once when they %s', async (_, before, after, expected) => {
+    const options = { effects: { credit }, done: crediting('ab') };
+    const { world, run, api, serve, service } = await startKinds(Wallet);
+    let current = service;
+    for (const [at, open] of [before, after, after].entries()) {
+      const Order = release(open, options);
+      current.crash();
+      current = await serve(`next-${at}`, [Wallet, Order]);
+      await world.clock.advance(10_000);
+      await run(api.actor(Order, 'a').apply({}));
+    }
+    const wallets = await run<any[]>(Promise.all(['a', 'b'].map((id) => api.actor(Wallet, id).get())));
+    expect(wallets.map(({ status }) => status.context.n)).toEqual(expected);
+  });
 });
