@@ -20,8 +20,14 @@ export function residentMebibytes(pid: number, field: 'VmRSS' | 'VmHWM' = 'VmRSS
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1_024;
 }
 
-export function diskBytes(directory: string): number {
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
-    .reduce((sum, size) => sum + size, 0);
+/** A running server can remove a file or directory during the count. */
+export function diskBytes(path: string): number {
+  try {
+    const stats = statSync(path);
+    const names = stats.isDirectory() ? readdirSync(path) : [];
+    return names.reduce((sum, name) => sum + diskBytes(join(path, name)), stats.size);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0;
+    throw error;
+  }
 }
