@@ -41,6 +41,14 @@ const READER = workload(
 );
 const marked = (path: string, value?: string) =>
   ['2', '1'].map((one) => [settings(value ?? one), withField(READER, `${META}.${path}`, one)]);
+const sealed = (value: string) => [
+  object('bitnami.com/v1alpha1', 'SealedSecret', 'web', { encryptedData: { a: value } }),
+  withField(
+    workload('Deployment', 'web', {}, { image: 'web:1', envFrom: [{ secretRef: { name: 'web' } }] }),
+    `${META}.annotations[checksum]`,
+    value,
+  ),
+];
 const ON_DELETE = { updateStrategy: { type: 'OnDelete' } };
 
 // biome-ignore format: a table
@@ -68,6 +76,7 @@ const CASES: [title: string, experiment: string, newAndOld: object[][], findings
   ["the chart's version on the pods", 'upgrade', marked('labels[helm.sh/chart]', 'same'), [`warning needless-restart ${META}.labels[helm.sh/chart]`]],
   ['a checksum of the same values', 'upgrade', marked('annotations[checksum]', 'same'), [`warning needless-restart ${META}.annotations[checksum]`]],
   ['a checksum of other values', 'upgrade', marked('annotations[checksum]'), []],
+  ['a checksum of a Secret that an operator writes', 'upgrade', ['2', '1'].map(sealed), [`advice needless-restart ${META}.annotations[checksum]`]],
   ['an annotation for an agent', 'upgrade', marked('annotations[inject]', 'same'), [`advice needless-restart ${META}.annotations[inject]`]],
 ];
 
@@ -87,6 +96,7 @@ const selecting = (name: string, selector: object, port = 80) =>
 // biome-ignore format: a table
 test.each([
   ['a selector or a target port', [selecting('front', { app: 'db' }), listening('web', 80), listening('db', 81)]],
+  ['the only Service of another workload', [selecting('web-public', { app: 'db' }), service('web'), listening('web', 80), listening('db', 81)]],
   ['two likely workloads', [selecting('web', { app: 'bd' }), listening('web', 80), listening('db', 80)]],
   ['an overlap or a target port', [selecting('web', { part: 'a' }),
     ...[listening('web', 81), listening('db', 80)].map((one) => withField(one, `${META}.labels.part`, 'a'))]],
@@ -95,6 +105,15 @@ test.each([
 ])('an ambiguous cause names both and has no patch: %s', async (_, manifests) => {
   const { findings } = await check(manifests, []);
   expect(findings.map(({ cause, patch }) => [cause, patch])).toEqual([[expect.stringMatching(/either.*default\/web.*default\/db/i), undefined]]);
+});
+
+test.each([
+  ['swapped selectors get no patch', ['db', 'web'], [80, 81], undefined],
+  ['swapped target ports get verified patches', ['web', 'db'], [81, 80], true],
+])('%s', async (_, apps, ports, fixed) => {
+  const services = ['web-svc', 'db-svc'].map((name, at) => selecting(name, { app: apps[at] }, ports[at]));
+  const { findings } = await check([...services, listening('web', 80), listening('db', 81)], []);
+  expect(findings.map(({ patch }) => patch?.fixed)).toEqual([fixed, fixed]);
 });
 
 describe('a patch that passes its own experiment is not verified', () => {
@@ -114,6 +133,22 @@ describe('a patch that passes its own experiment is not verified', () => {
         patch: { fixed: false, reason: expect.stringContaining('rollout finds quota-exceeded') },
       },
       { id: 'missing-prestop', patch: { fixed: true } },
+    ]);
+  });
+
+  test.each(['metrics', 'health'])('if it sends clients to the port for %s', async (name) => {
+    const { findings } = await check(app('web', 1, { ports: [{ name, containerPort: 9090 }] }), []);
+    expect(findings).toMatchObject([
+      { id: 'service-port', patch: { fixed: false, reason: expect.stringContaining(`named ${name}`) } },
+    ]);
+  });
+
+  test('if it sends clients to a sidecar', async () => {
+    const containers = [{ name: 'main', image: 'web:1' }, server('sql', 5432)];
+    const front = withField(service('web'), 'spec.ports[0].targetPort', 'http');
+    const { findings } = await check([front, workload('Deployment', 'web', {}, {}, { containers })], []);
+    expect(findings).toMatchObject([
+      { patch: { fixed: false, reason: expect.stringContaining('main declares no') } },
     ]);
   });
 

@@ -55,3 +55,19 @@ test.each([
   const assumption = 'The hook Job default/orphan deletes StatefulSet default/db before the upgrade';
   expect(assumptions.includes(assumption)).toBe(severity === 'warning');
 });
+
+test('an immutable field of a claim stays an error, although a hook may delete it', async () => {
+  const [, from, to] = RELEASES.find(([title]) => title === 'a removed storage class')!;
+  const hooks = [
+    {
+      apiVersion: `${RBAC}/v1`,
+      kind: 'RoleBinding',
+      metadata: { name: 'migrate' },
+      roleRef: { apiGroup: RBAC, kind: 'ClusterRole', name: 'edit' },
+      subjects: [{ kind: 'ServiceAccount', name: 'default' }],
+    },
+    object('batch/v1', 'Job', 'migrate', { template: template('migrate', {}, { restartPolicy: 'Never' }) }),
+  ].map((one) => withField(one, 'metadata.annotations[helm.sh/hook]', 'pre-upgrade'));
+  const { findings } = await check([...to, ...hooks], ['upgrade'], { from });
+  expect(findings).toMatchObject([{ id: 'immutable-field', severity: 'error' }]);
+});

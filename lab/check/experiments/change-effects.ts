@@ -8,7 +8,8 @@ import { isBatch, type Release, serverFields, type Workload } from '../applicati
 import type { Observation } from '../findings.ts';
 import { exitsOf, outdatedPods } from '../measure.ts';
 import { fieldsOf, valueAt } from '../patch.ts';
-import { changedKeys, firstDifference, sideOf } from '../release.ts';
+import { referencesIn } from '../references.ts';
+import { changedKeys, counterpart, firstDifference, sideOf } from '../release.ts';
 import type { Run } from '../trial.ts';
 import { hookPathOf } from './hooks.ts';
 import { interruptedPorts } from './lost-requests.ts';
@@ -25,13 +26,14 @@ export function changeEffects(run: Run, release: Release, after: readonly KubeOb
   if (release.origin !== 'given' || ['release', 'settle'].includes(run.violation?.invariant ?? '')) return [];
   const [old, next] = [sideOf(release.before), sideOf(after)];
   const changed = changedKeys(old.objects, next.objects);
+  const compared = next.objects.filter((one) => counterpart(old.objects, one)).map(labelOf);
   const ofWorkloads = next.workloads.flatMap((workload) => {
     const was = old.workloads.find(({ label }) => label === workload.label);
     if (!was || isBatch(workload) || isHook(workload.object)) return [];
     return [
       ...interruptedPorts(run, was, next),
       ...keptPods(run, was, workload),
-      ...needlessRestart(run, was, workload, changed),
+      ...needlessRestart(run, was, workload, { changed, compared }),
     ];
   });
   const intended = changed.filter((key) => !release.generated.includes(key));
@@ -94,9 +96,9 @@ function needlessRestart(
   run: Run,
   was: Workload,
   workload: Workload,
-  changed: readonly string[],
+  { changed, compared }: Record<'changed' | 'compared', readonly string[]>,
 ): Observation[] {
-  const { object, pod, podPath, services } = workload;
+  const { object, pod, podPath, services, namespace } = workload;
   const containers = serverFields(workload).map(({ container }) => container);
   const stopped = containers.filter(({ name }) => exitsOf(run, workload, name).some(({ atMs }) => atMs >= 0));
   const differs = (path: string): boolean => !!firstDifference(was.object, object, path);
@@ -118,9 +120,13 @@ function needlessRestart(
     readKeys(workload, changed).length > 0 ||
     keys.some(isUsed);
   if (!keys[0] || stopped.length === 0 || isNeeded || outdatedPods(run, was, workload) > 0) return [];
-  // A checksum can stand for a ConfigMap that the pods read through the API.
-  const isInert = (key: string): boolean =>
-    RELEASE_KEY.test(key) || (CHECKSUM_KEY.test(key) && changed.length === 0);
+  // A checksum can stand for a ConfigMap that the pods read through the API, or a Secret that an operator writes.
+  const sources = [...referencesIn(pod, podPath, true)].map(
+    ({ kind, name }) => `${kind} ${namespace}/${name}`,
+  );
+  const isUnchanged =
+    changed.length === 0 && sources.length > 0 && sources.every((one) => compared.includes(one));
+  const isInert = (key: string): boolean => RELEASE_KEY.test(key) || (CHECKSUM_KEY.test(key) && isUnchanged);
   return [
     {
       id: 'needless-restart',

@@ -281,6 +281,8 @@ function withDeletingHook(
 ): Observation | undefined {
   if (failure?.id !== 'immutable-field') return failure;
   const object = after.find((one) => labelOf(one) === failure.object)!;
+  // If the hook did delete a claim, the upgrade would lose its data.
+  if (object.kind === 'PersistentVolumeClaim') return failure;
   const definition = after
     .concat(before)
     .find((one) => isDefinition(one) && valueAt(one, 'spec.names.kind') === object.kind);

@@ -107,8 +107,23 @@ function wrongPort(
     workload: backend.label,
     advice: `Target a port of the pods (${open.join(', ') || 'they declare none'}), or declare this one`,
     edits: isUsed && unused[0] ? [{ object: labelOf(service), path, value: unused[0] }] : undefined,
-    unverifiable: unused.length > 1 ? 'The pods have several ports, and any of them would answer' : undefined,
+    unverifiable: doubtAbout(unused, backend),
   };
+}
+
+/** Every open port answers in a simulation, so a rerun cannot show that it is the one for clients. */
+function doubtAbout([port, second]: readonly number[], backend: Workload): string | undefined {
+  if (second) return 'The pods have several ports, and any of them would answer';
+  const first = backend.pod.containers[0]!;
+  if (knownPorts(first).length === 0)
+    return `Container ${first.name} declares no port, and may be the server`;
+  const { name = '' } =
+    serverFields(backend)
+      .flatMap(({ container }) => container.ports ?? [])
+      .find(({ containerPort }) => containerPort === port) ?? {};
+  return isMonitoring({ name }) || /health|probe|admin|management|debug/.test(name)
+    ? `Port ${port} is named ${name}, so clients may need a port that the pods do not declare`
+    : undefined;
 }
 
 /** A workload that the Service does not select, and may be meant for: it has the Service's name or its target port. */
@@ -122,10 +137,14 @@ function otherBackend(
   const others = workloads.filter(
     (one) => one.namespace === namespace && !isBatch(one) && !one.services.includes(service),
   );
-  const isOwn = backend.name === name || backend.services.length === 1;
+  const words = name.split('-');
+  const likeness = (one: Workload): number =>
+    one.name.split('-').filter((word) => words.includes(word)).length;
+  // A workload that has a Service already is ruled out only if this one is named after the selected workload.
+  const isRuledOut = (one: Workload): boolean =>
+    one.services.length > 0 && (backend.name === name || likeness(backend) > likeness(one));
   const mayServe = (one: Workload): boolean =>
-    (one.services.length === 0 || !isOwn) &&
-    serverFields(one).some(({ container }) => hasPort(container, port));
+    !isRuledOut(one) && serverFields(one).some(({ container }) => hasPort(container, port));
   return others.find((one) => one.name === name) ?? others.find(mayServe);
 }
 
