@@ -84,6 +84,29 @@ export function activeNodes(node: AnyStateNode, value: unknown): AnyStateNode[] 
   ];
 }
 
+/**
+ * The state that a machine without running work or timers cannot leave, although the success of its promise would have
+ * left it. Any other transition with a target counts as a way out, and so does a child machine.
+ */
+export function deadEndOf(root: AnyStateNode, value: unknown): string | undefined {
+  const nodes = activeNodes(root, value);
+  const isWayOut = ({ eventType, target }: AnyTransitionDefinition) =>
+    target && !/^xstate\.(done|error)\./.test(eventType);
+  const mayMove = ({ transitions, always = [], invoke, machine }: AnyStateNode) =>
+    [...transitions.values(), always].flat().some(isWayOut) ||
+    invoke
+      .map(({ src }) => (typeof src === 'string' ? machine.implementations.actors[src] : src))
+      .some((logic) => logic && 'root' in logic && !isRetryMachine(logic));
+  if (nodes.some(mayMove)) return undefined;
+  const isWaiting = ({ invoke, transitions }: AnyStateNode) =>
+    invoke.some(({ id }) =>
+      transitions
+        .get(`xstate.done.actor.${id}`)
+        ?.every(({ guard, target }) => !guard && target?.some((one) => !nodes.includes(one))),
+    );
+  return nodes.find((node) => node.type === 'atomic' && isWaiting(node))?.path.join('.');
+}
+
 /** Draws each state with its transitions. Those of `path` are bold, and have their positions in it. */
 export function drawPath({ states, edges }: KindChart, path: readonly string[], value: unknown): string[] {
   const [root] = states.keys();

@@ -101,6 +101,8 @@ async function search(execute: Execute, options: ExploreOptions): Promise<Report
       'rest',
       `${runs - rested} of ${runs} runs ended before their timers and work had finished.`,
     );
+  for (const [name, error] of knowledge.errors)
+    if (error !== undefined) knowledge.warn(`error ${name}`, `${name} threw each time that it ran: ${error}`);
   for (const name of run.app.safeToRepeat ?? [])
     if (![...knowledge.work.keys()].some((one) => one === name || one.endsWith(`.${name}`)))
       knowledge.warn(`safe ${name}`, `safeToRepeat names ${name}, which never ran.`);
@@ -141,6 +143,7 @@ function gapsOf({ knowledge, app }: Run, events: number, rested: number): string
       hasEnded ? [] : `${name} never ended. ${REAL_WAIT}`,
     ),
     ...(events === 0 ? ['No actor accepted an event, so nothing was tested.'] : []),
+    ...(app.whenIdle && !knowledge.wasIdle ? ['No run was idle, so whenIdle was never checked.'] : []),
     ...(rested === 0 && app.atRest ? ['No run came to rest, so atRest was never checked.'] : []),
   ];
 }

@@ -106,6 +106,9 @@ export class Generator {
     if (this.#chance(haste / 2)) return this.#chance(0.7) ? undefined : run.take({ type: 'wait', ms: 2 });
     await run.take({ type: 'wait', ms: 10 });
     for (let left = MAX_RESULTS; left > 0 && run.work.jobs.size > 0; left -= 1) {
+      // A delayed result is aimed at a timer, which a further event would often cancel.
+      const nowMs = run.world.clock.now();
+      if ([...run.work.jobs].some(({ dueMs = 0 }) => dueMs > nowMs + WORK_MS) && this.#chance(0.5)) break;
       if (this.#chance(this.#canInterrupt(run) ? Math.max(haste, 0.4) : haste / 2)) return;
       await run.take({ type: 'wait', ms: WORK_MS });
     }

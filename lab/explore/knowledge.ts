@@ -17,7 +17,11 @@ export class Knowledge {
   readonly described = new Set<string>();
   /** By `Kind.type`, or by `Kind` for a spec: the error of its schema, unless it has accepted one. */
   readonly invalid = new Map<string, string | undefined>();
+  /** By `Kind.name` of a promise or an effect: what it has thrown, unless it has ever succeeded. */
+  readonly errors = new Map<string, string | undefined>();
   readonly warnings = new Map<string, string>();
+  /** True once `whenIdle` has been checked. */
+  wasIdle = false;
 
   /** Keeps the first warning of each topic. */
   warn(topic: string, text: string): void {

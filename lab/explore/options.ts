@@ -99,6 +99,8 @@ export interface ExploredApp {
   readonly safeToRepeat?: readonly string[];
   /** Must hold after each commit and each piece of outside work. It fails by throwing, or with `false` or a text. */
   readonly always?: (state: ExploredState) => unknown;
+  /** Must hold whenever work and messages have finished, also with timers pending. It fails in the same ways. */
+  readonly whenIdle?: (state: ExploredState) => unknown;
   /** Must hold at the end of a run, when work, messages and timers have finished. It fails in the same ways. */
   readonly atRest?: (state: ExploredState) => unknown;
 }
@@ -149,6 +151,7 @@ export const APP_OPTIONS = fields<ExploredApp>({
   streams: mapOf(arrayOf(text)),
   safeToRepeat: arrayOf(text),
   always: ofType('function'),
+  whenIdle: ofType('function'),
   atRest: ofType('function'),
 });
 

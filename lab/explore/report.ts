@@ -35,7 +35,7 @@ export function reportOf({ run, heading = '', runs, events, failure }: ReportPar
   const neverReached = { states: missing(states), transitions: missing(transitions) };
   const warnings = [...knowledge.warnings.values()];
   const totals = `${count(runs, 'run')} with ${count(events, 'event')}`;
-  const shares = `${share(states, 'state')} and ${share(transitions, 'transition')}`;
+  const shares = `${states.length > 0 ? `${share(states, 'state')} and ` : ''}${share(transitions, 'transition')}`;
   const sections = [
     ...(failure ? failureSections(failure, run, heading) : []),
     [

@@ -4,6 +4,7 @@ export interface ExploreFailure {
   /** `untested` means that the explorer could not test the application, or a part of it. */
   readonly check:
     | 'always'
+    | 'whenIdle'
     | 'atRest'
     | 'stuck'
     | 'stopped'

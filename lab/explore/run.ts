@@ -5,7 +5,9 @@ import type { ActorRecord, StuckCause } from '../../actors/runtime/index.ts';
 import type { Timer } from '../../messaging/ports.ts';
 import { awaitedBy, haltOf } from '../engine/actor-problems.ts';
 import { openStreams } from '../sim/kind-steps.ts';
+import { actionSimulator } from './actions.ts';
 import { Actors, type TrackedActor } from './actors.ts';
+import { deadEndOf } from './chart.ts';
 import { Clients } from './clients.ts';
 import type { Knowledge } from './knowledge.ts';
 import { type AppSource, checkApp, type ExploredApp, type ExploredState } from './options.ts';
@@ -111,7 +113,10 @@ export class Run implements RunScope {
       calls: this.clients.calls,
       deadLetters: actors.deadLetters,
     };
-    world.simulateInvocation = this.work.simulate;
+    world.hooks = {
+      simulateInvocation: this.work.simulate,
+      simulateAction: actionSimulator(this, this.replicas, () => this.#crash(false)),
+    };
     world.onRecord = (key, record) => this.#onRecord(key, record);
   }
 
@@ -236,7 +241,7 @@ export class Run implements RunScope {
       else if (nowMs - this.#changedMs >= QUIET_MS) {
         const senders = [...actors.live.values()].filter(({ record }) => record.actor.outgoing?.messages);
         const acting = [...actors.live.values()].filter((one) => this.#isAboutToAct(one));
-        if (senders.length + acting.length + clients.pending === 0) return;
+        if (senders.length + acting.length + clients.pending === 0) return this.#checkIdle();
         const oldest = senders.map(({ key, record }) => key + record.actor.outgoing!.messages![0]!.sequence);
         const now = `${clients.pending} ${oldest}`;
         if (now !== waiting) [waiting, sinceMs] = [now, nowMs];
@@ -342,6 +347,28 @@ export class Run implements RunScope {
     if (cycle) this.fail({ check: 'deadlock', message: `Actors wait for each other: ${cycle.join(' → ')}` });
   }
 
+  #checkIdle(): void {
+    if (!this.app.whenIdle || this.work.jobs.size > 0) return;
+    // A handler that waits for its next attempt has made calls, but has not committed its state.
+    for (const actor of this.actors.live.values())
+      if (actor.definition.handlers && this.actors.view(actor).matches('running')) return;
+    this.knowledge.wasIdle = true;
+    this.#checkInvariant('whenIdle');
+  }
+
+  #checkDeadEnd(actor: TrackedActor): void {
+    const { definition, label, kind, record } = actor;
+    const hasTimer = this.actors.deadlines().some((one) => one.actor === actor && !one.isExpiry);
+    if (definition.handlers || !record.actor.settled || hasTimer) return;
+    const state = deadEndOf(definition.machine.root, this.actors.view(actor).value);
+    if (state)
+      this.fail({
+        check: 'deadlock',
+        subject: kind,
+        message: `${label} can never leave ${state}: its invoke has failed, and onError has not left the state`,
+      });
+  }
+
   #checkAtRest(): void {
     for (const { label, name } of this.work.jobs)
       if (awaitedBy(this.actors.find(label)?.record).length === 0)
@@ -350,12 +377,15 @@ export class Run implements RunScope {
           subject: name,
           message: `${name} of ${label} never ends.\n${REAL_WAIT}`,
         });
-    for (const actor of this.actors.live.values()) this.#checkHalt(actor, () => true);
+    for (const actor of this.actors.live.values()) {
+      this.#checkHalt(actor, () => true);
+      this.#checkDeadEnd(actor);
+    }
     this.#checkInvariant('always');
     this.#checkInvariant('atRest');
   }
 
-  #checkInvariant(check: 'always' | 'atRest'): void {
+  #checkInvariant(check: 'always' | 'whenIdle' | 'atRest'): void {
     if (this.isOver) return;
     try {
       const verdict = this.app[check]?.(this.state);

@@ -154,6 +154,9 @@ export class Work {
     if (!knowledge.work.has(fullName)) knowledge.work.set(fullName, false);
     invocation.start((result, usesKey) => {
       knowledge.work.set(fullName, true);
+      if ('output' in result) knowledge.errors.set(fullName, undefined);
+      else if (sort !== 'handler' && !knowledge.errors.has(fullName))
+        knowledge.errors.set(fullName, messageOf(result.error));
       if (sort === 'promise') job.notes.usesKey = usesKey;
       if (this.jobs.has(job)) this.#onResult(job, result, isFirst);
     });

@@ -35,7 +35,7 @@ interface Replica {
 
 export class ExploreWorld extends SimCluster {
   onRecord: (key: string, record: ActorRecord | undefined) => void = () => {};
-  simulateInvocation: World['simulateInvocation'];
+  hooks: Pick<World, 'simulateInvocation' | 'simulateAction'> = {};
   readonly #idle = new LoneReplica(() => this.timeline.elapsedMs);
   readonly #replicas = new Map<string, Replica>();
 
@@ -63,7 +63,7 @@ export class ExploreWorld extends SimCluster {
   async start(name: string, definitions: readonly ActorDefinition[]): Promise<void> {
     const replica: Replica = { process: this.newProcess(name) };
     this.#replicas.set(name, replica);
-    const world = { ...replica.process.world, simulateInvocation: this.simulateInvocation };
+    const world = { ...replica.process.world, ...this.hooks };
     const options = { world, cluster: CLUSTER, name, definitions, limits: { shards: SHARDS } };
     replica.running = await startStandalone(options);
   }

@@ -34,6 +34,11 @@ const bank = { charge: async () => {} };
 
 const Stuck = door({ open: { after: { 1000: { actions: throwing } } } });
 const Stopped = door({ open: { invoke: { src: fromPromise(() => Promise.reject(new Error('jammed'))) } } });
+const ignoresError = {
+  src: fromPromise(() => Promise.reject(new Error('jammed'))),
+  onDone: 'shut',
+  onError: { actions: counting },
+};
 const knock = ({ self }: any) => ({ id: other(self.id), event: { type: 'knock' }, timeoutMs: null });
 const Deadlocked = door(
   {
@@ -58,6 +63,12 @@ describe('explore without an invariant', () => {
     ['stuck', Stuck, /is stuck \(StepFailed\)/],
     ['stopped', Stopped, /no onError handles/],
     ['deadlock', Deadlocked, /Door . → Door . → Door ./],
+    ['deadlock', door({ open: { invoke: ignoresError } }), /can never leave open/],
+    [
+      'exception',
+      door({ open: { entry: ({ context }: any) => context.missing.field } }),
+      /the action entry of Door . throws TypeError/,
+    ],
     ['endless', Echo, /is in a loop/],
     ['exception', door({ open: { entry: throwing } }), /throws on push: TypeError/],
     [
@@ -68,6 +79,14 @@ describe('explore without an invariant', () => {
   ])('fails a machine: %s', async (check, kind, message) => {
     const { failure } = await failedReport({ kinds: [kind], events: { Door: ['push'] } }, { depth: 6 });
     expect(failure).toMatchObject({ check, message: expect.stringMatching(message) });
+  });
+
+  test.each([
+    ['an event leaves it', { invoke: ignoresError, on: { push: 'shut' } }],
+    ['success stays in it too', { invoke: { ...ignoresError, onDone: { actions: counting } } }],
+  ])('only warns about a state whose work always fails, if %s', async (_, open) => {
+    const { warnings } = await explore({ kinds: [door({ open })] }, { runs: 4 });
+    expect(warnings).toEqual([expect.stringContaining('threw each time that it ran: jammed')]);
   });
 
   test('fails handlers that call each other', async () => {
@@ -89,19 +108,27 @@ describe('explore without an invariant', () => {
     ).toEqual([]);
   });
 
-  test('fails outside work after a call, unless it is safe to repeat', async () => {
-    const Till = till({
-      add: async () => 1,
-      async pay({ call }) {
-        await call(Till, 'b').add();
-        await bank.charge();
-      },
-    });
-    const app = { kinds: [Till], events: { Till: ['pay'] } };
-    const { check, replay } = (await failedReport(app)).failure;
-    expect(check).toBe('repeated-work');
-    expect((await explore({ ...app, safeToRepeat: ['Till.pay'] }, { replay })).passed).toBe(true);
-  });
+  test.each(['pay', 'post'])(
+    'fails outside work after a call, unless it is safe to repeat: %s',
+    async (name) => {
+      const { charge } = bank;
+      const Till = till({
+        add: async () => 1,
+        async pay({ call }) {
+          await call(Till, 'b').add();
+          await bank.charge();
+        },
+        async post({ call }) {
+          await call(Till, 'b').add();
+          await charge();
+        },
+      });
+      const app = { kinds: [Till], events: { Till: [name] } };
+      const { check, replay } = (await failedReport(app)).failure;
+      expect(check).toBe('repeated-work');
+      expect((await explore({ ...app, safeToRepeat: [`Till.${name}`] }, { replay })).passed).toBe(true);
+    },
+  );
 
   test.each([
     [
@@ -146,6 +173,38 @@ describe('explore', () => {
       const replay = encodeReplay({ kinds: 'Door', steps: [push('a'), { type: 'wait', ms }, push('b')] });
       expect((await explore(app, { replay })).events).toBe(2);
     }
+  });
+
+  test('checks whenIdle before a timer repairs the state, but not during work', async () => {
+    const whenIdle = ({ actors }: any) => actors('Door').every(({ value }: any) => value === 'shut');
+    const timed = door({ open: { after: { 60000: 'shut' } } });
+    expect((await failedReport({ kinds: [timed], whenIdle })).failure.check).toBe('whenIdle');
+    const working = door({ open: { invoke: { ...ignoresError, onError: 'shut' } } });
+    expect((await explore({ kinds: [working], whenIdle }, few)).passed).toBe(true);
+  });
+
+  test('does not check whenIdle between the attempts of a handler', async () => {
+    const add = async ({ attempt }: any) => {
+      if (attempt === 1) throw new Error('busy');
+    };
+    const whenIdle = ({ actors }: any) => actors('Till').every(({ value }: any) => value === 'idle');
+    const pass = async ({ send, id }: any) => send(Till, id).add();
+    const Till = till({ add, pass }, { retry: { attempts: 2 } });
+    expect((await explore({ kinds: [Till], whenIdle }, { runs: 4, depth: 3 })).passed).toBe(true);
+  });
+
+  test('loses an action in a crash, and only then', async () => {
+    const app = () => {
+      const rung = new Set();
+      const ring = ({ self }: any) => rung.add(self.id);
+      return {
+        kinds: [door({ open: { entry: ring } })],
+        events: { Door: ['push'] },
+        atRest: ({ actors }: any) => actors('Door').length === rung.size,
+      };
+    };
+    expect((await failedReport(app)).summary).toMatch(/the action ring of Door . is lost in a crash/);
+    expect((await explore(app, { ...few, faults: [] })).passed).toBe(true);
   });
 
   test('comes to rest beside a periodic timer', async () => {

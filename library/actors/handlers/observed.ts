@@ -29,21 +29,22 @@ export function runObserved(
   result.then(end, end);
   // If the handler has not waited at all, `end` runs first.
   void Promise.resolve().then(() => {
-    notes.waitsOutside = !hasEnded && (!hasCalled || awaitsOuterObject(String(handler)));
+    notes.waitsOutside = !hasEnded && (!hasCalled || awaitsOuterName(String(handler)));
   });
   return result;
 }
 
 /**
- * After a `call`, only the source shows what else a handler waits for. This finds `await bank.charge(…)`, where the
- * handler does not declare `bank`, and passes it neither `call` nor its context.
+ * After a `call`, only the source shows what else a handler waits for. This finds `await bank.charge(…)` and
+ * `await fetch(…)`, where the handler does not declare the name, and passes it neither `call` nor its context.
+ * Compilers write the call of an imported function as `(0, module.name)(…)`.
  */
-function awaitsOuterObject(source: string): boolean {
+function awaitsOuterName(source: string): boolean {
   const [, context = 'call'] = /^[^(]*\(\s*(\w+)/.exec(source) ?? [];
-  return [...source.matchAll(/\b(?:await|yield) (\w+)(?:\.\w+)+\(([^)]*)/g)].some(
+  return [...source.matchAll(/\b(?:await|yield) (?:\(0, ?)?(\w+)(?:\.\w+)*\)?\(([^)]*)/g)].some(
     ([, object, args]) =>
       object !== 'Promise' &&
-      !new RegExp(`\\b${object}\\s*[=,})\\]]|\\b${object} of\\b`).test(source) &&
+      !new RegExp(`\\b${object}\\s*[=,})\\]]|\\b${object} of\\b|function ${object}\\b`).test(source) &&
       !new RegExp(`\\b(call|${context})\\b(?!\\.)`).test(args!),
   );
 }
