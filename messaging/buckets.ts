@@ -1,6 +1,6 @@
 // Bucket settings and write errors, shared by the NATS and in-memory stores.
 import { isStatus, TroupeError } from '../schemas/errors.ts';
-import type { BucketOptions, Entry } from './ports.ts';
+import type { BucketOptions, Entry, WatchOptions } from './ports.ts';
 
 /** The default number of values that a bucket keeps per key, and the maximum that the KV specification allows. */
 export const MAX_HISTORY = 64;
@@ -84,4 +84,8 @@ export const MAX_MARKER_BYTES = 60 * 1024;
 export function checkMarker(key: string, value: Uint8Array): void {
   if (value.length <= MAX_MARKER_BYTES) return;
   throw new TroupeError('TOO_LARGE', `${key}: a delete marker may carry at most ${MAX_MARKER_BYTES} bytes`);
+}
+
+export function filtersOf({ filter = '>', filters = [filter] }: WatchOptions): readonly string[] {
+  return filters;
 }

@@ -163,6 +163,8 @@ export interface Entry {
   readonly deletedBy?: string;
   /** Milliseconds since the epoch, by the store's clock. */
   readonly createdAt: number;
+  /** @internal In some watches, for a compare-and-set: the key's previous revision, or 0 if it had none. */
+  readonly replaced?: number;
 }
 
 /** A watch event: an entry, or a marker that all entries up to `revision` have been yielded. */
@@ -173,6 +175,8 @@ export type WatchEvent =
 export interface WatchOptions {
   /** A key with `*` and `>` as in subjects. Default: all keys. */
   readonly filter?: string;
+  /** @internal In place of `filter`: one or more that do not overlap. The entries then have `replaced`. */
+  readonly filters?: readonly string[];
   /**
    * The first revision to yield, when resuming. Without it, the watch yields the newest entry of each key (except
    * deletions), then `current`, then every change. A key whose entry is replaced and removed before the watch has
@@ -250,7 +254,9 @@ export interface Bucket {
    */
   delete(key: string, expected: number, user?: string, value?: Uint8Array): Promise<number>;
   /** The retained entries of one key, oldest first, including deletions. */
-  history(key: string): Promise<Entry[]>;
+  history(key: string, fromRevision?: number): Promise<Entry[]>;
+  /** @internal The oldest retained entry that matches a filter, starting at a revision. */
+  next?(filter: string, fromRevision: number): Promise<Entry | undefined>;
   /**
    * Removes a key's entries up to and including `revision`, oldest first. Does nothing if that would remove the current
    * value. `erase` also overwrites them on disk. Watches skip removed entries without notice.

@@ -233,7 +233,8 @@ export class SimProcess {
       put: (key, value) => this.settleWhenRunning(bucket.put(key, value)),
       delete: async (key, expected, user, value) =>
         acknowledged(key, expected, await this.settleWhenRunning(bucket.delete(key, expected, user, value))),
-      history: (key) => this.settleWhenRunning(bucket.history(key)),
+      history: (...args) => this.settleWhenRunning(bucket.history(...args)),
+      next: bucket.next && ((...args) => this.settleWhenRunning(bucket.next!(...args))),
       trim: (key, revision, options) => this.settleWhenRunning(bucket.trim(key, revision, options)),
       usage: () => this.settleWhenRunning(bucket.usage()),
       lastRevision: () => this.settleWhenRunning(bucket.lastRevision()),

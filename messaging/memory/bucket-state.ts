@@ -2,7 +2,7 @@
 // and injects no faults. Clients access it through `bucket.ts`.
 import { type BucketSettings, canTrim, NO_ENTRY, staleRevision } from '../buckets.ts';
 import type { BucketUsage, Entry } from '../ports.ts';
-import { SubjectTree, subjectMatches } from './subject-tree.ts';
+import { matchesAny, SubjectTree, subjectMatches } from './subject-tree.ts';
 
 /** A live watch. It is notified of each new entry, and when the bucket is closed. */
 export interface Observer {
@@ -18,6 +18,8 @@ export class BucketState {
   open = true;
   lastRevision = 0;
   readonly observers = new SubjectTree<Observer>();
+  /** The revision that each entry has replaced, if any. */
+  readonly replaced = new WeakMap<Entry, number>();
   readonly #allObservers = new Set<Observer>();
   readonly #byKey = new Map<string, Entry[]>();
   /** In revision order, because a Map keeps insertion order. */
@@ -43,6 +45,14 @@ export class BucketState {
   history(key: string, nowMs: number): readonly Entry[] {
     this.#expire(nowMs);
     return this.#byKey.get(key) ?? [];
+  }
+
+  next(filter: string, fromRevision: number, nowMs: number): Entry | undefined {
+    for (let at = Math.max(fromRevision, this.firstRevision(nowMs)); at <= this.lastRevision; at += 1) {
+      const entry = this.#byRevision.get(at);
+      if (entry && subjectMatches(filter, entry.key)) return entry;
+    }
+    return undefined;
   }
 
   /** The oldest retained revision, or the last revision plus one if the bucket is empty. */
@@ -82,6 +92,7 @@ export class BucketState {
     const entriesOfKey = this.#byKey.get(key);
     if (!entriesOfKey) this.#byKey.set(key, [entry]);
     else {
+      this.replaced.set(entry, entriesOfKey.at(-1)!.revision);
       entriesOfKey.push(entry);
       if (entriesOfKey.length > this.settings.history)
         this.#byRevision.delete(entriesOfKey.shift()!.revision);
@@ -107,23 +118,25 @@ export class BucketState {
   }
 
   /** The newest entry of each key, without deletions, in revision order. */
-  snapshot(filter: string, nowMs: number): Entry[] {
+  snapshot(filter: string | readonly string[], nowMs: number): Entry[] {
     this.#expire(nowMs);
+    const filters = [filter].flat();
     const found: Entry[] = [];
     for (const [key, entriesOfKey] of this.#byKey) {
       const newest = entriesOfKey.at(-1)!;
-      if (newest.operation === 'put' && subjectMatches(filter, key)) found.push(newest);
+      if (newest.operation === 'put' && matchesAny(filters, key)) found.push(newest);
     }
     return found.sort((a, b) => a.revision - b.revision);
   }
 
   /** All retained entries starting at a revision. */
-  since(revision: number, filter: string, nowMs: number): Entry[] {
+  since(revision: number, filter: string | readonly string[], nowMs: number): Entry[] {
     this.#expire(nowMs);
+    const filters = [filter].flat();
     const found: Entry[] = [];
     if (revision > this.lastRevision) return found;
     for (const entry of this.#byRevision.values()) {
-      if (entry.revision >= revision && subjectMatches(filter, entry.key)) found.push(entry);
+      if (entry.revision >= revision && matchesAny(filters, entry.key)) found.push(entry);
     }
     return found;
   }

@@ -1,7 +1,7 @@
 // The Bucket port of one client of a memory network. It injects the network's faults into reads and writes. The read
 // fault `before` simulates a deposed leader, which returns the previous value of a key.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { type BucketSettings, checkMarker } from '../buckets.ts';
+import { type BucketSettings, checkMarker, filtersOf } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import { type KeyedWrite, WriteBatcher } from '../write-batcher.ts';
@@ -60,9 +60,16 @@ export class MemoryBucket implements Bucket {
     return this.#read(key, (state, nowMs) => copyOf(state.at(key, revision, nowMs)));
   }
 
-  async history(key: string): Promise<Entry[]> {
+  async history(key: string, fromRevision = 1): Promise<Entry[]> {
     checkKey(key);
-    return this.#read(key, (state, nowMs) => state.history(key, nowMs).map((entry) => copyOf(entry)!));
+    return this.#read(key, (state, nowMs) =>
+      state.history(key, nowMs).flatMap((entry) => (entry.revision < fromRevision ? [] : copyOf(entry)!)),
+    );
+  }
+
+  async next(filter: string, fromRevision: number): Promise<Entry | undefined> {
+    checkFilter(filter);
+    return this.#read('', (state, nowMs) => copyOf(state.next(filter, fromRevision, nowMs)));
   }
 
   async trim(key: string, revision: number): Promise<void> {
@@ -107,7 +114,7 @@ export class MemoryBucket implements Bucket {
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
-    checkFilter(options.filter ?? '>');
+    for (const filter of filtersOf(options)) checkFilter(filter);
     return watchState({
       network: this.#network,
       client: this.#client,

@@ -79,6 +79,10 @@ export function subjectMatches(pattern: string, subject: string): boolean {
   return wanted.length === given.length;
 }
 
+export function matchesAny(patterns: readonly string[], subject: string): boolean {
+  return patterns.some((pattern) => subjectMatches(pattern, subject));
+}
+
 function branch<T>(): Branch<T> {
   return { children: new Map(), exactValues: new Set(), wildcardValues: new Set() };
 }

@@ -2,6 +2,7 @@
 // connection or an injected break, the queue is dropped and the watch resumes after the last entry that it yielded.
 // Like a NATS watch, it fails with GONE if that revision is no longer retained.
 import { TroupeError } from '../../schemas/errors.ts';
+import { filtersOf } from '../buckets.ts';
 import type { Entry, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState, Observer } from './bucket-state.ts';
 import { type Client, crashAwareClock } from './client.ts';
@@ -48,9 +49,9 @@ async function* run(watch: Watch): AsyncGenerator<WatchEvent> {
 
 class Watch implements Observer {
   readonly #input: WatchInput;
-  readonly #filter: string;
+  readonly #filters: readonly string[];
   #state!: BucketState;
-  #unobserve: () => void = () => {};
+  #unobserve: (() => void)[] = [];
   #queue: Entry[] = [];
   #next = 0;
   /** The last revision that was yielded or permanently skipped. */
@@ -65,7 +66,7 @@ class Watch implements Observer {
 
   constructor(input: WatchInput) {
     this.#input = input;
-    this.#filter = input.options.filter ?? '>';
+    this.#filters = filtersOf(input.options);
     input.client.listeners.add(this.#onConnection);
     input.options.signal?.addEventListener('abort', this.#onEnd);
     input.closing.addEventListener('abort', this.#onEnd);
@@ -86,7 +87,7 @@ class Watch implements Observer {
   start(): number {
     this.#state = this.#input.state();
     this.#startRevision = this.#state.lastRevision;
-    this.#unobserve = this.#state.observe(this.#filter, this);
+    this.#unobserve = this.#filters.map((filter) => this.#state.observe(filter, this));
     const { fromRevision } = this.#input.options;
     if (fromRevision !== undefined) this.#cursor = fromRevision - 1;
     this.#replay();
@@ -134,7 +135,8 @@ class Watch implements Observer {
       const clock = crashAwareClock(client, network.clock);
       await new Promise<void>((resolve) => clock.after(fate.delayMs, resolve));
     }
-    return { ...entry, value: entry.value.slice() };
+    const copy = { ...entry, value: entry.value.slice() };
+    return this.#input.options.filters ? { ...copy, replaced: this.#state.replaced.get(entry) ?? 0 } : copy;
   }
 
   onEntry(entry: Entry): void {
@@ -155,7 +157,7 @@ class Watch implements Observer {
   }
 
   stop(): void {
-    this.#unobserve();
+    for (const unobserve of this.#unobserve) unobserve();
     this.#input.client.listeners.delete(this.#onConnection);
     this.#input.options.signal?.removeEventListener('abort', this.#onEnd);
     this.#input.closing.removeEventListener('abort', this.#onEnd);
@@ -187,8 +189,8 @@ class Watch implements Observer {
     this.#needsReplay = false;
     this.#next = 0;
     if (this.initial && this.#input.options.fromRevision === undefined) {
-      const before = state.snapshot(this.#filter, nowMs).filter((entry) => this.#isWanted(entry.revision));
-      this.#queue = [...before, ...state.since(this.#startRevision + 1, this.#filter, nowMs)];
+      const before = state.snapshot(this.#filters, nowMs).filter((entry) => this.#isWanted(entry.revision));
+      this.#queue = [...before, ...state.since(this.#startRevision + 1, this.#filters, nowMs)];
       return;
     }
     const from = this.#cursor + 1;
@@ -196,7 +198,7 @@ class Watch implements Observer {
     if (from > state.lastRevision + 1 || (from < first && from <= state.lastRevision)) {
       throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer retained`);
     }
-    this.#queue = state.since(from, this.#filter, nowMs);
+    this.#queue = state.since(from, this.#filters, nowMs);
   }
 
   #isWanted(revision: number): boolean {

@@ -2,7 +2,7 @@
 // revision in a header; reads go to the stream's leader, never to a follower. quorum.ts confirms that leader.
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { canTrim, checkMarker, isStoreFull, NO_ENTRY, staleRevision } from '../buckets.ts';
+import { canTrim, checkMarker, filtersOf, isStoreFull, NO_ENTRY, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
 import type {
@@ -106,13 +106,21 @@ export class NatsBucket implements Bucket {
     return entry?.key === key && !(await this.#removalList()).has(entry) ? entry : undefined;
   }
 
-  async history(key: string): Promise<Entry[]> {
+  async history(key: string, fromRevision = 1): Promise<Entry[]> {
     checkKey(key);
     const entries: Entry[] = [];
-    for (let seq = 1; ; ) {
-      const entry = await this.#getEntry({ seq, next_by_subj: this.#prefix + key });
-      if (!entry) return entries;
-      if (!(await this.#removalList()).has(entry)) entries.push(entry);
+    for (let entry = await this.next(key, fromRevision); entry; ) {
+      entries.push(entry);
+      entry = await this.next(key, entry.revision + 1);
+    }
+    return entries;
+  }
+
+  async next(filter: string, fromRevision: number): Promise<Entry | undefined> {
+    checkFilter(filter);
+    for (let seq = Math.max(fromRevision, 1); ; ) {
+      const entry = await this.#getEntry({ seq, next_by_subj: this.#prefix + filter });
+      if (!entry || !(await this.#removalList()).has(entry)) return entry;
       seq = entry.revision + 1;
     }
   }
@@ -189,7 +197,7 @@ export class NatsBucket implements Bucket {
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
-    checkFilter(options.filter ?? '>');
+    for (const filter of filtersOf(options)) checkFilter(filter);
     const { link, api, name, stream, closing, ensureStream, removals } = this.#input;
     return watchStream({
       link,

@@ -9,11 +9,14 @@
 // its sequences. So during a snapshot, a pull follows only a pull that was filled. Otherwise the consumer is replaced.
 
 import type { Msg, Subscription } from '@nats-io/transport-node';
+import { filtersOf } from '../buckets.ts';
 import { encode } from '../envelope.ts';
+import { matchesAny } from '../memory/subject-tree.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
+import { featuresOf } from './features.ts';
 import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
 import { RemovalList } from './removal-list.ts';
-import { MARKER_HEADER } from './stream-api.ts';
+import { EXPECTED_HEADER, MARKER_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
 import { controlStatusOf, fromWire } from './wire.ts';
@@ -45,6 +48,8 @@ export class WatchConsumer {
   readonly #inbox: string;
   readonly #pullSubject: string;
   readonly #stopSignal: AbortSignal;
+  /** The subjects that the server selects. */
+  readonly #subjects: readonly string[];
   readonly #buffered: (Entry | 'current')[] = [];
   #subscription: Subscription | undefined;
   #stopStatus: () => void = () => {};
@@ -84,6 +89,9 @@ export class WatchConsumer {
     this.drops = drops;
     this.#input = input;
     this.#stopSignal = end;
+    const filters = filtersOf(input.options);
+    const canSelect = filters.length === 1 || featuresOf(input.link.serverVersion).metadata;
+    this.#subjects = (canSelect ? filters : ['>']).map((filter) => input.prefix + filter);
     this.#consumer = `troupe_${input.link.random.token(16)}`;
     this.#inbox = input.link.newInbox();
     this.#pullSubject = input.link.route(`$JS.API.CONSUMER.MSG.NEXT.${input.stream}.${this.#consumer}`);
@@ -91,6 +99,12 @@ export class WatchConsumer {
 
   get consumer(): string {
     return this.#consumer;
+  }
+
+  /** A consumer of nats-server 2.9 has only one filter, so a watch with several receives every key. */
+  isWanted(key: string): boolean {
+    const { filters } = this.#input.options;
+    return !filters || filters.length === this.#subjects.length || matchesAny(filters, key);
   }
 
   async open(
@@ -102,7 +116,7 @@ export class WatchConsumer {
     this.#lastRevision = initial.lastRevision;
     this.#isCurrent = initial.isCurrent;
     this.#receivedRevision = (fromRevision ?? 1) - 1;
-    const filter = this.#filter;
+    const filter = this.#subjects.length === 1 ? this.#subjects[0] : undefined;
     const request = {
       stream_name: stream,
       config: this.#config(fromRevision, filter, initial.maxInactiveNanos),
@@ -122,7 +136,7 @@ export class WatchConsumer {
     let pending: number;
     try {
       if (removals) this.#removed = (await removals.read()).list;
-      const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}.${filter}`;
+      const verb = `CONSUMER.CREATE.${stream}.${this.#consumer}${filter ? `.${filter}` : ''}`;
       const created: CreatedConsumer = await api.call(verb, request, initial.withinMs);
       pending = created.num_pending ?? 0;
       this.#maxBatch = Math.min(MAX_BATCH, created.config?.max_batch || MAX_BATCH);
@@ -173,7 +187,11 @@ export class WatchConsumer {
     link.connection.publish(link.route(`$JS.API.CONSUMER.DELETE.${stream}.${this.#consumer}`), EMPTY);
   }
 
-  #config(fromRevision: number | undefined, filter: string, maxInactiveNanos: number | undefined): object {
+  #config(
+    fromRevision: number | undefined,
+    filter: string | undefined,
+    maxInactiveNanos: number | undefined,
+  ): object {
     const start =
       fromRevision === undefined
         ? { deliver_policy: 'last_per_subject' }
@@ -183,7 +201,7 @@ export class WatchConsumer {
       ...start,
       ack_policy: 'none',
       replay_policy: 'instant',
-      filter_subject: filter,
+      ...(filter ? { filter_subject: filter } : { filter_subjects: this.#subjects }),
       inactive_threshold: Math.min(INACTIVE_MS * NANOS_PER_MS, maxInactiveNanos || Infinity),
       mem_storage: true,
       num_replicas: 1,
@@ -256,7 +274,7 @@ export class WatchConsumer {
     const headers = data.length === 0 ? fromWire(message) : undefined;
     const kind = headers?.['KV-Operation'];
     const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.['Nats-Marker-Reason'] !== undefined;
-    return {
+    const entry: Entry = {
       key: message.subject.slice(this.#input.prefix.length),
       // Copied, because the payload is a view of a larger buffer that it would keep alive.
       value: new Uint8Array(deleted ? Buffer.from(headers![MARKER_HEADER] ?? '') : data),
@@ -264,10 +282,8 @@ export class WatchConsumer {
       operation: deleted ? 'delete' : 'put',
       createdAt,
     };
-  }
-
-  get #filter(): string {
-    return this.#input.prefix + (this.#input.options.filter ?? '>');
+    const replaced = this.#input.options.filters && (headers ?? fromWire(message))[EXPECTED_HEADER];
+    return replaced ? { ...entry, replaced: Number(replaced) } : entry;
   }
 
   /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */
@@ -285,19 +301,15 @@ export class WatchConsumer {
    * entries were removed or do not match the filter.
    */
   async #checkLeader(): Promise<void> {
-    const { api, link, stream } = this.#input;
+    const { link, options } = this.#input;
     this.#isCheckingLeader = true;
     this.#leaderCheckedAt = link.clock.monotonic();
     const received = this.#receivedRevision;
     try {
-      let found = await api.message(stream, { last_by_subj: this.#filter });
-      // A leader that cannot read its newest entry reports none, so an empty replica would seem to be current.
-      if (!found && link.isClustered && !this.#isCurrent)
-        found = await api.message(stream, { seq: this.#receivedRevision + 1, next_by_subj: this.#filter });
-      const newest = found?.seq ?? 0;
+      const newest = Math.max(...(await Promise.all(this.#subjects.map((one) => this.#newestOf(one)))));
       if (this.#isEnded) return;
       // A consumer can outlive the end of its stream, when the replicas that had it are lost.
-      if (newest < received && !this.#input.options.filter) this.#input.options.onInterrupted?.();
+      if (newest < received && !options.filter && !options.filters) options.onInterrupted?.();
       if (this.#receivedRevision >= newest) {
         this.#behindSince = undefined;
         this.#reachCurrent();
@@ -310,6 +322,15 @@ export class WatchConsumer {
     } finally {
       this.#isCheckingLeader = false;
     }
+  }
+
+  async #newestOf(subject: string): Promise<number> {
+    const { api, link, stream } = this.#input;
+    let found = await api.message(stream, { last_by_subj: subject });
+    // A leader that cannot read its newest entry reports none, so an empty replica would seem to be current.
+    if (!found && link.isClustered && !this.#isCurrent)
+      found = await api.message(stream, { seq: this.#receivedRevision + 1, next_by_subj: subject });
+    return found?.seq ?? 0;
   }
 
   #reachCurrent(): void {

@@ -82,7 +82,7 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
         if (!event) break;
         failures = 0;
         const yielded = cursor.accept(event);
-        if (yielded) yield yielded;
+        if (yielded && (yielded.type === 'current' || active.isWanted(yielded.entry.key))) yield yielded;
       }
       active.close();
       stale.add(active.consumer);

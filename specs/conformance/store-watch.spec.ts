@@ -82,6 +82,28 @@ describe.each(WORLDS)('bucket watch in %s', (_name, open) => {
     expect(() => bucket.watch({ filter: 'a.>.b' })).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
   });
 
+  test('with several filters, yields the matching keys in one order', async () => {
+    await fill(3, (index) => `k${index}.a`);
+    const watch = observe(bucket, { filters: ['k0.>', 'k2.*'] });
+    expect(await watch.arrivals.count(3)).toEqual(['put k0.a@1', 'put k2.a@3', 'current@3']);
+    await fill(3, (index) => `k${2 - index}.b`);
+    expect((await watch.arrivals.count(5)).slice(3)).toEqual(['put k2.b@4', 'put k0.b@6']);
+    await watch.stop();
+  });
+
+  test('with `filters`, names the revision that each compare-and-set has replaced', async () => {
+    await bucket.update('a', text('1'), 0);
+    await bucket.update('b', text('1'), 0);
+    await bucket.delete('a', await bucket.update('a', text('2'), 1));
+    await bucket.update('a', text('3'), 0);
+    const replaced = [];
+    for await (const event of bucket.watch({ filters: ['a'], fromRevision: 1 })) {
+      if (event.type === 'current') break;
+      replaced.push(event.entry.replaced);
+    }
+    expect(replaced).toEqual([0, 1, 3, 4]);
+  });
+
   test('resumes at a revision, deletions included', async () => {
     await fill(3, (index) => `k${index}`);
     await bucket.delete('k0', 1);

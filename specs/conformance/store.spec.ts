@@ -27,6 +27,14 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     for (let index = 0; index < count; index += 1) await bucket.put(key(index), text(String(index)));
   };
 
+  test('`next` and `history` start at a revision', async () => {
+    await fill(6, (index) => (index % 2 === 0 ? 'a.x' : 'b.x'));
+    expect(await other.next!('a.>', 2)).toMatchObject({ key: 'a.x', revision: 3 });
+    expect(await other.next!('>', 6)).toMatchObject({ key: 'b.x', revision: 6 });
+    for (const from of [6, 7, 99]) expect(await other.next!('a.>', from)).toBeUndefined();
+    expect((await other.history('a.x', 3)).map(({ revision }) => revision)).toEqual([3, 5]);
+  });
+
   describe('trim', () => {
     const revisions = async (key: string) => (await other.history(key)).map(({ revision }) => revision);
 

@@ -57,6 +57,7 @@ export class ObjectBucket implements Bucket {
   readonly name: string;
   /** The bucket with the stream's own sequence numbers. */
   readonly raw: Bucket;
+  readonly next: Bucket['next'];
   readonly trimAll: Bucket['trimAll'];
   readonly recordRemovals: Bucket['recordRemovals'];
   epoch = FIRST_EPOCH;
@@ -79,6 +80,13 @@ export class ObjectBucket implements Bucket {
     this.raw = raw;
     this.owner = { world, cluster };
     this.clusterKey = keyOf(clusterId(cluster));
+    this.next =
+      raw.next &&
+      ((filter, fromRevision) =>
+        this.read(
+          () => raw.next!(filter, this.sequenceOf(fromRevision)),
+          (entry) => entry && this.lifted(entry),
+        ));
     this.trimAll =
       raw.trimAll &&
       (async (entries) => {
@@ -144,9 +152,9 @@ export class ObjectBucket implements Bucket {
     );
   }
 
-  history(key: string): Promise<Entry[]> {
+  history(key: string, fromRevision = 0): Promise<Entry[]> {
     return this.read(
-      () => this.raw.history(key),
+      () => this.raw.history(key, this.sequenceOf(fromRevision)),
       (entries) => entries.map((entry) => this.lifted(entry)),
     );
   }
@@ -191,7 +199,7 @@ export class ObjectBucket implements Bucket {
     return this.write(key, expected, (sequence) => this.raw.delete(key, sequence, user, value));
   }
 
-  async *watch({ filter, fromRevision: from, signal }: WatchOptions = {}): AsyncGenerator<WatchEvent> {
+  async *watch({ fromRevision: from, signal, ...rest }: WatchOptions = {}): AsyncGenerator<WatchEvent> {
     await this.checked();
     const { epoch } = this;
     const gone = () => new TroupeError('GONE', `bucket "${this.name}" has begun a new epoch`);
@@ -201,7 +209,7 @@ export class ObjectBucket implements Bucket {
     const end = () => ending.abort();
     signal?.addEventListener('abort', end);
     this.watches.add(ending);
-    const options = { filter, fromRevision: from && this.sequenceOf(from), signal: ending.signal };
+    const options = { ...rest, fromRevision: from && this.sequenceOf(from), signal: ending.signal };
     const onInterrupted = () => {
       this.doubt();
       // An idle process must find out too. After a failure, the next operation checks again.
@@ -286,7 +294,7 @@ export class ObjectBucket implements Bucket {
 
   private lifted(stored: Entry): Entry {
     const { offset, revision } = this.epoch;
-    const entry = offset === 0 ? stored : { ...stored, revision: stored.revision + offset };
+    const entry = offset === 0 ? stored : withOffset(stored, offset);
     const isCluster = entry.key === this.clusterKey && entry.operation === 'put';
     if (isCluster && epochIn(decodeRecord(entry.value, entry.key)).revision > revision) this.doubt();
     this.observe(entry);
@@ -393,6 +401,11 @@ export class ObjectBucket implements Bucket {
     this.isEmptyReported = true;
     return error;
   }
+}
+
+function withOffset(entry: Entry, offset: number): Entry {
+  const { revision, replaced } = entry;
+  return { ...entry, revision: revision + offset, ...(replaced && { replaced: replaced + offset }) };
 }
 
 function wentBackTo(revision: number, newest: KnownWrite): string {
