@@ -62,7 +62,7 @@ export class SnapshotStream implements Follower {
       this.#unfollow = records.follow(key, this);
       const current = await records.current(key);
       const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
-      const past = mayResume ? await records.before(key, current) : [];
+      const past = mayResume ? await records.before(key, current, after) : [];
       const known = [...past, current].find(({ revision }) => revision === after);
       if (known) [this.#revision, this.#content] = [known.revision, this.#messageOf(known).content];
       const missed = past.filter(({ revision }) => revision > after!);

@@ -51,9 +51,9 @@ export class Records {
     return this.#source.view.epoch;
   }
 
-  /** The retained versions before `current`, oldest first, without those of deleted actors. Errors: `UNAVAILABLE`. */
-  async before(key: string, current: Version): Promise<Version[]> {
-    const past = (await this.#history(key)).filter(({ revision }) => revision < current.revision);
+  /** The retained versions from `from` to before `current`, without those of deleted actors. Errors: `UNAVAILABLE`. */
+  async before(key: string, current: Version, from: number): Promise<Version[]> {
+    const past = (await this.#history(key, from)).filter(({ revision }) => revision < current.revision);
     return past.slice(past.findLastIndex((one) => one.record && uidOf(one) !== uidOf(current)) + 1);
   }
 
@@ -100,8 +100,8 @@ export class Records {
     return entry && versionOf(entry);
   }
 
-  async #history(key: string): Promise<Version[]> {
-    return (await this.#source.bucket.history(key).catch(throwNoLeader)).map(versionOf);
+  async #history(key: string, from?: number): Promise<Version[]> {
+    return (await this.#source.bucket.history(key, from).catch(throwNoLeader)).map(versionOf);
   }
 
   #endAll(): void {
