@@ -54,7 +54,7 @@ export function serveHostMetrics(hosts: readonly Host[], name = hosts[0]!.name):
   });
 }
 
-async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
+export async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
   const [store, ...actors] = await Promise.all([storeFamilies(hosts[0]!), ...hosts.map(actorFamilies)]);
   const audit = hosts[0]!.world.audit?.families() ?? [];
   return [...hosts.flatMap(kernelFamilies), ...actors.flat(), ...store, ...audit, ...processFamilies()];

@@ -50,7 +50,7 @@ export { FactRelay } from './history/fact-relay.ts';
 export { readStorePage } from './history/store-page.ts';
 export { Host } from './host.ts';
 export { type OpenBuckets, type OpenBucketsOptions, openBuckets } from './host-buckets.ts';
-export { serveHostMetrics } from './host-metrics.ts';
+export { hostFamilies, serveHostMetrics } from './host-metrics.ts';
 export type { HostOptions } from './host-options.ts';
 export { statechartOf } from './inspect/statechart.ts';
 export { checkRelease } from './kinds/check-release.ts';

@@ -61,6 +61,7 @@ export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-
 export { Compactor } from './store/compactor.ts';
 export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
+export { hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
 export { objectBucket } from './store/object-bucket.ts';
 export {

@@ -55,5 +55,5 @@ export function isNewerIncarnation(one: HostIncarnation, other: HostIncarnation)
 }
 
 export function hostNameTakenError(host: string): TroupeError {
-  return new TroupeError('SETUP', `host "${host}" is already running: choose another --name`);
+  return new TroupeError('SETUP', `host "${host}" is already running: choose another name`);
 }

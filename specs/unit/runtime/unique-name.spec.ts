@@ -3,7 +3,7 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { RuntimeWorld } from '../../support/runtime-world.ts';
 
 const SHARDS = 64;
-const NAME_IN_USE = { code: 'SETUP', message: 'host "h1" is already running: choose another --name' };
+const NAME_IN_USE = { code: 'SETUP', message: 'host "h1" is already running: choose another name' };
 
 /** Starts another host process named h1. */
 function startDuplicate(world: RuntimeWorld, process: string) {
