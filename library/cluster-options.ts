@@ -16,7 +16,8 @@ import {
   type LimitOverrides,
   RENAMED_LIMITS,
 } from '../actors/resources/index.ts';
-import { checkedFactRetention, checkedRetention, type Retention } from '../actors/runtime/index.ts';
+import type { Retention } from '../actors/runtime/index.ts';
+import { SERVE_OPTIONS } from './actors/options.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
@@ -181,12 +182,8 @@ export const CLUSTER_OPTIONS = fields<ClusterOptions>({
   services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
   loadBalancerPool: ofType('string'),
   audit: AUDIT_OPTIONS,
-  factRetention: described({ expected: '{ maxAgeMs, maxBytes } or false' }, (retention) =>
-    checkedFactRetention(retention as Retention),
-  ),
-  historyRetention: described({ expected: '{ maxAgeMs, maxBytes }' }, (retention) =>
-    checkedRetention(retention as Retention),
-  ),
+  factRetention: SERVE_OPTIONS.fields.factRetention,
+  historyRetention: SERVE_OPTIONS.fields.historyRetention,
   limits: fields({
     ...Object.fromEntries(Object.keys(KERNEL_LIMITS).map((name) => [name, atLeast(0)])),
     ...Object.fromEntries(Object.keys(RENAMED_LIMITS).map((name) => [name, both(hidden, atLeast(0))])),

@@ -18,17 +18,19 @@ interface StreamsOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly definitions?: readonly ActorDefinition[];
+  readonly replicas?: number;
 }
 
 /** Errors: `BAD_REQUEST`, `CONFLICT`. */
 export async function createStreams(
   jetStream: JetStream,
   streams: Readonly<Record<string, readonly string[]>>,
+  replicas?: number,
 ): Promise<void> {
-  for (const [name, subjects] of Object.entries(streams)) await createStream(jetStream, name, subjects);
+  for (const [name, subjects] of Object.entries(streams)) await createStream(jetStream, name, subjects, replicas);
 }
 
-async function createStream(jetStream: JetStream, name: string, subjects: readonly string[]): Promise<void> {
+async function createStream(jetStream: JetStream, name: string, subjects: readonly string[], replicas?: number): Promise<void> {
   checkStreamName(name);
   const refuse = (text: string) => new TroupeError('BAD_REQUEST', `stream "${name}": ${text}`);
   if (!Array.isArray(subjects) || subjects.length === 0 || subjects.some((one) => typeof one !== 'string'))
@@ -39,7 +41,7 @@ async function createStream(jetStream: JetStream, name: string, subjects: readon
     if (subjects.slice(0, index).some((other) => subjectsOverlap(subject, other)))
       throw refuse(`${subject} overlaps another of its subjects`);
   }
-  await jetStream.createStream(name, subjects);
+  await jetStream.createStream(name, subjects, replicas);
 }
 
 export class ClusterStreams {
@@ -51,7 +53,7 @@ export class ClusterStreams {
 
   /** Creates a stream with NATS' default settings, unless it exists. Errors: `CONFLICT` if it has other subjects. */
   create(name: string, subjects: readonly string[]): Promise<void> {
-    return createStream(this.#options.jetStream, name, subjects);
+    return createStream(this.#options.jetStream, name, subjects, this.#options.replicas);
   }
 
   /** Deletes a stream with its messages and consumers. */

@@ -100,7 +100,7 @@ export interface JetStream extends Consumers {
    * Keeps a stream that exists with these subjects. In a NATS cluster it gets three replicas, or as many as fit.
    * Errors: `CONFLICT` if the subjects differ or are taken.
    */
-  createStream(stream: string, subjects: readonly string[]): Promise<void>;
+  createStream(stream: string, subjects: readonly string[], replicas?: number): Promise<void>;
   /** Deletes a stream with its consumers; does nothing if it does not exist. */
   deleteStream(stream: string): Promise<void>;
 }

@@ -16,7 +16,7 @@ import {
   serveHostMetrics,
   watchedKinds,
 } from '../resources/index.ts';
-import { Compactor } from '../runtime/index.ts';
+import { checkedFactRetention, checkedRetention, type Retention, saveFactSetting, Compactor } from '../runtime/index.ts';
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
 import { DeadLetter } from './dead-letters/actor.ts';
 import { CustomResourceDefinition } from './definitions/actor.ts';
@@ -28,10 +28,12 @@ import { withSharedLeases } from './hosting/shared-leases.ts';
 
 export type StandaloneOptions = Pick<
   HostOptions,
-  'world' | 'cluster' | 'name' | 'definitions' | 'isStoreExternal'
->;
+  'world' | 'cluster' | 'name' | 'definitions' | 'isStoreExternal' | 'limits' | 'replicas'
+> & { readonly historyRetention?: Retention; readonly factRetention?: Retention | false };
 
 export interface Standalone extends Omit<KindHosts, 'crash'> {
+  /** The host of the built-in kinds. */
+  readonly kernel: Host;
   /** Resolves when a cluster's host has opened the store. This process must then stop, and join as a service. */
   readonly adopted: Promise<void>;
 }
@@ -53,6 +55,8 @@ export async function startStandalone(options: StandaloneOptions): Promise<Stand
   try {
     opened = withSharedLeases(await open(STANDALONE));
     if (belongsToCluster(opened.settings)) return undefined;
+    const facts = checkedFactRetention(options.factRetention);
+    if (facts !== undefined) await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
     kernel = await startKernel(options, opened);
     kernel.stopped.addEventListener('abort', () => pings.unsubscribe());
   } finally {
@@ -76,7 +80,7 @@ async function startKernel(options: StandaloneOptions, opened: OpenBuckets): Pro
   const own = { definitions: BUILT_IN, sharedRule: collector.rule, prepare: registerCustomKinds };
   const keptKinds = reconciledKinds(options.definitions);
   const kernel = await Host.start({ ...options, ...own, keptKinds, omitsWaiting: true }, opened);
-  const compactor = new Compactor(kernel, undefined);
+  const compactor = new Compactor(kernel, checkedRetention(options.historyRetention));
   kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();
   collector.start(kernel);
@@ -103,6 +107,7 @@ async function startKinds(
   stopped.addEventListener('abort', kinds.crash);
   serveHostMetrics([kernel, ...kinds.hosts]);
   return {
+    kernel,
     hosts: kinds.hosts,
     adopted: untilAdopted(view, options.cluster),
     stop: () => kinds.stop().finally(() => kernel.stop()),

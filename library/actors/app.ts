@@ -1,4 +1,4 @@
-// What `serve` returns: handles on actors, virtual time, and the end of the replica.
+// What `serve` and `connectApp` return: handles on actors, operations, virtual time, and the end of the replica.
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -7,6 +7,9 @@ import type { DashboardClient } from '../dashboard-client.ts';
 import { createHandler, type Handler, type HandlerParts } from '../http/handler.ts';
 import type { HandlerOptions } from '../http/options.ts';
 import type { VirtualTime } from '../virtual-time.ts';
+import type { Health } from './tier.ts';
+import { type ActorAddress, resolveActor } from '../../messaging/actor-address.ts';
+import type { ObjectHistory, PointInTime } from '../../messaging/history.ts';
 
 export interface AppParts {
   readonly client: DashboardClient;
@@ -14,19 +17,69 @@ export interface AppParts {
   readonly streams: ClusterStreams;
   readonly time: VirtualTime | undefined;
   readonly http: Omit<HandlerParts, 'client' | 'kinds'>;
+  readonly health: () => Promise<Health>;
+  readonly metrics: () => Promise<string>;
   readonly close: () => Promise<void>;
 }
 
-/** A running replica. Its handles reach every actor, whichever replica runs it. */
+type Since = { readonly since?: PointInTime };
+
+function kindOf(definition: ActorDefinition): ActorDefinition['kind'] {
+  if (definition?.crd) return definition.kind;
+  throw new TroupeError('BAD_REQUEST', 'kind must be a result of defineKind or defineHandlers');
+}
+
+/** A replica or a web tier. Its handles reach every actor, whichever replica runs it. */
 export class App implements AsyncDisposable {
-  /** A typed handle on the actor with this ID. It need not exist. */
+  /**
+   * A typed handle on the actor with this ID. It need not exist.
+   *
+   * @example
+   * ```ts
+   * const booking = app.actor(Booking, 'b1');
+   * await booking.send({ type: 'pay' });
+   * const { status } = await booking.until((now) => now.status.phase === 'paid');
+   * ```
+   */
   readonly actor: Client['actor'];
-  /** A typed handle on a kind, to list and watch its actors. */
+  /**
+   * A typed handle on a kind, to list and watch its actors.
+   *
+   * @example
+   * ```ts
+   * const { items } = await app.resource(Booking).list({ fieldSelector: 'state=paid' });
+   * ```
+   */
   readonly resource: Client['resource'];
-  /** Serves the dashboard on 127.0.0.1, until it or the app is closed. */
+  /**
+   * Serves the dashboard on 127.0.0.1, until it or the app is closed.
+   *
+   * @example
+   * ```ts
+   * const { url } = await app.dashboard({ port: 8001 });
+   * ```
+   */
   readonly dashboard: DashboardClient['dashboard'];
-  /** Creates and feeds JetStream streams, in memory too. */
+  /**
+   * Creates and feeds JetStream streams, in memory too.
+   *
+   * @example
+   * ```ts
+   * await app.streams.publish('devices.pump.temperature', { celsius: 40 });
+   * await app.streams.drained();
+   * ```
+   */
   readonly streams: ClusterStreams;
+  /**
+   * Sends a dead letter again, and deletes it. Errors: `NOT_FOUND`; the receiver's refusal, which keeps it.
+   *
+   * @example
+   * ```ts
+   * const { items } = await app.resource('deadletters').list({ namespace: 'default' });
+   * for (const { metadata } of items) await app.redeliver(metadata.name);
+   * ```
+   */
+  readonly redeliver: Client['redeliver'];
   readonly #parts: AppParts;
 
   /** @internal */
@@ -35,6 +88,7 @@ export class App implements AsyncDisposable {
     this.actor = client.actor.bind(client);
     this.resource = client.resource.bind(client);
     this.dashboard = client.dashboard.bind(client);
+    this.redeliver = client.redeliver.bind(client);
     this.streams = parts.streams;
     this.#parts = parts;
   }
@@ -44,23 +98,91 @@ export class App implements AsyncDisposable {
    * invalid or unknown option.
    *
    * @example
+   * ```ts
    * const handler = app.handler({ authorize: (request, { id }) => userOf(request) === id });
-   * hono.all('/actors/*', (context) => handler(context.req.raw));
+   * const response = await handler(new Request('http://localhost/actors/bookings/b1'));
+   * ```
    */
   handler(options: HandlerOptions): Handler {
     return createHandler({ ...this.#parts, ...this.#parts.http }, options);
   }
 
   /**
+   * Checks the connection, the store and this replica. It resolves within two seconds, and never rejects.
+   *
+   * @example
+   * ```ts
+   * const { ready, reason } = await app.health();
+   * const response = new Response(reason, { status: ready ? 200 : 503 });
+   * ```
+   */
+  health(): Promise<Health> {
+    return this.#parts.health();
+  }
+
+  /**
+   * The metrics of this process in the Prometheus text format, also while NATS is down.
+   *
+   * @example
+   * ```ts
+   * const headers = { 'content-type': 'text/plain; version=0.0.4' };
+   * const response = new Response(await app.metrics(), { headers });
+   * ```
+   */
+  metrics(): Promise<string> {
+    return this.#parts.metrics();
+  }
+
+  /**
+   * The retained changes of an actor, even a deleted one. Errors: `NOT_FOUND`; `GONE` if `since` is too old.
+   *
+   * @example
+   * ```ts
+   * const { changes } = await app.history(Booking, 'b1');
+   * for (const { time, cause, diff } of changes) console.log(time, cause.name, diff);
+   * ```
+   */
+  async history(kind: ActorDefinition, id: ActorAddress, options: Since = {}): Promise<ObjectHistory> {
+    const actor = resolveActor(kindOf(kind), id);
+    return (await this.#parts.client.raw.ask('history', actor, { options })).value as ObjectHistory;
+  }
+
+  /**
+   * Follows the facts of a kind: changes of state and emitted events. They can be lost while NATS is disconnected.
+   * With `since`, it replays and follows the stored facts, which needs `factRetention`.
+   *
+   * @example
+   * ```ts
+   * for await (const fact of app.facts(Booking)) console.log(fact.type, fact.subject);
+   * ```
+   */
+  facts(kind: ActorDefinition, options?: Since): ReturnType<Client['facts']> {
+    return this.#parts.client.facts(kindOf(kind).plural, options);
+  }
+
+  /**
    * Moves virtual time forward by milliseconds or by a duration such as `1h30m`, and runs everything that falls due.
    * Errors: `BAD_REQUEST` for an invalid duration, and in real time.
+   *
+   * @example
+   * ```ts
+   * await using app = await serve({ kinds: [Booking], time: 'virtual' });
+   * await app.advance('24h');
+   * ```
    */
   async advance(duration: number | string): Promise<void> {
     if (this.#parts.time) return this.#parts.time.advance(duration);
     throw new TroupeError('BAD_REQUEST', 'advance requires serve({ time: "virtual" })');
   }
 
-  /** Hands the actors over to the other replicas, and closes the connection unless it was given. */
+  /**
+   * Hands the actors over to the other replicas, and closes the connection unless it was given.
+   *
+   * @example
+   * ```ts
+   * process.once('SIGTERM', () => server.close(() => app.close()));
+   * ```
+   */
   close(): Promise<void> {
     return this.#parts.close();
   }

@@ -45,5 +45,6 @@ export {
   type HandlersOptions,
 } from './handlers/define-handlers.ts';
 export type { HandlerContext, HandlerScope, QueryContext } from './handlers/types.ts';
-export type { ServeOptions } from './options.ts';
-export { serve } from './serve.ts';
+export type { ConnectAppOptions, ServeLimits, ServeOptions } from './options.ts';
+export { connectApp, serve } from './serve.ts';
+export type { Health } from './tier.ts';

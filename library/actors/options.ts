@@ -1,11 +1,12 @@
-// The options of `serve` and their validation, which runs before anything is started.
+// The options of `serve` and `connectApp`, and their validation, which runs before anything is started.
 
-import type { ActorDefinition } from '../../actors/resources/index.ts';
+import { type ActorDefinition, type LimitOverrides, resolveLimits } from '../../actors/resources/index.ts';
+import { checkedFactRetention, checkedRetention, type Retention } from '../../actors/runtime/index.ts';
 import { CLUSTER_NAME_RULE, isClusterName } from '../../messaging/subjects.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import {
   checkArgument,
-  fields,
+  atLeast, described, integer, ofType, fields,
   mandatory,
   mapOf,
   must,
@@ -20,6 +21,19 @@ import { NATS_TARGET, type NatsTarget } from '../nats-target.ts';
 type Connection = NonNullable<NatsTarget['connection']>;
 /** Options often come from `process.env`, so they accept undefined under `exactOptionalPropertyTypes` too. */
 type ConnectionOptions = { readonly [Name in keyof NatsTarget]?: NatsTarget[Name] | undefined };
+
+const LIMITS = {
+  shards: integer(1),
+  heartbeatMs: atLeast(1),
+  selfFenceMs: atLeast(1),
+  leaseMs: atLeast(1),
+  requestBytes: atLeast(1),
+  watchBacklog: integer(0),
+  watchBacklogBytes: atLeast(0),
+  idleRecordBytes: atLeast(0),
+};
+
+export type ServeLimits = Pick<LimitOverrides, keyof typeof LIMITS>;
 
 export interface ServeOptions {
   /** Results of `defineKind` or `defineHandlers`. */
@@ -47,6 +61,27 @@ export interface ServeOptions {
   readonly time?: 'real' | 'virtual' | undefined;
   /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. Not with `nats`. */
   readonly seed?: number | string | undefined;
+  /**
+   * The JetStream replicas of new buckets and streams. Existing buckets must have this number. Default: 3 on a NATS
+   * cluster.
+   */
+  readonly replicas?: number | undefined;
+  /** How much history the store keeps. It stays until a replica changes it. Initially one hour and 256 MiB. */
+  readonly historyRetention?: Retention | undefined;
+  /** Stores facts in a stream; `{}` keeps 24 hours and 256 MiB. It stays until a replica changes it. Initially off. */
+  readonly factRetention?: Retention | false | undefined;
+  /** Overrides the default limits. Give every replica the same timings. */
+  readonly limits?: ServeLimits | undefined;
+  /**
+   * For development servers. The call replaces an earlier one in this process that had this option, the same `cluster`,
+   * and one of these kinds or the same `name`. Default: false.
+   */
+  readonly hotReload?: boolean | undefined;
+}
+
+export interface ConnectAppOptions extends Pick<ServeOptions, 'kinds' | 'cluster' | 'logger' | 'hotReload'> {
+  /** One or more URLs, connection options, or your own connection, which stays open. */
+  readonly nats: ServeOptions['nats'];
 }
 
 export const areKinds = (all: unknown): boolean =>
@@ -64,11 +99,39 @@ export const SERVE_OPTIONS = fields<ServeOptions>({
   logger: withMethods('debug', 'info', 'warn', 'error'),
   time: oneOf('real', 'virtual'),
   seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
+  replicas: must('an integer from 1 to 5', (count) => [1, 2, 3, 4, 5].includes(count as number)),
+  factRetention: described({ expected: '{ maxAgeMs, maxBytes } or false' }, (retention) =>
+    checkedFactRetention(retention as Retention),
+  ),
+  historyRetention: described({ expected: '{ maxAgeMs, maxBytes }' }, (retention) =>
+    checkedRetention(retention as Retention),
+  ),
+  limits: fields<ServeLimits>(LIMITS),
+  hotReload: ofType('boolean'),
 });
+
+export const CONNECT_APP_OPTIONS = fields<ConnectAppOptions>({
+  kinds: SERVE_OPTIONS.fields.kinds,
+  nats: mandatory(SERVE_OPTIONS.fields.nats),
+  cluster: SERVE_OPTIONS.fields.cluster,
+  logger: SERVE_OPTIONS.fields.logger,
+  hotReload: SERVE_OPTIONS.fields.hotReload,
+});
+
+export function limitsOf({ limits = {} }: ServeOptions): LimitOverrides {
+  return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
+}
 
 /** Errors: `BAD_REQUEST`, which names the option. */
 export function checkServeOptions(options: ServeOptions): void {
   checkArgument(SERVE_OPTIONS, options, 'options');
+  const { heartbeatMs, selfFenceMs, leaseMs } = resolveLimits(limitsOf(options));
+  if (heartbeatMs >= selfFenceMs || selfFenceMs >= leaseMs) {
+    const values = `${heartbeatMs}, ${selfFenceMs} and ${leaseMs}`;
+    refuse('options.limits', `must have heartbeatMs < selfFenceMs < leaseMs, but they are ${values}`);
+  }
+  if (options.hotReload && (options.time === 'virtual' || options.seed !== undefined))
+    refuse('options.hotReload', 'cannot be used in virtual time or with a seed');
   if (options.nats === undefined) return;
   checkArgument(NATS_TARGET, natsTargetOf(options.nats), 'options.nats');
   if (options.time === 'virtual') refuse('options.nats', 'cannot be used in virtual time');

@@ -4,23 +4,28 @@ import { type KindHosts, startKindHosts } from '../../actors/cluster/definitions
 import { whileHosting } from '../../actors/cluster/definitions/kind-lifecycle.ts';
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
 import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
-import { type Host, serveHostMetrics } from '../../actors/resources/index.ts';
+import { type Host, hostFamilies, serveHostMetrics } from '../../actors/resources/index.ts';
 import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';
+import type { Tier } from './tier.ts';
+import type { RecordSource } from '../http/records.ts';
+import type { Family } from '../../messaging/telemetry/metrics.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 
 export interface ReplicaOptions extends StandaloneOptions {
   /** The ID of the connection's limited credential, which only a cluster issues. */
   readonly credential: string | undefined;
 }
 
-type Running = Omit<KindHosts, 'crash'>;
+type Running = Omit<KindHosts, 'crash'> & { readonly kernel?: Host };
 
-export class Replica {
+export class Replica implements Tier {
   readonly #options: ReplicaOptions;
   readonly #stopping = new AbortController();
   #running: Running;
   /** The change from standalone to service. It resolves to whether hosts are running afterwards. */
   #rejoining: Promise<boolean> | undefined;
   #stopped: Promise<void> | undefined;
+  #joinFailure: string | undefined;
 
   static async start(options: ReplicaOptions): Promise<Replica> {
     if (!options.credential) await checkSameStore(options.world, options.cluster);
@@ -42,9 +47,37 @@ export class Replica {
     this.#running = running;
   }
 
-  /** The hosts of its kinds, which share one view. They are replaced when a cluster adopts the store. */
-  get hosts(): readonly Host[] {
-    return this.#running.hosts;
+  /** They share one view, and are replaced when a cluster adopts the store. */
+  get #hosts(): readonly Host[] {
+    const { kernel, hosts } = this.#running;
+    return kernel ? [kernel, ...hosts] : hosts;
+  }
+
+  get source(): RecordSource {
+    return this.#running.hosts[0]!;
+  }
+
+  get isReplaceable(): boolean {
+    return this.#running.hosts.every((host) => host.hasPeers);
+  }
+
+  get failure(): string | undefined {
+    const isReplaced = this.#hosts.some(({ replaced }) => replaced.aborted);
+    return isReplaced ? `a newer replica has the name "${this.#options.name}"` : this.#joinFailure;
+  }
+
+  async opened(): Promise<void> {}
+
+  async confirm(): Promise<void> {
+    if (this.#hosts.some(({ stopped }) => stopped.aborted))
+      throw new TroupeError('UNAVAILABLE', `the replica ${this.#stopped ? 'has stopped' : 'is joining a cluster'}`);
+    await this.source.view.freshness.confirm();
+    if (!this.#hosts.every((host) => host.hasRecentHeartbeat))
+      throw new TroupeError('UNAVAILABLE', 'the replica does not receive its own heartbeats');
+  }
+
+  families(): Promise<Family[]> {
+    return hostFamilies(this.#hosts);
   }
 
   /** Hands the actors over to the other replicas. */
@@ -65,7 +98,8 @@ export class Replica {
       this.#running = await joinCluster(this.#options, signal);
       return true;
     } catch (error) {
-      if (!signal.aborted)
+      if (signal.aborted) return false;
+      this.#joinFailure = `the replica cannot join the cluster: ${(error as Error).message}`;
         trace.log('error', 'this replica cannot join the cluster, and runs no actors', { error });
       return false;
     }
@@ -74,6 +108,9 @@ export class Replica {
 
 function joinCluster(options: ReplicaOptions, signal?: AbortSignal): Promise<Running> {
   const { world, cluster, credential } = options;
+  for (const option of ['historyRetention', 'factRetention'] as const)
+    if (options[option] !== undefined)
+      world.trace.log('warn', `${option} has no effect, because the store belongs to a cluster`);
   return untilClusterAnswers({ ...world, withinMs: Number.POSITIVE_INFINITY, signal }, async () => {
     if (!credential) await checkClusterRuns(world, cluster);
     return startService(options);

@@ -1,27 +1,13 @@
-// Starts one replica of an application's actors, on a NATS server or in memory.
-
-import { clientOf } from '../../client/index.ts';
+// The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
 import { jetStreamOf } from '../../messaging/jetstream.ts';
-import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
-import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
-import type { World } from '../../messaging/ports.ts';
-import { sharedAbortController } from '../../messaging/shared-abort.ts';
-import { systemClock, systemRandom } from '../../messaging/system/index.ts';
-import { standardErrorTrace } from '../../messaging/system/standard-error.ts';
-import { onTermination } from '../../messaging/system/termination.ts';
-import { ClusterStreams, createStreams } from '../cluster-streams.ts';
-import { traceOf, warningHandler } from '../logger.ts';
-import { resolveTarget } from '../nats-target.ts';
-import { applicationTracing } from '../tracing.ts';
-import { VirtualTime } from '../virtual-time.ts';
-import { App } from './app.ts';
-import { AppClient } from './app-client.ts';
-import { checkServeOptions, natsTargetOf, type ServeOptions } from './options.ts';
-import { Replica } from './replica.ts';
-import { SkippingClock } from './skipping-clock.ts';
-
-type Ports = Pick<World, 'clock' | 'random' | 'trace'>;
-type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> & { readonly cluster?: string };
+import { checkArgument } from '../../schemas/options.ts';
+import { createStreams } from '../cluster-streams.ts';
+import type { App } from './app.ts';
+import { reloadApp } from './hot-reload.ts';
+import { openApp, type StartTier } from './open-app.ts';
+import { CONNECT_APP_OPTIONS, type ConnectAppOptions, checkServeOptions, limitsOf, type ServeOptions } from './options.ts';
+import { Replica, type ReplicaOptions } from './replica.ts';
+import { WebTier } from './web-tier.ts';
 
 /**
  * Runs the actors of these kinds in this process. Replicas of the program share them, and need only a NATS server with
@@ -37,66 +23,39 @@ type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> & { 
  * ```
  */
 export async function serve(options: ServeOptions): Promise<App> {
-  checkServeOptions(options);
-  const { kinds, seed, logger } = options;
-  const source = options.time === 'virtual' ? new SkippingClock() : undefined;
-  const time = source && VirtualTime.of(source);
-  const clock = time?.clock ?? systemClock();
-  const random = seed === undefined ? systemRandom() : seededRandom(seed);
-  const trace = logger ? traceOf({ logger }) : standardErrorTrace(clock);
-  const inTime = <T>(work: Promise<T>) => time?.advanceUntil(work) ?? work;
-  const name = options.name ?? `service-${random.token(8)}`;
-  const connection = await open(options, { clock, random, trace }, name);
-  const { bus, store, credential } = connection;
-  const cluster = options.cluster ?? connection.cluster ?? 'dev';
-  try {
-    const tracing = await applicationTracing(cluster, trace);
-    const ports = { clock, random, trace, bus, store };
-    const world: World = { ...ports, tracer: tracing?.tracerOf(name), isSimulated: time && true };
-    const jetStream = jetStreamOf(store);
-    if (options.streams) await inTime(createStreams(jetStream, options.streams));
-    const isStoreExternal = options.nats !== undefined;
-    const own = { world, cluster, name, definitions: kinds, credential, isStoreExternal };
-    const replica = await inTime(Replica.start(own));
-    if (source) source.isSkipping = true;
-    const requests = { ...ports, ...time?.clientPorts(bus), cluster };
-    const extras = { onWarning: warningHandler(trace), traceparent: tracing?.traceparent };
-    const reader = time && clientOf({ ...ports, cluster });
-    const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
-    const streams = new ClusterStreams({ ...requests, clock: client.clock, jetStream, definitions: kinds });
-    let closed: Promise<void> | undefined;
-    const close = () => {
-      if (source) source.isSkipping = false;
-      // The client stays open during the handover, because the last invocations may use it.
-      closed ??= inTime(replica.stop().finally(() => client.close().then(connection.close))).finally(
-        ignoreSignals,
-      );
-      return closed;
-    };
-    const terminating = sharedAbortController();
-    const terminate = async (isExiting: boolean) => {
-      terminating.abort();
-      // The program finishes its requests before it closes the app, and only this replica can answer them.
-      if (!isExiting && !replica.hosts.every((host) => host.hasPeers)) return;
-      await (isExiting ? close() : replica.stop()).catch((error) =>
-        trace.log('error', 'the handover failed', { error }),
-      );
-    };
-    const ignoreSignals = isStoreExternal ? onTermination(terminate) : undefined;
-    const http = { clock, trace, inTime, terminating: terminating.signal, source: () => replica.hosts[0]! };
-    return new App({ client, kinds, streams, time, http, close });
-  } catch (error) {
-    await inTime(connection.close());
-    throw error;
-  }
+  return open('serve', options, (given) => startReplica(options, given));
 }
 
-async function open({ nats }: ServeOptions, ports: Ports, name: string): Promise<Connection> {
-  if (nats === undefined) {
-    const network = memoryNetwork({ ...ports, deliveriesPerTurn: 1_000 });
-    const bus = network.bus(name);
-    return { bus, store: network.store(name), close: () => bus.close() };
-  }
-  const target = await resolveTarget(natsTargetOf(nats));
-  return { ...(await connectNats({ ...target, ...ports, name })), cluster: target.cluster };
+/**
+ * Reaches the actors that replicas of `serve` run, and runs none in this process. Starting and stopping it moves no
+ * actor. It resolves when NATS is connected, also if no replica is running.
+ *
+ * Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` if no server answers; `UNAUTHORIZED`.
+ *
+ * @example
+ * ```ts
+ * const app = await connectApp({ nats: 'nats://localhost:4222', kinds: [Booking] });
+ * export const GET = app.handler({ authorize: (request, { id }) => userOf(request) === id });
+ * ```
+ */
+export async function connectApp(options: ConnectAppOptions): Promise<App> {
+  checkArgument(CONNECT_APP_OPTIONS, options, 'options');
+  return open('connectApp', options, async (given) => new WebTier(given));
+}
+
+function open(caller: string, options: ServeOptions, start: StartTier): Promise<App> {
+  checkServeOptions(options);
+  return options.hotReload ? reloadApp(caller, options, start) : openApp(options, start);
+}
+
+async function startReplica(options: ServeOptions, given: ReplicaOptions): Promise<Replica> {
+  const { streams, replicas, historyRetention, factRetention } = options;
+  const { store, trace } = given.world;
+  const isStoreExternal = options.nats !== undefined;
+  if (!isStoreExternal && options.time !== 'virtual' && process.env.NODE_ENV === 'production')
+    trace.log('warn', 'the option nats is undefined, so the actors are in memory and end with this process');
+  if (!isStoreExternal && factRetention) trace.log('warn', 'factRetention has no effect without the option nats');
+  if (streams) await createStreams(jetStreamOf(store), streams, replicas);
+  const onNats = isStoreExternal && { replicas, factRetention };
+  return Replica.start({ ...given, ...onNats, isStoreExternal, historyRetention, limits: limitsOf(options) });
 }

@@ -36,6 +36,8 @@ export interface HandlerParts {
   readonly terminating: AbortSignal;
   /** The store and the view that the replica uses now. */
   readonly source: () => RecordSource;
+  /** Resolves when `source` can be called. Errors: `UNAVAILABLE`. */
+  readonly opened?: () => Promise<void>;
   /** Resolves with `work`. In virtual time, it moves the clock meanwhile. */
   readonly inTime: <T>(work: Promise<T>) => Promise<T>;
 }
@@ -103,6 +105,7 @@ class Routes {
       throw new TroupeError('TOO_MANY_REQUESTS', `${limits.requests} requests are in progress`);
     this.#requests += 1;
     try {
+      await this.#parts.opened?.();
       if (!event)
         return await this.#parts.inTime(verb ? this.#watch(request, target, access) : this.#get(target));
       const options = { requestId: requestIdIn(request, event, caller), ...wait };

@@ -90,8 +90,8 @@ export class NatsJetStream implements JetStream {
     }
   }
 
-  async createStream(stream: string, subjects: readonly string[]): Promise<void> {
-    const wanted = this.#link.mayBeReplicated ? CLUSTER_REPLICAS : 1;
+  async createStream(stream: string, subjects: readonly string[], replicas?: number): Promise<void> {
+    const wanted = replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : 1);
     const info = await withMostReplicas(wanted, (num_replicas) =>
       this.#create(stream, subjects, num_replicas),
     );
@@ -101,7 +101,7 @@ export class NatsJetStream implements JetStream {
     // It was created while fewer servers ran, or by 0.4.0 or earlier.
     await this.#call(`STREAM.UPDATE.${stream}`, { stream }, { ...config, num_replicas: wanted }).catch(
       ({ message }: Error) =>
-        this.#link.trace.log('warn', 'a stream has fewer than three replicas', {
+        this.#link.trace.log('warn', `a stream has fewer than ${replicas ?? 'three'} replicas`, {
           stream,
           replicas: config.num_replicas,
           message,

@@ -23,7 +23,7 @@ import { SEED_OPTIONS } from '../../lab/sim/run.ts';
 import { SIMULATE_OPTIONS } from '../../lab/sim/simulate.ts';
 import { CALL_OPTIONS, SEND_OPTIONS } from '../../library/actors/handlers/context.ts';
 import { HANDLERS_OPTIONS } from '../../library/actors/handlers/define-handlers.ts';
-import { SERVE_OPTIONS } from '../../library/actors/options.ts';
+import { CONNECT_APP_OPTIONS, SERVE_OPTIONS } from '../../library/actors/options.ts';
 import * as blocks from '../../library/building-blocks.ts';
 import { CLUSTER_OPTIONS } from '../../library/cluster-options.ts';
 import { CONNECT_OPTIONS, HOST_KINDS_OPTIONS } from '../../library/connect.ts';
@@ -109,7 +109,8 @@ const SECTIONS: readonly Section[] = [
     table: RENAME_TIMERS_OPTIONS,
     types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
   },
-  { title: 'serve', table: SERVE_OPTIONS, types: ['library/actors/options.ts ServeOptions'] },
+  { title: 'serve', table: SERVE_OPTIONS, types: ['library/actors/options.ts ServeOptions', 'actors/runtime/limits.ts RuntimeLimits limits', 'actors/resources/limits.ts KernelLimits limits'] },
+{ title: 'connectApp', table: CONNECT_APP_OPTIONS, types: ['library/actors/options.ts ConnectAppOptions', 'library/actors/options.ts ServeOptions'] },
   {
     title: 'app.handler',
     table: handlerOptions([]),

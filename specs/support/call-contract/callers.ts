@@ -28,7 +28,7 @@ const cliWorld = processWorld('0.0.0');
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.off(signal, process.listeners(signal).at(-1)!);
 
 const pluralOf = ({ kind }: Call) => `${kind.toLowerCase()}s`;
-const urlOf = (round: Round, call: Call) => `${round.url}/actors/${pluralOf(call)}/${call.id}`;
+const urlOf = (round: Pick<Round, 'url'>, call: Call) => `${round.url}/actors/${pluralOf(call)}/${call.id}`;
 const withoutApplied = ({ applied: _, ...outcome }: Seen) => outcome;
 const seenIn = ({ message, details }: any): Seen => ({
   code: details.troupeCode,
@@ -75,7 +75,7 @@ async function overNats({ nats }: Round, call: Call): Promise<Seen> {
     : { result: reply.json<any>().value };
 }
 
-async function overHttp(round: Round, call: Call): Promise<Seen> {
+async function overHttp(round: Pick<Round, 'url'>, call: Call): Promise<Seen> {
   const query = call.until ? `?until=${call.until}&withinMs=${call.withinMs ?? 60_000}` : '';
   const response = await fetch(`${urlOf(round, call)}/ask${query}`, {
     method: 'POST',
@@ -144,6 +144,8 @@ export const CALLERS: Record<Cell['caller'], Caller> = {
   },
   'own replica': { call: async ({ owner }, call) => (await owner.run('call', call)) ?? UNKNOWN },
   'another replica': { call: ({ peer, kinds }, call) => libraryCall(peer, kinds, call) },
+  'web tier': { call: ({ web, kinds }, call) => libraryCall(web, kinds, call) },
+  'HTTP of a web tier': { call: ({ webUrl }, call) => overHttp({ url: webUrl }, call), ...OVER_HTTP },
   askActor: {
     call: ({ peer, Asker }, { kind, id, event, withinMs: timeoutMs = null }) =>
       (peer.actor(Asker, randomUUID()) as any).ask(

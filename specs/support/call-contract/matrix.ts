@@ -6,6 +6,8 @@ export const AXES = {
     'methods',
     'own replica',
     'another replica',
+    'web tier',
+    'HTTP of a web tier',
     'askActor',
     "handler's call",
     "handler's send",

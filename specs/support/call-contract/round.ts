@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectNats, type NatsConnection } from '@nats-io/transport-node';
 import { type Client, connect } from 'troupe';
-import { type App, serve, toNodeListener } from 'troupe/actors';
+import { type App, connectApp, serve, toNodeListener } from 'troupe/actors';
 import { shardOf } from '../../../messaging/identity.ts';
 import { JETSTREAM, userNats } from '../user-nats.ts';
 import { askerOf, kindsOf, relayOf } from './kinds.ts';
@@ -60,6 +60,8 @@ export class Round {
   /** Its requests do not wait behind those of a caller. */
   observer!: Client;
   peer!: App;
+  web!: App;
+  webUrl!: string;
   owner!: Owner;
   #successor: Owner | undefined;
   readonly #gates = new Map<string, { reached: Latch; work: Latch }>();
@@ -80,7 +82,9 @@ export class Round {
     const streams = { PAYMENTS: ['payments.>'] };
     this.natsUrl = nats;
     this.peer = this.#keep(await serve({ nats, name: 'peer', kinds, streams, logger }), close);
-    this.url = await this.#listen();
+    this.url = await this.#listen(this.peer);
+    this.web = this.#keep(await connectApp({ nats, kinds, logger }), close);
+    this.webUrl = await this.#listen(this.web);
     const spawn = (replica: string, release: number) =>
       this.#keep(new Owner({ nats, url: this.url, replica, release }), (one) => one.stop());
     this.owner = spawn('owner', 1);
@@ -136,10 +140,10 @@ export class Round {
     return this.gate(id).work.opened;
   }
 
-  async #listen(): Promise<string> {
+  async #listen(app: App): Promise<string> {
     const authorize = ({ headers }: Request) =>
       headers.get('authorization') !== 'expired' || new Response(null, { status: 401 });
-    const actors = toNodeListener(this.peer.handler({ authorize }));
+    const actors = toNodeListener(app.handler({ authorize }));
     const server = createServer((request, response) => {
       const [, route, id] = request.url!.split('/');
       if (route === 'checkpoint') void this.#checkpoint(id!).then(() => response.end());

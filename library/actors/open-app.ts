@@ -1,0 +1,143 @@
+// Connects an app, starts its tier, and ends both at `close` or at a signal.
+import { clientOf } from '../../client/index.ts';
+import { jetStreamOf } from '../../messaging/jetstream.ts';
+import { memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
+import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
+import type { World } from '../../messaging/ports.ts';
+import { sharedAbortController } from '../../messaging/shared-abort.ts';
+import { systemClock, systemRandom } from '../../messaging/system/index.ts';
+import { standardErrorTrace } from '../../messaging/system/standard-error.ts';
+import { onTermination } from '../../messaging/system/termination.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { ClusterStreams } from '../cluster-streams.ts';
+import { traceOf, warningHandler } from '../logger.ts';
+import { resolveTarget } from '../nats-target.ts';
+import { applicationTracing, type Tracing } from '../tracing.ts';
+import { VirtualTime } from '../virtual-time.ts';
+import { App } from './app.ts';
+import { AppClient } from './app-client.ts';
+import { FoldedLog } from './folded-log.ts';
+import { natsTargetOf, type ServeOptions } from './options.ts';
+import type { ReplicaOptions } from './replica.ts';
+import { SkippingClock } from './skipping-clock.ts';
+import { healthOf, metricsOf, type Tier } from './tier.ts';
+
+type Ports = Pick<World, 'clock' | 'random' | 'trace'>;
+type Connection = Pick<NatsWorld, 'bus' | 'store' | 'credential' | 'close'> & { readonly cluster?: string };
+export type StartTier = (options: ReplicaOptions) => Promise<Tier>;
+
+/** Shared by the apps that replace each other in a hot reload. It is empty once the newest is closed. */
+export interface Slot {
+  newest?: {
+    readonly connection: Connection;
+    readonly tier: Tier;
+    /** Leaves the signals to a successor. */
+    retire(): void;
+    close(): Promise<void>;
+  };
+}
+
+interface Started extends ReturnType<typeof surroundingsOf> {
+  readonly connection: Connection;
+  readonly cluster: string;
+  readonly tracing: Tracing | undefined;
+  readonly tier: Tier;
+}
+
+export async function openApp(options: ServeOptions, start: StartTier, slot: Slot = {}): Promise<App> {
+  const surroundings = surroundingsOf(options);
+  const { ports, time, inTime, log } = surroundings;
+  const name = options.name ?? `service-${ports.random.token(8)}`;
+  const earlier = slot.newest;
+  // The earlier app must not close the connection while its successor starts.
+  slot.newest = earlier && { ...earlier };
+  let connection = earlier?.connection;
+  try {
+    await earlier?.tier.stop().catch((error) => ports.trace.log('warn', 'the handover failed', { error }));
+    connection ??= await connect(options, ports, name);
+    const { bus, store, credential } = connection;
+    const cluster = options.cluster ?? connection.cluster ?? 'dev';
+    const tracing = await applicationTracing(cluster, ports.trace);
+    const world: World = { ...ports, bus, store, tracer: tracing?.tracerOf(name), isSimulated: time && true };
+    const tier = await inTime(start({ world, cluster, name, definitions: options.kinds, credential }));
+    earlier?.retire();
+    return appOf(options, { ...surroundings, connection, cluster, tracing, tier }, slot);
+  } catch (error) {
+    slot.newest = earlier;
+    if (connection && !earlier) await inTime(connection.close());
+    log.close();
+    throw withOptionNames(error);
+  }
+}
+
+function surroundingsOf({ time: mode, seed, logger }: ServeOptions) {
+  const skipping = mode === 'virtual' ? new SkippingClock() : undefined;
+  const time = skipping && VirtualTime.of(skipping);
+  const clock = time?.clock ?? systemClock();
+  const random = seed === undefined ? systemRandom() : seededRandom(seed);
+  const log = new FoldedLog(logger ? traceOf({ logger }) : standardErrorTrace(clock), clock);
+  const inTime = <T>(work: Promise<T>) => time?.advanceUntil(work) ?? work;
+  return { skipping, time, log, inTime, ports: { clock, random, trace: log.with({}) } };
+}
+
+function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: Slot): App {
+  const { skipping, time, log, inTime, connection, cluster, tracing, tier } = started;
+  const ports = { ...started.ports, bus: connection.bus, store: connection.store };
+  const { clock, trace, bus, store } = ports;
+  if (skipping) skipping.isSkipping = true;
+  const requests = { ...ports, ...time?.clientPorts(bus), cluster };
+  const extras = { onWarning: warningHandler(trace), traceparent: tracing?.traceparent };
+  const reader = time && clientOf({ ...ports, cluster });
+  const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
+  const forStreams = { clock: client.clock, jetStream: jetStreamOf(store), definitions: kinds, replicas };
+  const streams = new ClusterStreams({ ...requests, ...forStreams });
+  let closed: Promise<void> | undefined;
+  const close = (): Promise<void> => {
+    if (slot.newest !== own) return closed ?? client.close();
+    slot.newest = undefined;
+    if (skipping) skipping.isSkipping = false;
+    // The client stays open during the handover, because the last invocations may use it.
+    closed = inTime(tier.stop().finally(() => client.close().then(connection.close))).finally(retire);
+    return closed;
+  };
+  const terminating = sharedAbortController();
+  const terminate = async (isExiting: boolean) => {
+    terminating.abort();
+    // The program finishes its requests before it closes the app, and only this tier can answer them.
+    if (!isExiting && !tier.isReplaceable) return;
+    await (isExiting ? close() : tier.stop()).catch((error) =>
+      trace.log('error', 'the handover failed', { error }),
+    );
+  };
+  const ignoreSignals = nats === undefined ? undefined : onTermination(terminate);
+  const retire = () => {
+    ignoreSignals?.();
+    log.close();
+  };
+  const own = { connection, tier, retire, close };
+  slot.newest = own;
+  const current = () => slot.newest?.tier ?? tier;
+  const check = () => healthOf(current(), ports, terminating.signal.aborted || closed !== undefined);
+  const records = { source: () => current().source, opened: () => current().opened() };
+  const http = { clock, trace, inTime, terminating: terminating.signal, ...records };
+  const probes = { health: () => inTime(check()), metrics: () => inTime(metricsOf(current(), check())) };
+  return new App({ client, kinds, streams, time, http, close, ...probes });
+}
+
+async function connect({ nats }: ServeOptions, ports: Ports, name: string): Promise<Connection> {
+  if (nats === undefined) {
+    const network = memoryNetwork({ ...ports, deliveriesPerTurn: 1_000 });
+    const bus = network.bus(name);
+    return { bus, store: network.store(name), close: () => bus.close() };
+  }
+  const target = await resolveTarget(natsTargetOf(nats));
+  return { ...(await connectNats({ ...target, ...ports, name })), cluster: target.cluster };
+}
+
+/** Code that the command line shares names a setting as `--js-domain (jsDomain)`. An app has only the option. */
+function withOptionNames(error: unknown): unknown {
+  if (!(error instanceof TroupeError)) return error;
+  const message = error.message.replace(/--[a-z-]+ \((\w+)\)/g, 'the option $1');
+  const { code, cause, details } = error;
+  return message === error.message ? error : new TroupeError(code, message, { cause, details });
+}
