@@ -8,6 +8,7 @@ import {
   type ActorRecord,
   DELETE,
   type Decision,
+  FORGET,
   factSettingIn,
   type LoadedRecord,
   type PendingRequest,
@@ -98,6 +99,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
 /** An event to an actor that exists needs no admission, so its decision is synchronous. */
 function mayJoinGroup(message: ActorMessage): boolean {
   const { type, identity } = message.origin;
+  if (type === 'outbox' && message.event.type === FORGET) return true;
   return (type === 'request' || type === 'outbox') && identity !== 'effect' && isUserEvent(message);
 }
 

@@ -52,7 +52,7 @@ export type { StreamFitness } from './outbox/destinations.ts';
 export { messagesOfInvocation } from './outbox/handler-messages.ts';
 export { republish } from './outbox/publisher.ts';
 export { targetOf } from './outbox/targets.ts';
-export { READ, Transport } from './outbox/transport.ts';
+export { READ } from './outbox/transport.ts';
 export {
   type CallEnd,
   type CallEvent,

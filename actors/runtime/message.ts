@@ -62,6 +62,11 @@ export interface ActorMessage {
   readonly options?: Readonly<Record<string, unknown>>;
   /** The size on the bus. Absent for messages from this host, which limits the bytes of API requests itself. */
   readonly sizeBytes?: number;
+  /**
+   * The sender's next messages, which may share this one's commit. Their decisions must be synchronous. They never
+   * enter the mailbox, so the sender must deliver each one that gets no successful reply.
+   */
+  successors?(): Iterator<ActorMessage, undefined>;
   answer(answer: ActorReply): void;
 }
 
@@ -80,7 +85,7 @@ export const EFFECT_FAILED = 'effect.failed';
 export const UPGRADE = 'kernel.upgrade';
 /** The actor's outbox has made progress. */
 export const PROGRESS = 'kernel.outbox.progress';
-/** The sender has committed the outcome of its last outbox message, so the receiver may forget it. */
+/** Carries only acks: senders have committed the outcomes of their messages, so the receiver may forget them. */
 export const FORGET = 'kernel.outbox.release';
 /** The API rejected a request before it reached the actor. The actor makes that rejection final. */
 export const REFUSED = 'kernel.refused';

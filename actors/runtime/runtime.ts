@@ -13,6 +13,7 @@ import type { Behavior } from './behavior.ts';
 import { FactPublisher } from './facts/facts.ts';
 import type { RuntimeLimits } from './limits.ts';
 import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from './message.ts';
+import { AckQueue } from './sharding/ack-queue.ts';
 import { ActorRequester } from './sharding/actor-requester.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
@@ -59,6 +60,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly objects: ObjectBucket | undefined;
   readonly router: Router;
   readonly requester: ActorRequester;
+  readonly acks: AckQueue;
   readonly catalog: Catalog;
   readonly deadlines: Deadlines;
   readonly facts: FactPublisher;
@@ -109,6 +111,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       leaseChanges: () => this.leases.changes,
     };
     this.router = new Router({ ...world, subjects, limits, newId, hasShardGroup, view, local });
+    this.acks = new AckQueue({ clock, router: this.router, limits, view });
     this.catalog = new Catalog(this);
     this.requester = new ActorRequester(this);
     this.deadlines = new Deadlines(clock, this);
@@ -210,8 +213,12 @@ export class Runtime implements ActivationHost, DeadlinesHost {
    */
   async stop(): Promise<void> {
     if (this.replaced.aborted) return;
+    // Their receivers can be on this host, so the acks precede the handover.
+    const acked = this.acks.drain();
     this.hosts.leave();
-    await this.ownership.withHandoverTimeout(this.api?.drain());
+    await this.ownership.withHandoverTimeout(
+      acked ? Promise.all([acked, this.api?.drain()]).then(() => {}) : this.api?.drain(),
+    );
     this.api?.close();
     try {
       await this.shards.stop();
@@ -250,6 +257,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   }
 
   protected close(): void {
+    this.acks.close();
     this.ownership.close();
     this.deadlines.stop();
     this.catalog.stop();
@@ -323,6 +331,10 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   /** False if the host has missed its own heartbeats: it was paused or disconnected, and its state may be stale. */
   get hasRecentHeartbeat(): boolean {
     return this.hosts.hasRecentHeartbeat;
+  }
+
+  get readsAllKinds(): boolean {
+    return this.objects !== undefined;
   }
 
   get allKeepReceipts(): boolean {

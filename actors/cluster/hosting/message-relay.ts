@@ -153,11 +153,13 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
   const isHosted = await authorizeForeign(host, caller, { id, type, verb }, given);
   const from = given.headers[HEADER.from] ?? '';
   checkKind(grant, 'kinds', idOfKey(from).plural);
-  const { mustHandle, wants, isSenderDeleted, refuseIfBusy, ...others } =
+  const { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks, ...others } =
     parseOptionsHeader(given.headers) ?? {};
   const headers = {
     ...headersOf(caller, given, from),
-    [HEADER.options]: JSON.stringify(verb ? others : { mustHandle, wants, isSenderDeleted, refuseIfBusy }),
+    [HEADER.options]: JSON.stringify(
+      verb ? others : { mustHandle, wants, isSenderDeleted, refuseIfBusy, acks },
+    ),
     [HEADER.user]: userHeader(caller.user),
   };
   return { subject: to(isHosted), data: given.data, headers };

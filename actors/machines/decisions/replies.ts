@@ -27,6 +27,8 @@ type Request = Pick<ActorMessage, 'event' | 'options'> & Partial<Pick<ActorMessa
 
 export function withReply(decision: Decision, { definition, message, before }: DurableTurn): Decision {
   if (decision.isPending) return decision;
+  // An invocation needs no object, which would end a group commit.
+  if (message.origin.type === 'report' && !definition.handlers) return { ...decision, object: undefined };
   const after = decision.record ?? before;
   const value = after && replyTo(definition, message, after);
   return value ? { ...decision, object: undefined, value } : decision;

@@ -69,8 +69,8 @@ export class Invocations implements StepRuntime {
     this.reports = new Reports({
       clock: host.world.clock,
       nextId: () => host.nextId(),
-      send: (event, answer) =>
-        host.deliverResult(actor.id, event, { origin: { type: 'report', uid }, answer }),
+      origin: { type: 'report', uid },
+      send: (event, fields) => host.deliverResult(actor.id, event, fields),
       isWanted: ({ from }) => !host.stopped.aborted && (from === undefined || this.runs.has(from)),
       onRefused: (type, { message }) => this.warn('EventFailed', `${type}: ${message}`),
     });

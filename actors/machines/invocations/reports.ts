@@ -1,12 +1,12 @@
 // Sends the results and events of one actor's invocations to its mailbox: one at a time, in order, and again while the
-// store or the mailbox cannot take them.
+// store or the mailbox cannot take them. The events that wait behind an event may share its commit.
 
 import type { Clock } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { ErrorCode, TroupeError } from '../../../schemas/errors.ts';
-import type { ActorReply } from '../../runtime/index.ts';
+import type { ActorMessage, ActorReply, Origin } from '../../runtime/index.ts';
 import { textIfJson } from '../xstate/json.ts';
-import { REPORT, type Report, type ReportEvent } from '../xstate/protocol.ts';
+import { REPORT, type Report, type ReportEvent, reportId } from '../xstate/protocol.ts';
 
 /** The limits of the queue. They do not apply to results, since each invocation has only one. */
 const MAX_REPORTS = 10_000;
@@ -25,7 +25,8 @@ const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQ
 export interface ReportsOptions {
   readonly clock: Clock;
   nextId(): string;
-  send(event: ReportEvent, answer: (reply: ActorReply) => void): void;
+  readonly origin: Origin;
+  send(event: ReportEvent, fields: Pick<ActorMessage, 'origin' | 'answer' | 'successors'>): void;
   /** False if the invocation that produced the report has been stopped. */
   isWanted(report: Report): boolean;
   onRefused(type: string, error: TroupeError): void;
@@ -35,11 +36,15 @@ interface Pending {
   readonly event: ReportEvent;
   readonly bytes: number;
   failures: number;
+  /** It has shared the commit of an earlier report. */
+  isStored?: boolean;
 }
 
 export class Reports {
   private readonly options: ReportsOptions;
   private readonly queue: Pending[] = [];
+  private id: string | undefined;
+  private count = 0;
   private bytes = 0;
   private isSending = false;
 
@@ -51,13 +56,15 @@ export class Reports {
   push(type: string, report: Report): boolean {
     const bytes = isResult(report) ? 0 : (textIfJson(report)?.length ?? 1);
     if (bytes > 0 && (this.queue.length >= MAX_REPORTS || this.bytes + bytes > MAX_BYTES)) return false;
-    this.enqueue({ event: { type, [REPORT]: { ...report, id: this.options.nextId() } }, bytes, failures: 0 });
+    this.enqueue(type, report, bytes, 0);
     return true;
   }
 
-  private enqueue(pending: Pending): void {
-    this.queue.push(pending);
-    this.bytes += pending.bytes;
+  private enqueue(type: string, report: Report, bytes: number, failures: number): void {
+    this.id ??= this.options.nextId();
+    const event = { type, [REPORT]: { ...report, id: reportId(this.id, ++this.count) } };
+    this.queue.push({ event, bytes, failures });
+    this.bytes += bytes;
     if (!this.isSending) void this.drain();
   }
 
@@ -67,17 +74,33 @@ export class Reports {
     await undefined;
     for (let next = this.queue.shift(); next; next = this.queue.shift()) {
       this.bytes -= next.bytes;
-      await this.deliver(next);
+      if (!next.isStored) await this.deliver(next);
     }
     this.isSending = false;
   }
 
+  /** The events at the head of the queue. A result has a commit of its own. */
+  private *waitingEvents(): Generator<ActorMessage, undefined> {
+    const { origin, nextId, isWanted } = this.options;
+    for (const pending of this.queue) {
+      const { event } = pending;
+      if (isResult(event[REPORT]!) || !isWanted(event[REPORT]!)) return;
+      const answer = ({ ok }: ActorReply) => {
+        pending.isStored = ok;
+      };
+      yield { origin, event, id: nextId(), answer };
+    }
+  }
+
   private async deliver(pending: Pending): Promise<void> {
-    const { clock, send, isWanted, onRefused } = this.options;
+    const { clock, origin, send, isWanted, onRefused } = this.options;
     const report = pending.event[REPORT]!;
+    const successors = isResult(report) ? undefined : () => this.waitingEvents();
     // Not retry(): the count of failures stays with a report that is queued again.
     while (isWanted(report)) {
-      const reply = await new Promise<ActorReply>((answer) => send(pending.event, answer));
+      const reply = await new Promise<ActorReply>((answer) =>
+        send(pending.event, { origin, answer, successors }),
+      );
       if (reply.ok) return;
       const delayMs = backOff(pending.failures++, FIRST_RETRY_MS, MAX_RETRY_MS);
       const isLost =
@@ -89,7 +112,8 @@ export class Reports {
       // The activation has reported an exception of the machine already.
       if (reply.error.code !== 'STEP_FAILED') onRefused(pending.event.type, reply.error);
       // The state would wait forever without its result. Later reports go first, since they may change the context.
-      if (isResult(report)) clock.after(delayMs, () => this.enqueue(pending));
+      if (isResult(report))
+        clock.after(delayMs, () => this.enqueue(pending.event.type, report, 0, pending.failures));
       return;
     }
   }

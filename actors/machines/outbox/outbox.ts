@@ -1,13 +1,13 @@
 // Delivers the outbox of one activation. Each lane sends its oldest message until the outcome is definite, commits that
-// outcome, and only then sends the next. When a lane stays empty, it asks the receiver to forget this sender
-// (actors/runtime/ledger/deliveries.ts). All state that matters is in the record, so the next owner continues after a
-// crash.
+// outcome, and only then sends the next. The receiver gets an ack for the last one (runtime/ledger/deliveries.ts). All
+// state that matters is in the record, so the next owner continues after a crash.
 import { asTroupeError, isReply } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
-import { staleStampRevision } from '../../../messaging/outcome.ts';
+import { staleStamp, staleStampRevision } from '../../../messaging/outcome.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { fromStatus } from '../../../schemas/errors.ts';
 import {
+  ACK_DELAY_MS,
   type ActorHandle,
   type ActorRecord,
   decodeRecord,
@@ -16,6 +16,7 @@ import {
   type Publication,
   type Runtime,
   type StoredOutbox,
+  senderOf,
 } from '../../runtime/index.ts';
 import type { NewCall, Run } from '../definition/outbox-protocol.ts';
 import { storeDeadLetter } from '../failures/dead-letters.ts';
@@ -25,11 +26,10 @@ import { outboxOf } from '../record/stored-machine.ts';
 import { callOf, laneOf } from '../record/stored-outbox.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
+import { isOverload, RetryLine } from './retry-line.ts';
 import { isRunActive } from './runs.ts';
 import { isThrownByHandler, type Receipt, Transport } from './transport.ts';
 
-/** How long an empty lane waits before it asks to be forgotten, so that a stream of messages asks only once. */
-const FORGET_DELAY_MS = 500;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** After each run of this many failures, a lane logs a warning and checks that its destination exists. */
@@ -46,7 +46,11 @@ interface Lane {
   failingSince?: number;
   /** A revision at which this message was confirmed to be in the outbox. */
   confirmed?: { readonly message: OutboxMessage; readonly revision: number };
-  /** Ends that wait. */
+  /** The receiver had no room for the last attempt. */
+  isRefused?: boolean;
+  /** Set during an attempt that has waited in it. */
+  line?: RetryLine;
+  /** Ends the delay of an ack. */
   idle?: AbortController;
 }
 
@@ -59,6 +63,8 @@ export class Outbox {
   private readonly lanes = new Map<string, Lane>();
   /** The latest start of each entry effect that is active. */
   private readonly runs = new Map<string, Run>();
+  /** The oldest message of each lane. */
+  private readonly heads = new Map<string, OutboxMessage>();
   private outbox: StoredOutbox | undefined;
   private record: ActorRecord | undefined;
   private cycles: CallCycles | undefined;
@@ -80,12 +86,16 @@ export class Outbox {
     this.uid = record?.object.metadata.uid ?? '';
     this.revision = revision;
     for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
+    this.heads.clear();
     if (!isPending(this.outbox)) return;
     const { messages = [], unreleased = {}, isDeleted } = this.outbox!;
-    const busy = new Set(messages.map(laneOf));
-    for (const name of [...busy, ...Object.keys(unreleased)]) {
+    for (const message of messages) {
+      const name = laneOf(message);
+      if (!this.heads.has(name)) this.heads.set(name, message);
+    }
+    for (const name of [...this.heads.keys(), ...Object.keys(unreleased)]) {
       if (!this.lanes.has(name)) void this.run({ name, failures: 0 });
-      else if (isDeleted || busy.has(name)) this.lanes.get(name)!.idle?.abort();
+      else if (isDeleted || this.heads.has(name)) this.lanes.get(name)!.idle?.abort();
     }
   }
 
@@ -122,7 +132,7 @@ export class Outbox {
   }
 
   private head({ name }: Lane): OutboxMessage | undefined {
-    return this.outbox?.messages?.find((message) => laneOf(message) === name);
+    return this.heads.get(name);
   }
 
   private async run(lane: Lane): Promise<void> {
@@ -134,9 +144,12 @@ export class Outbox {
       const startedAt = clock.monotonic();
       try {
         const message = this.head(lane);
-        await (message ? this.deliver(lane, message) : this.forget(lane));
+        if (!message) await this.forget(lane);
+        else await (lane.isRefused ? this.deliverInLine(lane) : this.deliver(lane, message));
         lane.failures = 0;
+        lane.isRefused = false;
       } catch (error) {
+        lane.isRefused = isOverload(error);
         this.onFailure(lane, error);
         const pauseMs = backOff(lane.failures - 1, FIRST_RETRY_MS, MAX_RETRY_MS);
         // The time for which a busy receiver has held the call counts as a pause, so that it does not miss its turn.
@@ -167,19 +180,39 @@ export class Outbox {
       this.onBlocked(head.sequence, `cannot deliver to ${'to' in head ? head.to : head.subject}: ${message}`);
   }
 
+  private deliverInLine(lane: Lane): Promise<void> {
+    return RetryLine.run(this.host, lane.name, async (line) => {
+      const message = this.head(lane);
+      lane.line = line;
+      try {
+        if (message && !this.actor.closed) await this.deliver(lane, message);
+      } finally {
+        lane.line = undefined;
+      }
+    });
+  }
+
   private async deliver(lane: Lane, message: OutboxMessage, refuseIfBusy?: string): Promise<void> {
-    const { uid } = this;
+    const { uid, revision: queuedAt } = this;
+    const { acks, view } = this.host;
+    const { epoch } = view;
+    const { sequence } = message;
     const missing = isCheckDue(lane) && (await this.transport.missingDestination(message));
     // A server can map a subject to another, so the configuration of a stream alone does not prove a failure.
     const receipt = await this.send(lane, message, uid, refuseIfBusy).catch((error: unknown): Receipt => {
       if (!missing) throw error;
       return { isHeld: false, refusal: missing };
     });
-    const { isHeld, refusal, response } = receipt;
+    const { refusal, response } = receipt;
     const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
     const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
     if (refusal) await this.deadLetter(message, uid, receipt);
-    await this.writer.update(uid, { delivered: message.sequence, isHeld, result }, callOf(message), receipt);
+    const mayLoseAck = receipt.isNamed && acks.isOpen;
+    const update = { delivered: sequence, isHeld: receipt.isHeld && !mayLoseAck, result };
+    await this.writer.update(uid, update, callOf(message), receipt);
+    // The update also ends if the activation closes, so only a later record without the message proves its commit.
+    if (mayLoseAck && this.revision > queuedAt && this.head(lane)?.sequence !== sequence)
+      acks.add({ from: this.actor.key, to: lane.name, ack: [senderOf(uid), sequence, this.revision], epoch });
   }
 
   private async send(
@@ -192,26 +225,36 @@ export class Outbox {
       await storeFailedCall(this.host, this.actor, message);
       return { isHeld: false };
     }
-    const { confirmed } = lane;
+    const send = (since: number) =>
+      this.transport.send(message, uid, since, this.outbox?.isDeleted, refuseIfBusy);
+    const { confirmed, line } = lane;
     const isCurrent = uid === this.uid && this.head(lane)?.sequence === message.sequence;
-    const since = Math.max(
+    let since = Math.max(
       isCurrent ? this.revision : 0,
       confirmed?.message === message ? confirmed.revision : 0,
     );
+    if (line && since < line.horizon) since = await this.renew(lane, message, uid, line.horizon);
     try {
-      return await this.transport.send(message, uid, since, this.outbox?.isDeleted, refuseIfBusy);
+      return await send(since);
     } catch (error) {
-      const horizon = staleStampRevision(error);
+      let horizon = staleStampRevision(error);
       if (horizon === undefined) throw error;
-      // A former owner must not renew the stamp of a message that its successor has delivered and had forgotten.
-      const revision = Math.max(horizon, this.host.view.revision);
-      if (!(await this.isStillQueued(message, uid))) {
-        await this.writer.update(uid, { forgotten: 0, to: lane.name });
-        throw error;
-      }
-      lane.confirmed = { message, revision };
-      return this.transport.send(message, uid, revision, this.outbox?.isDeleted, refuseIfBusy);
+      // The receiver's horizon has overtaken a renewed stamp.
+      if (confirmed?.message === message) horizon = Math.max(horizon, await this.host.bucket.lastRevision());
+      if (line) line.horizon = Math.max(line.horizon, horizon);
+      return send(await this.renew(lane, message, uid, horizon));
     }
+  }
+
+  /** A former owner must not renew the stamp of a message that its successor has delivered and acked. */
+  private async renew(lane: Lane, message: OutboxMessage, uid: string, horizon: number): Promise<number> {
+    const revision = Math.max(horizon, this.host.view.revision, this.host.acks.revision);
+    if (!(await this.isStillQueued(message, uid))) {
+      await this.writer.update(uid, { forgotten: 0, to: lane.name });
+      throw staleStamp(lane.name, horizon);
+    }
+    lane.confirmed = { message, revision };
+    return revision;
   }
 
   private async isStillQueued({ sequence }: OutboxMessage, uid: string): Promise<boolean> {
@@ -223,16 +266,22 @@ export class Outbox {
 
   private async forget(lane: Lane): Promise<void> {
     const { uid, revision } = this;
+    const { epoch } = this.host.view;
     const to = lane.name;
     const sequence = this.outbox!.unreleased![to]!;
     if (!this.outbox!.isDeleted) {
       lane.idle = new AbortController();
-      await this.host.world.clock.sleep(FORGET_DELAY_MS, lane.idle.signal);
+      await this.host.world.clock.sleep(ACK_DELAY_MS, lane.idle.signal);
       lane.idle = undefined;
       if (this.head(lane) || this.actor.closed) return;
     }
     if (!isCheckDue(lane) || !(await this.transport.missingDestination({ to }))) {
-      await this.transport.forget(to, uid, sequence, revision);
+      await this.host.acks.send({
+        from: this.actor.key,
+        to,
+        ack: [senderOf(uid), sequence, revision],
+        epoch,
+      });
     }
     await this.writer.update(uid, { forgotten: sequence, to });
   }

@@ -23,7 +23,9 @@ import type { Receipt, Transport } from './transport.ts';
 /** The response to a call with the verdict `unrepeated`. */
 export const UNREPEATED = Symbol('unrepeated');
 
-const MAX_BATCH = 100;
+/** Each commit writes the whole outbox, so one takes the outcomes of a full one. Calls and replies grow the record. */
+const MAX_BATCH = 2_000;
+const MAX_GROWING = 100;
 const FIRST_RETRY_MS = 20;
 const MAX_RETRY_MS = 2_000;
 
@@ -99,8 +101,12 @@ export class ProgressWriter {
     let isFull = false;
     while (!this.actor.closed && (this.updates.length > 0 || (this.unstored.length > 0 && !isFull))) {
       const { uid } = this.updates[0] ?? this.unstored[0]!;
-      const updates = leading(this.updates, (one, at) => one.uid === uid && !isRefusal(this.updates[at - 1]));
-      const callers = leading(this.unstored, (one) => one.uid === uid);
+      const updates = leading(
+        this.updates,
+        (one, at) =>
+          one.uid === uid && !isRefusal(this.updates[at - 1]) && (at < MAX_GROWING || !hasResult(one)),
+      );
+      const callers = leading(this.unstored, (one, at) => one.uid === uid && at < MAX_GROWING);
       const calls = callers.map(({ message, isResumed, made }) => ({ message, isResumed, made }));
       const maxRecordBytes = maxRecordBytesOn(this.host.world.bus);
       const verdicts = await this.commit({
@@ -195,6 +201,10 @@ function minimal(progress: Progress): Progress {
 function leading<T>(items: readonly T[], belongs: (item: T, index: number) => boolean): T[] {
   const end = items.findIndex((item, index) => index >= MAX_BATCH || !belongs(item, index));
   return items.slice(0, end < 0 ? undefined : end);
+}
+
+function hasResult({ update }: PendingUpdate): boolean {
+  return 'delivered' in update && update.result !== undefined;
 }
 
 function isRefusal(pending: PendingUpdate | undefined): boolean {

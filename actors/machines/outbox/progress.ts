@@ -13,10 +13,9 @@ import {
   callLogOf,
   callOf,
   fits,
+  laneOf,
   withCallLog,
   withMessages,
-  withoutMessage,
-  withoutReceiver,
 } from '../record/stored-outbox.ts';
 import { isRunActive } from './runs.ts';
 
@@ -34,7 +33,7 @@ export function maxRecordBytesOn({ maxPayloadBytes }: Pick<Bus, 'maxPayloadBytes
 export type Update =
   | {
       readonly delivered: number;
-      /** The receiver has stored the outcome. */
+      /** The record must keep that the receiver is owed an ack. */
       readonly isHeld: boolean;
       readonly result?: DeliveryResult;
     }
@@ -76,21 +75,8 @@ export function applyProgress(
       outbox: undefined,
       verdicts: calls.map(({ isResumed }) => (isResumed ? 'abandoned' : 'gone')),
     };
-  let outbox = outboxOf(record);
-  let failed: Applied['failed'];
-  let answered: Applied['answered'];
-  for (const update of updates) {
-    if ('forgotten' in update) {
-      outbox &&= withoutReceiver(outbox, update.to, update.forgotten);
-      continue;
-    }
-    const message = outbox?.messages?.find(({ sequence }) => sequence === update.delivered);
-    if (!message) continue;
-    const call = callOf(message);
-    outbox = withResult(withoutMessage(outbox!, message, update.isHeld), call, update.result);
-    if (update.result?.refusal) failed = { message, refusal: update.result.refusal };
-    else if (call && update.result) answered ??= { call, value: update.result.value };
-  }
+  const updated = withUpdates(outboxOf(record), updates);
+  let { outbox } = updated;
   const verdicts: Verdict[] = [];
   let roomBytes: number | undefined;
   const room = () => (roomBytes ??= maxRecordBytes - bytesOf(record) + bytesOf(outboxOf(record)));
@@ -100,7 +86,40 @@ export function applyProgress(
     verdicts.push(typeof added === 'string' ? added : 'stored');
     if (typeof added !== 'string') outbox = added;
   }
-  return { outbox, verdicts, answered, failed };
+  return { ...updated, outbox, verdicts };
+}
+
+/** Passes over the outbox once, however many updates there are. */
+function withUpdates(
+  before: StoredOutbox | undefined,
+  updates: readonly Update[],
+): Omit<Applied, 'verdicts'> {
+  if (!before || updates.length === 0) return { outbox: before };
+  const queued = new Map<number, OutboxMessage>();
+  for (const message of before.messages ?? []) queued.set(message.sequence, message);
+  const owed = new Map(Object.entries(before.unreleased ?? {}));
+  let outbox = before;
+  let isChanged = false;
+  let failed: Applied['failed'];
+  let answered: Applied['answered'];
+  for (const update of updates) {
+    if ('forgotten' in update) {
+      if (owed.get(update.to) === update.forgotten) isChanged = owed.delete(update.to);
+      continue;
+    }
+    const message = queued.get(update.delivered);
+    if (!message) continue;
+    isChanged = queued.delete(message.sequence);
+    if (update.isHeld) owed.set(laneOf(message), message.sequence);
+    const call = callOf(message);
+    outbox = withResult(outbox, call, update.result);
+    if (update.result?.refusal) failed = { message, refusal: update.result.refusal };
+    else if (call && update.result) answered ??= { call, value: update.result.value };
+  }
+  if (!isChanged) return { outbox: before };
+  const messages = queued.size > 0 ? [...queued.values()] : undefined;
+  const unreleased = owed.size > 0 ? Object.fromEntries(owed) : undefined;
+  return { outbox: { ...outbox, messages, unreleased }, answered, failed };
 }
 
 function withResult(

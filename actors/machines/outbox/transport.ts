@@ -1,18 +1,19 @@
 // Sends one copy of an outbox message to its actor or subject, and classifies the response.
 import { Attempts } from '../../../messaging/attempts.ts';
-import { asTroupeError, statusOf } from '../../../messaging/envelope.ts';
+import { asTroupeError, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { withoutFinal } from '../../../messaging/outcome.ts';
-import { sha256 } from '../../../messaging/system/digest.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import {
   type ActorMessage,
   type EventMessage,
-  FORGET,
+  NAMED,
   type NewMessage,
   type OutboxMessage,
   type Runtime,
   type Sender,
+  senderOf,
+  stampOf,
   storedRefusal,
 } from '../../runtime/index.ts';
 import { bytesOf, MAX_REPLY_BYTES } from '../record/stored-outbox.ts';
@@ -24,12 +25,14 @@ import { invocationOfRun } from './runs.ts';
 /** Returns the object of a user's actor. */
 export const READ = 'actor.read';
 
-export type TransportHost = Pick<Runtime, 'world' | 'limits' | 'subjects' | 'router' | 'owns'>;
+export type TransportHost = Pick<Runtime, 'world' | 'limits' | 'subjects' | 'router' | 'acks' | 'owns'>;
 
 /** The definite outcome of a message. */
 export interface Receipt {
-  /** The receiver keeps the outcome until it is asked to forget it. */
+  /** The receiver keeps the outcome until it gets an ack. */
   readonly isHeld: boolean;
+  /** The receiver has stored the sender's key, so it can recover a lost ack. */
+  readonly isNamed?: boolean;
   readonly refusal?: Status;
   /** The response of an actor; undefined if it applied the event and no longer has the response. */
   readonly response?: unknown;
@@ -66,14 +69,17 @@ export class Transport {
     const id = `${uid}-${message.sequence}`;
     try {
       if (!('to' in message)) return { isHeld: false, refusal: await publishOnce(this.host, message, id) };
+      const acks = this.host.acks.carry(message.to);
       const how = {
         ...this.numbered(uid, message.sequence, since),
         id: eventId(message, uid),
-        options: { ...deliveryOptions(message, isDeleted), refuseIfBusy },
+        options: { ...deliveryOptions(message, isDeleted), refuseIfBusy, acks },
       };
       const { to, event, traceparent } = message;
-      const { value } = await this.host.router.ask(idOfKey(to), event, { ...how, traceparent });
-      return { isHeld: true, response: value };
+      const response = await this.host.router.ask(idOfKey(to), event, { ...how, traceparent });
+      this.host.acks.confirm(to, acks, response);
+      const isNamed = response.headers[HEADER.delivery]?.includes(NAMED);
+      return { isHeld: true, isNamed, response: response.value };
     } catch (thrown) {
       const error = asTroupeError(thrown);
       // An earlier activation may have sent the message, so only an outcome that the receiver has stored is definite.
@@ -93,16 +99,6 @@ export class Transport {
       if (hasCode(error, ...UNSTORED_REFUSALS))
         return { isHeld: 'to' in message, refusal: storedRefusal(error) };
       throw error;
-    }
-  }
-
-  /** `revision` is that of a commit that no longer has the message. */
-  async forget(to: string, uid: string, sequence: number, revision: number): Promise<void> {
-    try {
-      await this.host.router.ask(idOfKey(to), { type: FORGET }, this.numbered(uid, sequence, revision));
-    } catch (error) {
-      // COMPAT(0.2.0): such a receiver has no entry, and refuses the event.
-      if (!hasCode(error, 'FORBIDDEN', 'BAD_REQUEST', 'INVALID', 'NOT_FOUND', 'UNSUPPORTED')) throw error;
     }
   }
 
@@ -150,10 +146,9 @@ export class Transport {
 
   private numbered(uid: string, sequence: number, since: number): Sender {
     const { host, sender } = this;
-    const session = sha256(uid).slice(0, 14);
     return {
       from: sender.key,
-      identity: { session, sequence, floor: sequence, since, isRetry: true, isFromOutbox: true },
+      identity: stampOf([senderOf(uid), sequence, since]),
       hasShardGroup: true,
       callerRetries: true,
       withinMs: host.limits.attemptTimeoutMs,

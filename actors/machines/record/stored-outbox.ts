@@ -3,7 +3,7 @@
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { Call, CallLog, NewMessage, OutboxMessage, StoredOutbox } from '../../runtime/index.ts';
+import type { Call, CallLog, NewMessage, StoredOutbox } from '../../runtime/index.ts';
 
 /** A reply to another actor is stored in the records of both. */
 export const MAX_REPLY_BYTES = 16 * 1024;
@@ -59,21 +59,6 @@ export function fits({ messages = [], unreleased = {} }: StoredOutbox, multiple:
 export function checkMessagesFit(messages: readonly NewMessage[]): void {
   if (fits(withMessages(undefined, messages), 1)) return;
   throw new TroupeError('TOO_LARGE', `an actor may send at most ${OUTBOX_LIMITS} at once`);
-}
-
-/** Removes a message whose outcome is known. `isHeld` is true if the receiver has stored that outcome. */
-export function withoutMessage(outbox: StoredOutbox, message: OutboxMessage, isHeld: boolean): StoredOutbox {
-  const messages = outbox.messages?.filter(({ sequence }) => sequence !== message.sequence);
-  const unreleased = isHeld
-    ? { ...outbox.unreleased, [laneOf(message)]: message.sequence }
-    : outbox.unreleased;
-  return { ...outbox, messages: messages?.length ? messages : undefined, unreleased };
-}
-
-export function withoutReceiver(outbox: StoredOutbox, to: string, sequence: number): StoredOutbox {
-  const { [to]: held, ...rest } = outbox.unreleased ?? {};
-  if (held !== sequence) return outbox;
-  return { ...outbox, unreleased: Object.keys(rest).length > 0 ? rest : undefined };
 }
 
 export function callLogOf(outbox: StoredOutbox | undefined, { run, name }: Call): CallLog | undefined {

@@ -47,6 +47,18 @@ export interface ReportEvent extends AnyEventObject {
   readonly [REPORT]?: Report & { readonly id: string };
 }
 
+/** The ID of the report with this number in its queue. */
+export function reportId(queue: string, number: number): string {
+  return `${queue}#${number}`;
+}
+
+/** A queue's reports are applied in order, so the last one that was stored covers all earlier ones. */
+export function isReportApplied(id: string, lastReport = ''): boolean {
+  const at = id.lastIndexOf('#') + 1;
+  if (at === 0) return id === lastReport;
+  return lastReport.startsWith(id.slice(0, at)) && Number(id.slice(at)) <= Number(lastReport.slice(at));
+}
+
 /** Read access to the actors in a stored state. */
 export interface ActorReader {
   /** The logic of a running child. */

@@ -11,7 +11,14 @@ import { isEffect } from './declared-effects.ts';
 import type { ActionInternals } from './internals.ts';
 import { copyJson } from './json.ts';
 import { LiveSystems } from './live-systems.ts';
-import { type ActorReader, type MachineSteps, REPORT, type Report, type ReportEvent } from './protocol.ts';
+import {
+  type ActorReader,
+  isReportApplied,
+  type MachineSteps,
+  REPORT,
+  type Report,
+  type ReportEvent,
+} from './protocol.ts';
 import { withSlots } from './slots.ts';
 import { isActive, type Member, SnapshotWriter } from './snapshots.ts';
 import { type Effect, entryActions, type Step, type StepOrigin, type TimerParams } from './step.ts';
@@ -76,6 +83,8 @@ export class MachineStepper implements MachineSteps {
       step.effects.length > 0 ||
       system.root.actor.getSnapshot() !== before ||
       !sameJson(withoutOrder(step.machine), withoutOrder(state.machine));
+    // A repeated result finds its invocation ended. That of `askActor` has no queue, and must not hide a queue's ID.
+    if (report?.type === 'done') return { ...step, changed };
     if (report) return { ...step, changed, machine: { ...step.machine, lastReport: report.id } };
     // A context that includes the object is put together for each step, so its system could not be found again.
     if (system.mayReopen && !step.done && !this.options.hasObject && isPlainObject(step.context))
@@ -191,7 +200,9 @@ export class MachineStepper implements MachineSteps {
 }
 
 function isStale({ from, id }: Report & { readonly id: string }, { machine }: State): boolean {
-  return id === machine?.lastReport || (from !== undefined && !machine?.actors?.[from]?.isInvocation);
+  return (
+    isReportApplied(id, machine?.lastReport) || (from !== undefined && !machine?.actors?.[from]?.isInvocation)
+  );
 }
 
 /** An attempt of `withRetry` that ends has not killed its process. */

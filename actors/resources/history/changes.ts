@@ -64,7 +64,13 @@ function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: numb
   const name = after.actor.event?.id === id ? after.actor.event.type : undefined;
   if (isCreation(after)) return { type: 'create', id, from, name };
   if (name !== undefined)
-    return { type: 'message', id, from, name, others: outcomes?.current?.others?.length };
+    return {
+      type: 'message',
+      id,
+      from,
+      name,
+      others: outcomes?.current?.others?.filter((other) => other.id !== '').length || undefined,
+    };
   if (!before) return { type: 'unknown', id };
   if (quarantine && !before.actor.quarantine) return { type: 'quarantine', id, name: quarantine.event };
   if (outcomes?.current || requests?.at(-1) === id) {

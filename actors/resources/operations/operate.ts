@@ -16,7 +16,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { outboxOf, Transport } from '../../machines/index.ts';
+import { outboxOf } from '../../machines/index.ts';
 import {
   type ActorMessage,
   type ActorRecord,
@@ -26,6 +26,7 @@ import {
   OutsideWriter,
   objectRevisionOf,
   recordIn,
+  senderOf,
   throwNoLeader,
 } from '../../runtime/index.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
@@ -150,27 +151,26 @@ async function remove(
   return { value, headers: resultHeaders({ result: 'configured', warnings: record ? skipped(record) : [] }) };
 }
 
-/** A receiver keeps an entry for each sender until that asks to be forgotten, which a removed actor no longer can. */
+/** A receiver keeps an entry for each sender until it gets an ack, which a removed actor no longer sends. */
 async function releaseReceivers(
   host: ResourceHost,
   id: ActorId,
   { record, revision }: LoadedRecord,
 ): Promise<void> {
   const { messages = [], unreleased = {}, sequence = 0 } = outboxOf(record) ?? {};
-  const { world, limits, subjects, router } = host;
+  const { world, acks, view } = host;
   const key = keyOf(id);
-  const transport = new Transport({ world, limits, subjects, router, owns: () => true }, { id, key });
+  const ack = [senderOf(record.object.metadata.uid ?? ''), sequence, revision] as const;
+  const { epoch } = view;
   const receivers = [...Object.keys(unreleased), ...messages.flatMap((one) => ('to' in one ? one.to : []))];
   for (const to of new Set(receivers)) {
-    await transport
-      .forget(to, record.object.metadata.uid ?? '', sequence, revision)
-      .catch((error: unknown) => {
-        world.trace.log('warn', 'a receiver still remembers a deleted actor', {
-          key,
-          to,
-          message: String(error),
-        });
+    await acks.send({ from: key, to, ack, epoch }).catch((error: unknown) => {
+      world.trace.log('warn', 'a receiver still remembers a deleted actor', {
+        key,
+        to,
+        message: String(error),
       });
+    });
   }
 }
 

@@ -70,4 +70,6 @@ export class Registry {
 }
 
 /** A host that admits and serves the kinds of its registry. */
-export type ResourceHost = VerbHost & PipelineHost & Pick<Runtime, 'facts'> & { readonly registry: Registry };
+export type ResourceHost = VerbHost &
+  PipelineHost &
+  Pick<Runtime, 'facts' | 'acks'> & { readonly registry: Registry };

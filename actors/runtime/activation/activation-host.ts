@@ -41,6 +41,8 @@ export interface ActivationHost {
   newestCommonVersion(plural: string): number;
   /** False while a host is known to run that would drop receipts. */
   readonly allKeepReceipts: boolean;
+  /** False if its credential limits the host to the records of its own kinds. */
+  readonly readsAllKinds: boolean;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
   /** Errors: `UNAVAILABLE` if the store has left the epoch of the view, in which a write was decided. */

@@ -178,7 +178,8 @@ export class Activation implements ActiveActor {
     this.usedAt = this.host.world.clock.monotonic();
     const logged = this.host.messageLog?.received(this.key, message, this);
     const received = this.decider.receive?.(logged ?? message) ?? logged ?? message;
-    if (this.mailbox.push(received) && !this.isProcessing) void this.drainMailbox();
+    const queued = received.options?.acks ? this.requests.withDeliveryHeader(received) : received;
+    if (this.mailbox.push(queued) && !this.isProcessing) void this.drainMailbox();
   }
 
   deliverNext(message: ActorMessage): void {
@@ -227,7 +228,7 @@ export class Activation implements ActiveActor {
   close(): void {
     this.closed = true;
     this.failedSteps.close();
-    this.requests.release('closed');
+    this.requests.close();
     this.decider.work?.close();
     for (const message of this.mailbox.takeAll())
       message.answer({ ok: false, error: actorMovedError(this.key) });
@@ -445,19 +446,25 @@ export class Activation implements ActiveActor {
 
   private startsGroup({ message, decision }: Decided): boolean {
     const { groupCommit } = this.behavior;
+    if (groupCommit && message.successors) return !groupCommit.endsWith(decision);
     if (!groupCommit || (this.mailbox.depth === 0 && !this.requests.hasParked)) return false;
     const mayStart = groupCommit.accepts(message) || groupCommit.startsWith?.(message) === true;
     return mayStart && !groupCommit.endsWith(decision);
   }
 
-  /** Returns the group that starts with `first`, which changes the record. Takes the other members from the mailbox. */
+  /** Returns the group that starts with `first`, which changes the record. Its successors or the mailbox follow it. */
   private gatherGroup(first: Decided): CommitGroup {
     const { mailbox, cache, requests } = this;
     const members: Member[] = [];
     const outcomes: GroupedRequest[] = [];
     let last = first;
     let bytes = 0;
-    for (let member: Member | undefined = first; member; member = this.decideNext()) {
+    const successors = first.message.successors?.();
+    for (
+      let member: Member | undefined = first;
+      member;
+      member = successors ? this.decideSuccessor(successors.next().value) : this.decideNext()
+    ) {
       const change = 'decision' in member && member.decision.record ? member : undefined;
       const result = 'decision' in member ? member.decision : { refusal: storedRefusal(member.refusal) };
       const outcome = requests.groupedEntry(member.message, result);
@@ -465,7 +472,7 @@ export class Activation implements ActiveActor {
       if (!isLast) bytes += JSON.stringify(outcome).length;
       const isFull = bytes > MAX_OUTCOME_BYTES || members.length + 1 >= MAX_MEMBERS;
       if (!change && (isLast || isFull)) break;
-      if (member !== first) mailbox.shift();
+      if (member !== first && !successors) mailbox.shift();
       members.push(member);
       outcomes.push(outcome);
       last = change ?? last;
@@ -492,19 +499,31 @@ export class Activation implements ActiveActor {
         mailbox.shift();
         continue;
       }
-      for (const _ of this.dueBefore(message)) return undefined;
-      const span = this.startSpan(message);
-      try {
-        this.checkFence(message);
-        return { message, span, decision: this.withStamp(this.decider.decide(message) as Decision, message) };
-      } catch (error) {
-        // A decision has no side effects, so any other error recurs in the message's own turn, which handles it.
-        return error instanceof TroupeError && isRefusal(error)
-          ? { message, span, refusal: error }
-          : undefined;
-      }
+      return this.decideMember(message);
     }
     return undefined;
+  }
+
+  private decideSuccessor(message: ActorMessage | undefined): Decided | undefined {
+    const member = message && this.decideMember(message);
+    if (!member || 'refusal' in member) return undefined;
+    const { messageLog } = this.host;
+    if (!messageLog) return member;
+    // It is logged only if it joins the group, since it is otherwise delivered later.
+    const answer = (reply: ActorReply) => messageLog.received(this.key, message, this).answer(reply);
+    return { ...member, message: { ...message, answer } };
+  }
+
+  private decideMember(message: ActorMessage): Member | undefined {
+    for (const _ of this.dueBefore(message)) return undefined;
+    const span = this.startSpan(message);
+    try {
+      this.checkFence(message);
+      return { message, span, decision: this.withStamp(this.decider.decide(message) as Decision, message) };
+    } catch (error) {
+      // A decision has no side effects, so any other error recurs in the message's own turn, which handles it.
+      return error instanceof TroupeError && isRefusal(error) ? { message, span, refusal: error } : undefined;
+    }
   }
 
   /**
@@ -514,7 +533,7 @@ export class Activation implements ActiveActor {
   private failGroup({ members }: CommitGroup, error: unknown): unknown {
     const others = members.slice(1);
     if (others.length > 0 && (error instanceof LostCommit || hasCode(error, 'TOO_LARGE'))) {
-      this.mailbox.putBack(others.map(({ message }) => message));
+      if (!members[0]!.message.successors) this.mailbox.putBack(others.map(({ message }) => message));
       return error instanceof LostCommit ? error : new LostCommit('the group is too large', { cause: error });
     }
     for (const { message, span } of others) {
@@ -548,6 +567,7 @@ export class Activation implements ActiveActor {
   private observe(record: ActorRecord | undefined, revision: number): void {
     this.host.deadlines.set(this.key, record, revision);
     this.decider.work?.observe(record, revision);
+    if (this.cache.outcomes?.deliveries?.senders) this.requests.recoverAcks();
   }
 
   /** The waiting sender gets its reply first. The effects start before the next message is processed. */

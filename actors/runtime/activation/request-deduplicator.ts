@@ -1,11 +1,11 @@
 // Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
 
-import { isReply } from '../../../messaging/envelope.ts';
+import { HEADER, isReply } from '../../../messaging/envelope.ts';
 import { asFinal, staleStamp } from '../../../messaging/outcome.ts';
 import { type Identity, mayHaveDuplicates } from '../../../messaging/session.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Decision } from '../behavior.ts';
-import { outboxLedger } from '../ledger/deliveries.ts';
+import { ackEntries, acksIn, deliveryHeader, named, outboxLedger } from '../ledger/deliveries.ts';
 import type { Duplicate, Ledger, Result } from '../ledger/ledger.ts';
 import {
   type CurrentRequest,
@@ -20,6 +20,7 @@ import { refusalOfOtherType, storedTypeOf } from '../ledger/request-shape.ts';
 import { streamLedger } from '../ledger/stream-marks.ts';
 import { type ActorMessage, type ActorReply, hasKey, type Origin, verbOf } from '../message.ts';
 import { RecentCache } from '../store/recent.ts';
+import { AckRecovery } from './ack-recovery.ts';
 import type { ActivationHost } from './activation-host.ts';
 import type { ActiveActor } from './cached-record.ts';
 import { JoinedRequests, retryReply } from './joined-requests.ts';
@@ -45,6 +46,7 @@ export class RequestDeduplicator {
   private parked: ParkedRequests | undefined;
   private book: ReceiptBook | undefined;
   private joined: JoinedRequests | undefined;
+  private recovery: AckRecovery | undefined;
 
   constructor(actor: ActiveActor) {
     this.actor = actor;
@@ -53,6 +55,31 @@ export class RequestDeduplicator {
   get receipts(): ReceiptBook {
     this.book ??= new ReceiptBook(this.actor);
     return this.book;
+  }
+
+  /** Makes the reply to a message with acks tell what the table has stored. */
+  withDeliveryHeader(message: ActorMessage): ActorMessage {
+    const { origin } = message;
+    if (origin.type !== 'outbox') return message;
+    const answer = (reply: ActorReply) => {
+      if (!reply.ok) return message.answer(reply);
+      const acks = orElse(undefined, () => acksIn(message));
+      const header = acks && deliveryHeader(this.actor.cache.outcomes?.deliveries, origin.identity, acks);
+      message.answer(header ? { ...reply, headers: { ...reply.headers, [HEADER.delivery]: header } } : reply);
+    };
+    return { ...message, answer };
+  }
+
+  /** Call it when a table with senders is loaded or committed. */
+  recoverAcks(): void {
+    if (!this.actor.host.readsAllKinds) return;
+    this.recovery ??= new AckRecovery(this.actor);
+    this.recovery.schedule();
+  }
+
+  close(): void {
+    this.release('closed');
+    this.recovery?.close();
   }
 
   /** Returns true if the request must wait for its predecessor. {@link resumeParked} delivers it again. */
@@ -139,6 +166,7 @@ export class RequestDeduplicator {
     // Its reader must first go back to the messages that the store has lost, which this one would overtake.
     if (origin.type === 'stream' && origin.identity.since < host.view.epoch)
       throw staleStamp(key, host.view.epoch);
+    if (origin.type === 'outbox') acksIn(message, host.view.epoch);
     const duplicate = ledgerOf(origin).find(outcomes, origin.identity, lookup);
     if (duplicate) return duplicate;
     if (isFirstAttempt(origin.identity) && unstoredByHost.get(host)?.has(id))
@@ -171,9 +199,19 @@ export class RequestDeduplicator {
     const nowMs = this.actor.host.world.clock.now();
     let entry = ledgerOf(origin).entry(origin.identity, message, result.isPending ? {} : result, nowMs);
     if (entry.key && hasKey(origin)) entry = this.receipts.entryWith(entry, message, result);
-    return others || result.isPending
-      ? { ...entry, others, isPending: result.isPending || undefined }
-      : entry;
+    if (others || result.isPending) entry = { ...entry, others, isPending: result.isPending || undefined };
+    return origin.type === 'outbox' ? this.withAcks(entry, message) : entry;
+  }
+
+  private withAcks(entry: CurrentRequest, message: ActorMessage): CurrentRequest {
+    const acks = acksIn(message);
+    if (!acks) return entry;
+    const { cache, host } = this.actor;
+    let { delivery, others } = entry;
+    if (delivery && message.from && host.readsAllKinds)
+      delivery = [delivery[0], named(cache.outcomes?.deliveries, delivery[1], message.from)];
+    if (acks.length > 0) others = [...ackEntries(acks), ...(others ?? [])];
+    return { ...entry, delivery, others };
   }
 
   private entriesOf(completion: Completion): GroupedRequest[] {

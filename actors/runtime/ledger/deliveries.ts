@@ -1,19 +1,42 @@
 // The part of the outcome table that deduplicates messages from other actors' outboxes. Pure.
 //
 // A sender has one message in flight for each receiver, so the receiver keeps only its last outcome. No clock removes
-// that entry: the sender asks the receiver to forget it, after it has committed the outcome. That raises `released` to
-// the revision of this commit. Every copy of the message has a lower revision in its stamp, so a late one is rejected.
+// that entry, only an ack, which follows the sender's commit of the outcome. The ack raises `released` to the revision
+// of that commit. Every copy of the message has a lower revision in its stamp, so a late one is rejected.
+//
+// An ack can be lost, so one of the two records must lead to it again. Either the entry names the sender's key, and the
+// receiver can read that record (store/lost-acks.ts), or the sender stores that it owes the ack, which costs a commit.
 
 import { isReply } from '../../../messaging/envelope.ts';
 import { staleStamp } from '../../../messaging/outcome.ts';
 import type { Stamp } from '../../../messaging/session.ts';
+import { sha256 } from '../../../messaging/system/digest.ts';
 import { busyError, type Status, TroupeError } from '../../../schemas/errors.ts';
-import { FORGET } from '../message.ts';
+import { type ActorMessage, FORGET } from '../message.ts';
 import type { Ledger } from './ledger.ts';
 
 /** This many entries fit in a tombstone beside the callers' keys. */
 export const MAX_SENDERS = 512;
+const SENDER_LENGTH = 14;
 const MAX_RESULT_BYTES = 128 * 1024;
+/** A larger table names no further senders. Release 0.4.0 recovers no lost ack, so a rollback must leave it room. */
+const MAX_NAMED_BYTES = 8 * 1024;
+/** The acks that one message can carry. */
+export const MAX_ACKS = 128;
+
+/** In `Troupe-Delivery`: the entry of this message names its sender. */
+export const NAMED = 'named';
+/** In `Troupe-Delivery`: the acks that this message carried are stored. */
+export const ACKED = 'acked';
+
+/** By `revision`, the sender has committed the outcome of its message with this number. */
+export type Ack = readonly [sender: string, sequence: number, revision: number];
+
+/** The option `acks` of a message. Its presence also allows the receiver to name the sender. */
+export interface CarriedAcks {
+  readonly list: readonly Ack[];
+  readonly epoch: number;
+}
 
 /** The receiver's refusal, or its declared reply. */
 export interface DeliveryResult {
@@ -22,19 +45,18 @@ export interface DeliveryResult {
 }
 
 /** The number of a sender's last message, which is negative if it was refused. */
-export type SenderEntry = readonly [sequence: number, result?: DeliveryResult];
+export type SenderEntry = readonly [sequence: number, result?: DeliveryResult, key?: string];
 
 export interface Deliveries {
   readonly senders?: Readonly<Record<string, SenderEntry>>;
-  /** The highest revision of a request to forget. */
+  /** The highest revision of an ack. */
   readonly released?: number;
 }
 
 /** The change that one commit makes to the table. */
 export interface DeliveryChange {
   readonly delivery?: readonly [sender: string, entry: SenderEntry];
-  /** A request to forget the sender. */
-  readonly release?: readonly [sender: string, sequence: number, revision: number];
+  readonly release?: Ack;
 }
 
 interface DeliveryTable {
@@ -43,9 +65,9 @@ interface DeliveryTable {
 }
 
 export const outboxLedger: Ledger<Stamp, DeliveryTable, DeliveryChange> = {
-  find(table, stamp, { message, key }) {
-    const entry = message.event.type === FORGET ? undefined : findDelivery(table ?? {}, stamp, key);
-    return entry && { in: 'table', isRefusal: entry[0] < 0, result: entry[1] };
+  find(table, stamp, { message, key, revision }) {
+    const entry = message.event.type === FORGET ? undefined : findDelivery(table ?? {}, stamp, key, revision);
+    return entry && { in: 'table', isRefusal: entry[0] < 0, result: entry[1] ?? undefined };
   },
   entry({ session, sequence, since }, { event, options }, { value, refusal }) {
     if (event.type === FORGET) return { release: [session, sequence, since] };
@@ -55,13 +77,61 @@ export const outboxLedger: Ledger<Stamp, DeliveryTable, DeliveryChange> = {
   },
 };
 
+/** Identifies the object with this uid in the tables of its receivers. */
+export function senderOf(uid: string): string {
+  return sha256(uid).slice(0, SENDER_LENGTH);
+}
+
+export function stampOf([session, sequence, since]: Ack): Stamp {
+  return { session, sequence, floor: sequence, since, isRetry: true, isFromOutbox: true };
+}
+
+/** Adds the sender's key to a new entry, if the table is small. */
+export function named(table: Deliveries | undefined, entry: SenderEntry, key: string): SenderEntry {
+  const whole = [entry[0], entry[1], key] as const;
+  const fits = entry[0] > 0 && Buffer.byteLength(JSON.stringify([table?.senders, whole])) <= MAX_NAMED_BYTES;
+  return fits ? whole : entry;
+}
+
+/** The acks that a message carries. Errors: `BAD_REQUEST`; `UNAVAILABLE` if they are from before `epoch`. */
+export function acksIn({ options }: Pick<ActorMessage, 'options'>, epoch = 0): readonly Ack[] | undefined {
+  if (!options?.acks) return undefined;
+  const { list, epoch: sentIn } = options.acks as CarriedAcks;
+  if (!Array.isArray(list) || list.length > MAX_ACKS || !list.every(isAck))
+    throw new TroupeError('BAD_REQUEST', `the option "acks" needs a list of at most ${MAX_ACKS} acks`);
+  if (list.length > 0 && sentIn < epoch)
+    throw new TroupeError('UNAVAILABLE', 'the store went back, and may have lost the commits of these acks');
+  return list;
+}
+
+function isAck(ack: unknown): boolean {
+  const [sender, sequence, revision] = Array.isArray(ack) && ack.length === 3 ? ack : [];
+  const isSender = typeof sender === 'string' && sender.length <= SENDER_LENGTH;
+  return isSender && Number.isSafeInteger(sequence) && Number.isSafeInteger(revision);
+}
+
+/** The acks as members of a group commit, which is a form that every release applies. They have no message ID. */
+export function ackEntries(acks: readonly Ack[]): (DeliveryChange & { readonly id: string })[] {
+  return acks.map((release) => ({ id: '', release }));
+}
+
+/** The value of `Troupe-Delivery`. `table` must have been committed. */
+export function deliveryHeader(table: Deliveries | undefined, stamp: Stamp, acks: readonly Ack[]): string {
+  const entry = entryOf(table, stamp.session);
+  const words = entry?.[2] && entry[0] === stamp.sequence ? [NAMED] : [];
+  const isStored = ([sender, sequence, revision]: Ack) =>
+    revision <= (table?.released ?? 0) && Math.abs(entryOf(table, sender)?.[0] ?? Infinity) > sequence;
+  if (acks.every(isStored)) words.push(ACKED);
+  return words.join(' ');
+}
+
 /** The table after the commit at `revision`. */
 export function deliveriesAfter(
   table: Deliveries | undefined,
   { delivery, release }: DeliveryChange,
   revision: number,
 ): Deliveries | undefined {
-  if (!table && !delivery && !release) return undefined;
+  if (!delivery && !release && (table?.released ?? 0) <= revision) return table;
   const senders = { ...table?.senders, ...(delivery && { [delivery[0]]: delivery[1] }) };
   if (release && Math.abs(entryOf(table, release[0])?.[0] ?? 0) <= release[1]) delete senders[release[0]];
   // A restored backup has new revisions, which can be lower.
@@ -72,7 +142,12 @@ export function deliveriesAfter(
 /** Drops the replies and the texts of refusals, for a record or tombstone that is too large. */
 export function withoutResults(table: Deliveries | undefined): Deliveries | undefined {
   if (!table?.senders) return table;
-  const entries = Object.entries(table.senders).map(([sender, [sequence]]) => [sender, [sequence]]);
+  // With this few entries, the keys take less room than the rest of a full table.
+  const keepsKeys = Object.keys(table.senders).length <= MAX_SENDERS / 4;
+  const entries = Object.entries(table.senders).map(([sender, [sequence, , key]]) => [
+    sender,
+    key && keepsKeys ? [sequence, undefined, key] : [sequence],
+  ]);
   return { ...table, senders: Object.fromEntries(entries) };
 }
 
@@ -84,6 +159,7 @@ export function findDelivery(
   { deliveries: table, forgotten = 0 }: DeliveryTable,
   { session, sequence, since }: Stamp,
   key: string,
+  revision = 0,
 ): SenderEntry | undefined {
   const entry = entryOf(table, session);
   const last = Math.abs(entry?.[0] ?? 0);
@@ -91,8 +167,10 @@ export function findDelivery(
   if (sequence < last)
     throw new TroupeError('TIMEOUT', `"${key}" has received a later message of this sender`);
   const horizon = Math.max(table?.released ?? 0, forgotten);
-  if (!entry && since < horizon) throw staleStamp(key, horizon);
-  const others = Object.values(table?.senders ?? {}).filter((other) => other !== entry);
+  // The horizon of a busy receiver keeps rising, so the sender gets a later revision for its next stamp.
+  if (!entry && since < horizon) throw staleStamp(key, Math.max(horizon, revision));
+  const others = Object.values(table?.senders ?? {});
+  if (entry) others.splice(others.indexOf(entry), 1);
   if (others.length < MAX_SENDERS && Buffer.byteLength(JSON.stringify(others)) < MAX_RESULT_BYTES)
     return undefined;
   const text = `"${key}" holds outcomes for ${others.length} actors; try again later`;

@@ -6,6 +6,7 @@
 import { type Reply, statusOf } from '../../../messaging/envelope.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import { type ActorMessage, hasKey } from '../message.ts';
+import { named } from './deliveries.ts';
 import { type GroupedRequest, OUTCOME_WINDOW_MS, type Outcomes } from './outcomes.ts';
 import { storedTypeOf } from './request-shape.ts';
 
@@ -69,6 +70,8 @@ export function completedEntry(
   }
   const [sender, sequence] = stamp!;
   // A sender that has given up may have sent a later message, or asked to be forgotten.
-  if (table?.deliveries?.senders?.[sender]?.[0] !== sequence) return { id };
-  return { id, delivery: [sender, [outcome.refusal ? -sequence : sequence, outcome]] };
+  const [accepted, , key] = table?.deliveries?.senders?.[sender] ?? [];
+  if (accepted !== sequence) return { id };
+  const entry = [outcome.refusal ? -sequence : sequence, outcome] as const;
+  return { id, delivery: [sender, key ? named(table!.deliveries, entry, key) : entry] };
 }

@@ -15,6 +15,7 @@ import type { RuntimeLimits } from '../limits.ts';
 import { advanceMark, readMark } from './compaction-mark.ts';
 import { expireMarks } from './expired-marks.ts';
 import { HistoryIndex, type LogWrite, type ObsoleteEntry } from './history-index.ts';
+import { ackInTombstone } from './lost-acks.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
 import { pluralOf } from './view-entry.ts';
@@ -189,10 +190,11 @@ export class Compaction {
     return read;
   }
 
-  /** A tombstone with outcomes stays until a newer one drops them. Only sending actors write that themselves. */
+  /** A tombstone with outcomes stays until a newer one drops them. */
   private async isTombstoneNeeded({ key, revision, value }: Entry): Promise<boolean> {
     const table = outcomesAtRevision(decodeTombstone(value).outcomes, revision);
     if (table?.marks) await expireMarks(this.bucket, jetStreamOf(this.store), { key, revision }, table);
+    else if (table?.deliveries) await ackInTombstone(this.bucket, { key, revision }, table);
     if (table?.marks ?? table?.deliveries?.senders) return true;
     const hasReceipts = (table?.receipts?.until ?? 0) > this.clock.now();
     if (hasReceipts) await this.renewTombstone(key, revision, table!);

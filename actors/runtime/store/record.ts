@@ -229,7 +229,7 @@ export interface StoredOutbox {
   /** The number of the last message. */
   readonly sequence: number;
   readonly messages?: readonly OutboxMessage[];
-  /** By receiver: the last delivered message, whose outcome the receiver keeps until it is asked to forget it. */
+  /** By receiver: the last delivered message, if the receiver depends on this record for its ack. */
   readonly unreleased?: Readonly<Record<string, number>>;
   /** The entry effects of the active states. */
   readonly slots?: Readonly<Record<string, string>>;

@@ -1,85 +1,46 @@
 // Senders that talk to a few ledgers with `sendTo`, `askActor` and `scope.send`, and a client that does not await its
 // events, while services crash and stall and messages and writes are lost, duplicated and delayed.
 
-import { assign, enqueueActions, setup } from 'xstate';
 import { startHost } from '../../../actors/host.ts';
 import { decodeRecord } from '../../../actors/runtime/index.ts';
 import { outcomesAtRevision } from '../../../actors/runtime/ledger/outcomes.ts';
 import { clientOf } from '../../../client/index.ts';
-import { actorOf, askActor, defineKind, effect } from '../../../index.ts';
 import { add, Ledger } from '../../support/ledger.ts';
+import * as current from './outbox-service.ts';
 import { CLUSTER, networkFaults, ServiceSimulation } from './service-simulation.ts';
 
 const LEDGERS = ['l0', 'l1', 'l2'];
 const FAULTS_MS = 40_000;
 
-interface Order {
-  readonly from: string;
-  readonly to: string;
+export type OutboxService = typeof current;
+
+export interface Releases {
+  readonly former: OutboxService;
+  /** `mixed`: one service runs each release. `rollback`: each start in the second half runs the former. */
+  readonly plan: 'mixed' | 'rollback';
 }
 
-const machine = setup({
-  types: {} as {
-    context: Order & { failures: number; position?: number };
-    events: ({ type: 'go' } & Order) | { type: 'sent' | 'outbox.failed' };
-  },
-  actors: { add: askActor(Ledger, 'add') },
-  actions: { send: effect<Order>() },
-}).createMachine({
-  context: { from: '', to: '', failures: 0 },
-  initial: 'idle',
-  on: { 'outbox.failed': { actions: assign({ failures: ({ context }) => context.failures + 1 }) } },
-  states: {
-    idle: {
-      on: {
-        go: {
-          target: 'asking',
-          actions: enqueueActions(({ event: { from, to }, enqueue }) => {
-            enqueue.assign({ from, to });
-            for (const event of [add(1, from), { type: 'veto', reason: 'no' } as const, add(2, from)])
-              enqueue.sendTo(actorOf(Ledger, to), event);
-          }),
-        },
-      },
-    },
-    asking: {
-      invoke: {
-        src: 'add',
-        input: ({ context }) => ({ id: context.to, event: add(3, context.from), timeoutMs: 3_600_000 }),
-        onDone: { target: 'sending', actions: assign({ position: ({ event }) => event.output.position }) },
-      },
-    },
-    sending: { entry: { type: 'send', params: ({ context }) => context }, on: { sent: 'finished' } },
-    finished: {},
-  },
-});
-
-/** `pause` runs between the effect's calls, so that crashes happen there. */
-const senderKind = (pause: () => Promise<void>) =>
-  defineKind({
-    kind: 'Sender',
-    machine,
-    effects: {
-      async send({ from, to }, scope) {
-        await scope.send(Ledger, to, add(4, from));
-        await pause();
-        await scope.send(Ledger, to, add(5, from));
-        return { type: 'sent' };
-      },
-    },
-  });
-
 /** Returns the violations of the guarantees. Every tenth sender is deleted as soon as it has accepted its order. */
-export async function simulateOutbox(seed: number, senders: number): Promise<string[]> {
+export async function simulateOutbox(seed: number, senders: number, releases?: Releases): Promise<string[]> {
   const simulation = new ServiceSimulation(seed);
-  const Sender = senderKind(() => simulation.clock.sleep(3_000));
+  const pause = () => simulation.clock.sleep(3_000);
+  const Sender = current.senderKind(pause);
   const { timeline, clock, network, random } = simulation;
   const { world } = simulation.process('h1');
   await timeline.until(
     startHost({ world, cluster: CLUSTER, name: 'h1', limits: { ...simulation.limits, shards: 8 } }),
   );
+  const endsAt = clock.now() + FAULTS_MS;
+  const start: typeof current.startKindHosts = (options) => {
+    const isFormer =
+      releases && (releases.plan === 'mixed' ? options.name === 's2' : clock.now() >= endsAt - FAULTS_MS / 2);
+    if (!isFormer) return current.startKindHosts(options);
+    const { former } = releases;
+    return former.startKindHosts({ ...options, definitions: [former.Ledger, former.senderKind(pause)] });
+  };
+  const crashAt = releases?.plan === 'rollback' ? endsAt - FAULTS_MS / 2 : undefined;
   const services = ['s1', 's2'].map((name) =>
-    simulation.serve(name, [Ledger, Sender], clock.now() + FAULTS_MS),
+    simulation.serve(name, [Ledger, Sender], endsAt, { start, crashAt }),
   );
   await timeline.advance(2_000);
   const api = clientOf({ ...simulation.process('client').world, cluster: CLUSTER });
@@ -116,7 +77,9 @@ export async function simulateOutbox(seed: number, senders: number): Promise<str
   await timeline.advance(FAULTS_MS);
   network.faults = {};
   await timeline.until(Promise.all([...services, ...work, ...unawaited]));
-  await timeline.advance(40_000);
+  // Only a receiver that is in memory recovers lost acks.
+  for (const id of LEDGERS) void persist(() => api.actor(Ledger, id).ask({ type: 'count', from: '' }));
+  await timeline.advance(60_000);
 
   const violations: string[] = [];
   const check = (what: string, actual: unknown, ...allowed: unknown[]) => {
@@ -134,7 +97,9 @@ export async function simulateOutbox(seed: number, senders: number): Promise<str
   for (const id of LEDGERS) {
     const ledger = await stored('ledgers', id);
     Object.assign(items, ledger?.context.items);
-    check(`the table of ${id}`, ledger?.outcomes?.deliveries?.senders, undefined);
+    const entries = Object.values(ledger?.outcomes?.deliveries?.senders ?? {});
+    // The former release keeps an entry that names its sender, if the ack was lost.
+    check(`the table of ${id}`, releases ? entries.filter(([, , key]) => !key) : entries, []);
   }
   for (const [index, order] of orders.entries()) {
     const sender = await stored('senders', order.from);

@@ -47,15 +47,22 @@ export class ServiceSimulation {
     return new SimProcess({ name, network, timeline, random: this.random.fork(`${name} ${++this.starts}`) });
   }
 
-  /** Runs a service, and crashes or stalls it from time to time until `untilMs`. */
-  async serve(name: string, definitions: readonly ActorDefinition[], untilMs: number): Promise<void> {
+  /** Runs a service, which crashes or stalls at times until `untilMs`. Its first fault after `crashAt` is a crash. */
+  async serve(
+    name: string,
+    definitions: readonly ActorDefinition[],
+    untilMs: number,
+    { start = startKindHosts, crashAt = Infinity } = {},
+  ): Promise<void> {
     const { clock, random } = this;
     for (;;) {
       const process = this.process(name);
+      const startedAt = clock.now();
       const options = { world: process.world, cluster: CLUSTER, name, definitions, limits: this.limits };
-      const hosts: KindHosts | undefined = await startKindHosts(options).catch(() => undefined);
+      const hosts: KindHosts | undefined = await start(options).catch(() => undefined);
       while (hosts) {
         await clock.sleep(3_000 + random.below(12_000));
+        if (startedAt < crashAt && clock.now() >= crashAt) break;
         if (clock.now() > untilMs) return;
         if (random.next() < 0.5) break;
         process.pause();

@@ -86,8 +86,7 @@ test('askActor stores its event with the step that starts it, and its reply with
   await run(api.actor(Asker, 'a').send({ type: 'add' }));
   await world.clock.advance(5_000);
   expect((await run(api.actor(Asker, 'a').get())).status.context).toEqual({ position: 1 });
-  // The third records that the receiver has forgotten the sender.
-  expect(writes).toBe(3);
+  expect(writes).toBe(2);
 });
 
 test('askActor does not overtake the call of an entry effect of its state', async () => {

@@ -82,6 +82,7 @@ test('messages arrive in order, also from a timer and a final state, and leave n
   expect((await recordAt(world, RELAY))?.actor.outgoing).toEqual({
     sequence: 5,
   });
+  await world.clock.advance(2_000);
   const { outcomes } = (await recordAt(world, LEDGER))!.actor;
   expect(outcomes?.current).toHaveProperty('release');
 });
