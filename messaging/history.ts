@@ -13,6 +13,23 @@ export interface FieldChange {
   readonly oldValue?: unknown;
 }
 
+/** A failed run of a handler or an invocation. */
+export interface WorkFailure {
+  /** The handler, or the logic in `setup({ actors })`. Inline logic has the ID of its `invoke`, or its state. */
+  readonly name: string;
+  /** Only with a retry policy. Starts at 1. */
+  readonly attempt?: number;
+  /** The limit of that policy, if it has one. */
+  readonly attempts?: number;
+  /** The first 500 characters of the error's message. */
+  readonly message: string;
+}
+
+/** Such as `ship failed, attempt 2 of 3`. */
+export function failureTitle({ name, attempt, attempts }: Omit<WorkFailure, 'message'>): string {
+  return `${name} failed${attempt ? `, attempt ${attempt}` : ''}${attempts ? ` of ${attempts}` : ''}`;
+}
+
 /** The cause of a change, derived from the stored records. */
 export interface ChangeCause {
   readonly type: 'create' | 'update' | 'delete' | 'message' | 'timer' | 'quarantine' | 'unknown';
@@ -26,6 +43,8 @@ export interface ChangeCause {
   readonly name?: string;
   /** The number of further events that a user's actor handled in the same commit. */
   readonly others?: number;
+  /** Set if the message or timer is the failure of a handler or an invocation. */
+  readonly failure?: WorkFailure;
 }
 
 /** One commit. */

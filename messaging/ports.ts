@@ -4,6 +4,7 @@
 
 import type { TaskCall } from '../schemas/custom/costly.ts';
 import type { TroupeError } from '../schemas/errors.ts';
+import type { ErrorHook } from './error-hook.ts';
 import type { JetStream } from './jetstream.ts';
 import type { SimulatedAction, SimulatedInvocation } from './simulated-invocation.ts';
 import type { Family } from './telemetry/metrics.ts';
@@ -365,6 +366,8 @@ export interface World {
   readonly bus: Bus;
   readonly store: Store;
   readonly trace: Trace;
+  /** @internal */
+  readonly onError?: ErrorHook;
   /** Absent when distributed tracing is off. */
   readonly tracer?: Tracer;
   /** @internal The audit log, if any. The kernel only exports its metrics; writers call `auditLogOf`. */

@@ -11,6 +11,8 @@ export interface RuntimeLimits {
   readonly selfFenceMs: number;
   /** Time allowed to finish in-flight work during a shard handover; the next owner retries the rest. */
   readonly releaseMs: number;
+  /** How long rebalancing waits for the running promises, handlers and effects of a shard of a user's kind. */
+  readonly rebalanceMs: number;
   /** Timeout of a request to another actor, including retries. */
   readonly requestTimeoutMs: number;
   /** Time without a reply after which a request may be lost; short, so that a moved shard is found quickly. */
@@ -35,6 +37,7 @@ export const RUNTIME_LIMITS: RuntimeLimits = {
   leaseMs: 5_000,
   selfFenceMs: 3_500,
   releaseMs: 2_000,
+  rebalanceMs: 300_000,
   requestTimeoutMs: 15_000,
   attemptTimeoutMs: 5_000,
   commitAttempts: 5,

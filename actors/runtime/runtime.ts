@@ -15,6 +15,7 @@ import type { RuntimeLimits } from './limits.ts';
 import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from './message.ts';
 import { AckQueue } from './sharding/ack-queue.ts';
 import { ActorRequester } from './sharding/actor-requester.ts';
+import { Departures } from './sharding/departures.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
 import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
@@ -65,6 +66,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly deadlines: Deadlines;
   readonly facts: FactPublisher;
   readonly ownership: ShardOwnership;
+  /** @internal */
+  readonly departures: Departures;
   readonly releases: MixedReleases;
   messageLog: MessageLog | undefined;
   protected readonly hosts: HostMembership;
@@ -134,9 +137,24 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.releases = new MixedReleases(hosts, name, clock);
     this.leases = new Leases({ ...shared, bucket: options.leases, hosts, view, shardGroup });
     this.newerRecords = new NewerRecords({ ...shared, hosts, versions: this.versions, shardGroup });
-    this.shards = new Shards({
-      ...shared,
+    this.departures = new Departures(shared);
+    this.shards = this.createShards();
+    const listener = this.createListener();
+    this.ownership = this.createOwnership(listener);
+  }
+
+  private createShards(): Shards {
+    const { world, name: host, limits, hosts, departures } = this;
+    const isCapable = () =>
+      this.newerRecords.capableHosts([...new Set([host, ...hosts.serving()])]).includes(host);
+    return new Shards({
+      clock: world.clock,
+      trace: world.trace,
+      host,
+      limits,
       hosts,
+      departures,
+      isUrgent: (shard) => this.releases.needsOther(shard) || !isCapable(),
       leases: this.leases,
       capableHosts: (serving) => this.newerRecords.capableHosts(serving),
       hasEvenShares: () => this.releases.areAllAnnounced,
@@ -147,8 +165,6 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       onResume: (shard, wasMissing) => this.ownership.resume(shard, wasMissing),
       onDrop: (shard) => this.ownership.end(shard),
     });
-    const listener = this.createListener();
-    this.ownership = this.createOwnership(listener);
   }
 
   private createListener(): MailboxListener {
@@ -205,6 +221,14 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.replaced.throwIfAborted();
     await this.openRequests();
     await world.bus.flush();
+  }
+
+  /** @internal Precedes {@link stop}. If there are other hosts, each shard moves as soon as its work has ended. */
+  startDrain(withinMs: number): void {
+    this.departures.startDrain(withinMs);
+    if (this.stopped.aborted || this.hosts.servingPeers().length === 0) return;
+    this.hosts.leave();
+    this.shards.scheduleBalance();
   }
 
   /**

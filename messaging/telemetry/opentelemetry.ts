@@ -12,7 +12,7 @@ const MAX_NAME = 128;
 export function tracerOf(provider: api.TracerProvider, shared: SpanAttributes): Tracer {
   const tracer = provider.getTracer('troupe', VERSION);
   return {
-    start(name, { parent, kind, attributes, links }) {
+    start(name, { parent, kind, attributes, links, keepsUnsampled }) {
       if (parent === NOT_SAMPLED) return undefined;
       const context = isTraceparent(parent)
         ? api.trace.setSpanContext(api.ROOT_CONTEXT, contextOf(parent))
@@ -23,7 +23,7 @@ export function tracerOf(provider: api.TracerProvider, shared: SpanAttributes): 
         links: links?.map((link) => ({ context: contextOf(link) })),
       };
       const span = tracer.startSpan(name.slice(0, MAX_NAME), options, context);
-      if (!span.isRecording()) return undefined;
+      if (!span.isRecording() && !keepsUnsampled) return undefined;
       return {
         traceparent: traceparentOf(span.spanContext()),
         set: (more) => void span.setAttributes(more),
@@ -32,6 +32,7 @@ export function tracerOf(provider: api.TracerProvider, shared: SpanAttributes): 
           span.setStatus({ code: api.SpanStatusCode.ERROR });
         },
         end: () => span.end(),
+        run: (work) => api.context.with(api.trace.setSpan(api.ROOT_CONTEXT, span), work),
       };
     },
   };
@@ -45,6 +46,12 @@ export function globalProvider(): api.TracerProvider {
 export function activeTraceparent(): string | undefined {
   const context = api.trace.getSpanContext(api.context.active());
   return context && api.isSpanContextValid(context) ? traceparentOf(context) : undefined;
+}
+
+/** Runs `work` below a remote span, unless the application has an active one. */
+export function withRemoteParent<T>(traceparent: unknown, work: () => T): T {
+  if (!isTraceparent(traceparent) || activeTraceparent()) return work();
+  return api.context.with(api.trace.setSpanContext(api.context.active(), contextOf(traceparent)), work);
 }
 
 function contextOf(traceparent: string): api.SpanContext {

@@ -11,6 +11,8 @@ export interface SpanOptions {
   readonly attributes: SpanAttributes;
   /** Traceparents of other causes. */
   readonly links?: readonly string[];
+  /** @internal Also returns a span that is not sampled, so that users' code can pass that decision on. */
+  readonly keepsUnsampled?: boolean;
 }
 
 export interface Span {
@@ -19,6 +21,8 @@ export interface Span {
   /** Marks the span as failed, with the error's code. */
   fail(error: unknown): void;
   end(): void;
+  /** @internal Runs `work` with this as the application's active span. */
+  run?<T>(work: () => T): T;
 }
 
 export interface Tracer {

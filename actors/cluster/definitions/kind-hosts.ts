@@ -26,7 +26,7 @@ import { backlogLimits, CompactedLog, Router, View, WAKE } from '../../runtime/i
 import { garbageCollection } from '../garbage-collector.ts';
 import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
 import { withPacedLeases, withSharedLeases } from '../hosting/shared-leases.ts';
-import { allFinished, handOver, whileHosting } from './kind-lifecycle.ts';
+import { allFinished, drain, handOver, whileHosting } from './kind-lifecycle.ts';
 import { registerCustomKinds } from './registration.ts';
 
 export type KindHostOptions = Pick<
@@ -34,6 +34,8 @@ export type KindHostOptions = Pick<
   'world' | 'cluster' | 'name' | 'limits' | 'definitions' | 'view' | 'freeDiskBytes'
 > &
   Pick<ServiceOptions, 'credential'> & {
+    /** How long `stop` waits for running work before the handover. Default: 0. */
+    readonly drainMs?: number;
     /** With `view`: the built-in kinds that the process knows, with their admission. */
     readonly builtIn?: readonly ActorDefinition[];
     /** With `view`: the result of `withSharedLeases`, if the process already watches the leases through it. */
@@ -61,6 +63,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   const kinds = { world, cluster, definitions };
   const stop = async () => {
     try {
+      if (options.drainMs) await drain(world, hosts, options.drainMs);
       if (hosts.length > 0) await handOver(kinds, hosts.splice(0));
     } finally {
       ownView?.stop();

@@ -35,6 +35,29 @@ export async function whileHosting<T>(
   }
 }
 
+/** Waits for the running promises, handlers and effects of all kinds. Their shards are served meanwhile. */
+export async function drain(
+  { clock, trace, bus }: World,
+  hosts: readonly Host[],
+  withinMs: number,
+): Promise<void> {
+  const until = clock.monotonic() + withinMs;
+  for (const host of hosts) host.startDrain(withinMs);
+  for (let busyUntil: number | undefined; hosts.length > 0 && bus.status !== 'closed'; ) {
+    const now = clock.monotonic();
+    const running = hosts.reduce((sum, { departures }) => sum + departures.countUndrained(), 0);
+    // A commit in flight, such as that of a result, can start more work.
+    if (running > 0 || busyUntil === undefined) busyUntil = now + hosts[0]!.limits.releaseMs;
+    if (running === 0 && (now >= Math.min(busyUntil, until) || !hosts.some(isBusy))) return;
+    if (now >= until) return trace.log('warn', 'the drain ends with work that has not finished', { running });
+    await clock.sleep(IDLE_CHECK_MS);
+  }
+}
+
+function isBusy({ catalog }: Host): boolean {
+  return [...catalog.all].some(({ idle }) => !idle);
+}
+
 /**
  * Hands over the actors of all kinds. Running work can need another kind, so a kind that no other replica would take
  * over first keeps serving until the replica is idle, for at most half the time of a handover.
@@ -56,6 +79,5 @@ export function handOver(kinds: Kinds, hosts: readonly Host[]): Promise<void> {
 async function untilIdle(hosts: readonly Host[]): Promise<void> {
   const { world, limits } = hosts[0]!;
   const until = world.clock.monotonic() + limits.releaseMs / 2;
-  const isBusy = ({ catalog }: Host) => [...catalog.all].some(({ idle }) => !idle);
   while (hosts.some(isBusy) && world.clock.monotonic() < until) await world.clock.sleep(IDLE_CHECK_MS);
 }

@@ -343,12 +343,17 @@ export class Activation implements ActiveActor {
 
   /** Commits the events that are due before a message. Returns false if the record must be loaded again. */
   private async attemptDueEvents(message: ActorMessage): Promise<boolean> {
+    const { span } = this;
     for (const event of this.dueBefore(message)) {
+      // The message has not caused it.
+      this.span = undefined;
       try {
         if (!(await this.attempt(hostMessage(this.host.nextId(), event)))) return false;
         if (event.type === UPGRADE) await this.load(true);
       } catch (error) {
         if (!hasCode(error, 'STEP_FAILED')) throw error;
+      } finally {
+        this.span = span;
       }
     }
     return true;
@@ -522,7 +527,7 @@ export class Activation implements ActiveActor {
       return { message, span, decision: this.withStamp(this.decider.decide(message) as Decision, message) };
     } catch (error) {
       // A decision has no side effects, so any other error recurs in the message's own turn, which handles it.
-      return error instanceof TroupeError && isRefusal(error) ? { message, span, refusal: error } : undefined;
+      return isRefusal(error) && error.code !== 'STEP_FAILED' ? { message, span, refusal: error } : undefined;
     }
   }
 

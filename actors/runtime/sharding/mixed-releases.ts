@@ -66,6 +66,11 @@ export class MixedReleases {
     this.hosts.announce();
   }
 
+  /** True if a message waits for the shard to reach another release. */
+  needsOther(shard: number): boolean {
+    return (this.moves.get(shard)?.move[1] ?? this.own) !== this.own;
+  }
+
   /** The desired owner of each moved shard, among `hosts`. */
   owners(hosts: readonly string[]): ReadonlyMap<number, string | undefined> | undefined {
     if (this.own === undefined) return undefined;

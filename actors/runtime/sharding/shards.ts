@@ -1,13 +1,14 @@
 // Balances the shards that this host holds. The names of the serving hosts give each shard's desired owner (owners.ts),
 // and its lease gives the actual one. A host acquires a desired shard once no running host holds it. To hand over a
 // shard, it stops accepting new work, drains the work in flight and only then gives up the lease, so the next owner
-// finds nothing half done.
+// finds nothing half done. Work that takes longer delays the start of the handover (departures.ts).
 //
 // A host whose heartbeat was late pauses its shards, because another host may have taken them. It keeps their
 // activations, mailboxes and running work. When its heartbeats return, it writes each lease again with a
 // compare-and-set. A shard resumes if that write succeeds, and is dropped only if the lease names another host.
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { RuntimeLimits } from '../limits.ts';
+import type { Departures } from './departures.ts';
 import type { HostMembership } from './host-membership.ts';
 import type { Leases, ShardLease } from './leases.ts';
 import { evenOwners, preferredHost } from './owners.ts';
@@ -25,6 +26,9 @@ export interface ShardsOptions {
   readonly hasEvenShares?: () => boolean;
   /** The owners, among these hosts, that take the place of those from rendezvous hashing. */
   readonly movedOwners?: (hosts: readonly string[]) => ReadonlyMap<number, string | undefined> | undefined;
+  readonly departures: Departures;
+  /** True if this host cannot serve all actors of the shard, so its move does not wait for running work. */
+  readonly isUrgent: (shard: number) => boolean;
   /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */
   readonly onAcquire: (shard: number, finished: boolean) => void;
   /** Stops accepting work for the shard and drains it. Resolves when it is drained, or after a timeout. */
@@ -126,22 +130,25 @@ export class Shards {
 
   /** Acquires and hands over shards to match the desired owners. The returned promise covers one round. */
   async balance(): Promise<void> {
-    const { hosts, leases, limits, capableHosts, host } = this.options;
+    const { hosts, leases, limits, capableHosts, host, departures, isUrgent } = this.options;
     if (!leases.isCurrent) return;
     for (const shard of this.held) this.dropIfTaken(shard);
     if (!hosts.hasRecentHeartbeat) return;
     const capable = capableHosts(hosts.serving());
     const [preferences, moved] = [this.preferencesOf(capable), this.options.movedOwners?.(capable)];
     const work: Promise<void>[] = [];
+    const hasDepartures = departures.isActive;
     for (let shard = 0; shard < limits.shards; shard += 1) {
       const lease = leases.byShard.get(shard);
       const isLeasedHere = leases.isHeldByThisHost(lease);
       if (this.busy.has(shard)) continue;
       const isPreferredHere = (moved?.get(shard) ?? preferences[shard]) === host;
       if (this.held.has(shard)) {
-        const mustConfirm = this.unconfirmed.has(shard) || (isPreferredHere && !isLeasedHere);
+        if (isPreferredHere && hasDepartures) departures.cancel(shard);
+        const stays = isPreferredHere || !(departures.mayLeave(shard) || isUrgent(shard));
+        const mustConfirm = this.unconfirmed.has(shard) || (stays && !isLeasedHere);
         if (mustConfirm) work.push(this.track(this.acquire(shard)));
-        else if (!isPreferredHere) work.push(this.track(this.handOver(shard)));
+        else if (!stays) work.push(this.track(this.handOver(shard)));
       } else if (isPreferredHere && !this.isHeldByOther(shard, lease) && !this.isRecentlyLost(shard)) {
         // Also rewrite a lease that seems to be ours: only a successful write proves that no other host has taken it.
         work.push(this.track(this.acquire(shard)));
@@ -292,6 +299,7 @@ export class Shards {
     this.unconfirmed.delete(shard);
     this.missing.delete(shard);
     if (this.held.delete(shard)) this.options.onDrop(shard);
+    this.options.departures.cancel(shard);
     this.wake(shard);
   }
 }

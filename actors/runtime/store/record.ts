@@ -3,6 +3,7 @@
 // secrets of the host. Released hosts read it, so a field keeps its name and its meaning.
 
 import { decode, encode, encodeText } from '../../../messaging/envelope.ts';
+import type { WorkFailure } from '../../../messaging/history.ts';
 import type { ObjectKey } from '../../../messaging/identity.ts';
 import type { Entry, Headers } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -56,6 +57,10 @@ interface MachineFields {
   readonly machine?: StoredMachine;
   /** The event that a user's actor handled in the commit whose `applied` is `id`. */
   readonly event?: { readonly id: string; readonly type: string };
+  /** The failed invocation that caused the commit whose `applied` is `id`. */
+  readonly failure?: WorkFailure & { readonly id: string };
+  /** By the ref of a running invocation, or of its retry machine: the traceparent of the step that started it. */
+  readonly traces?: Readonly<Record<Ref, string>>;
   /** For a user's actor: a digest of the kind that stored it, and the timers and invokes of its active states. */
   readonly release?: {
     readonly digest: string;
@@ -291,6 +296,7 @@ export interface DeferredEvent {
   readonly id: string;
   readonly from?: string;
   readonly cause?: Cause['type'];
+  readonly traceparent?: string;
   /** As it was sent, before the kind's schema decoded it. */
   readonly event: ActorEvent;
 }
