@@ -1,6 +1,7 @@
 // The behavior of a user's kind. Its machine may use all of xstate, has an outbox, and shares commits among waiting
 // events. An exception fails only the message that caused it.
 
+import type { Span } from '../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import {
   type ActorHandle,
@@ -31,6 +32,7 @@ import type { DurableDefinition, MachineHost } from './definition/definition.ts'
 import type { CallActor, HandlerMessages, HandlerRun } from './definition/outbox-protocol.ts';
 import { type EffectHooks, EffectRunner } from './effects/effect-runner.ts';
 import { RetriedEffects } from './effects/retried-effects.ts';
+import { callErrorHook, reportError } from './effects/user-code.ts';
 import { storeIfDropped } from './failures/dead-letters.ts';
 import { CALL_FAILED, type FailedCall, reportFailedCall } from './failures/failed-calls.ts';
 import { StuckTracker } from './failures/stuck.ts';
@@ -58,7 +60,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
   const rules = { ...DURABLE_RULES, stepper: handlers ? new CallSteps(stepper, handlers) : stepper, layout };
   // A record stores the facts of only its last step.
   const mayStartNextCall = ({ record, object, fact }: Decision) =>
-    record?.actor.value === IDLE && !object && !fact && !factSettingIn(host.view);
+    record?.actor.value === IDLE && !record.actor.failure && !object && !fact && !factSettingIn(host.view);
   return {
     name: kind.kind,
     limits,
@@ -77,7 +79,10 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
     effectsToResume: (record) => stepper.resume(layout.stateOf(record)).effects,
     dueBefore: (message, actor) => eventsDueBefore(message, { actor, definition, host }),
-    needsActivation: (record) => wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined,
+    needsActivation: (record) =>
+      wantedInvocations(record).length > 0 ||
+      record?.actor.stuck !== undefined ||
+      mustResumeAfterPause(record, definition),
     groupCommit: {
       accepts: mayJoinGroup,
       startsWith: handlers && (({ origin }) => origin.type === 'report'),
@@ -96,6 +101,15 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
   };
 }
 
+/** True if the last commit ended a pause, and the states have entry effects, or may get some in their upgrade. */
+function mustResumeAfterPause(record: ActorRecord | undefined, definition: DurableDefinition): boolean {
+  if (record?.actor.event?.type !== 'actor.resume' || record.actor.event.id !== record.actor.applied)
+    return false;
+  return (
+    !record.actor.settled || (definition.stepper.charts.effects.size > 0 && isOutdated(record, definition))
+  );
+}
+
 /** An event to an actor that exists needs no admission, so its decision is synchronous. */
 function mayJoinGroup(message: ActorMessage): boolean {
   const { type, identity } = message.origin;
@@ -108,6 +122,7 @@ function endsWith({ record, object, fact, effects }: Decision): boolean {
   return (
     object !== undefined ||
     fact !== undefined ||
+    (record?.actor.failure !== undefined && record.actor.failure.id === record.actor.applied) ||
     record?.object.metadata.deletionTimestamp !== undefined ||
     effects.some(({ type }) => type !== LOCAL)
   );
@@ -134,7 +149,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   /** Created when a deferred event needs more than a decision. */
   deferrals: Deferrals | undefined;
   readonly callers: Callers | undefined = undefined;
-  /** An upgrade has entered a state with entry effects. */
+  /** An upgrade has entered a state with entry effects, or a pause has ended. */
   private mustResume = false;
   private retried: RetriedEffects | undefined;
   private observed: readonly [record: ActorRecord | undefined, revision: number] = [undefined, 0];
@@ -174,8 +189,18 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     if (isDeferral(error) && this.openDeferrals().hold(message)) return;
     message.answer({ ok: false, error });
     this.stuck.onFailed(message, error);
-    if (this.definition.kind.functions?.get(message.event.type) !== 'query')
-      storeIfDropped(this.host, this.actor.id, message, error);
+    const { origin, event } = message;
+    const isQuery = this.definition.kind.functions?.get(event.type) === 'query';
+    if (!isQuery) storeIfDropped(this.host, this.actor.id, message, error);
+    if (error.code !== 'STEP_FAILED' || error.cause === undefined) return;
+    const name = origin.type === 'timer' ? origin.deadline : event.type;
+    // The runtime has logged the exception of a step.
+    if (isQuery) reportError(this, error.cause, { type: 'query', name }, this.actor.span);
+    else callErrorHook(this, error.cause, { type: 'step', name }, this.actor.span);
+  }
+
+  failed({ type: name }: Effect, error: unknown, span: Span | undefined): void {
+    callErrorHook(this, error, { type: 'effect', name }, span);
   }
 
   private openDeferrals(): Deferrals {
@@ -225,11 +250,20 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   matches(record: ActorRecord | undefined): boolean {
     // A forced deletion must also stop the delivery of the outbox.
     if (!record && outboxOf(this.observed[0])?.messages) return false;
+    if (this.isNewlyResumed(record)) return false;
     const wanted = wantedInvocations(record);
     return this.invocations ? this.invocations.matches(wanted) : wanted.length === 0;
   }
 
+  private isNewlyResumed(record: ActorRecord | undefined): boolean {
+    return (
+      mustResumeAfterPause(record, this.definition) &&
+      record!.actor.applied !== this.observed[0]?.actor.applied
+    );
+  }
+
   observe(record: ActorRecord | undefined, revision: number): void {
+    this.mustResume ||= this.isNewlyResumed(record);
     this.observed = [record, revision];
     if (this.outbox) this.outbox.observe(record, revision);
     else if (outboxOf(record)) this.openOutbox();

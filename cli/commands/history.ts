@@ -1,5 +1,5 @@
 // `troupe history`: prints each retained change of one object, with its cause, state transition and diff.
-import type { FieldChange, ObjectChange } from '../../messaging/history.ts';
+import { type FieldChange, failureTitle, type ObjectChange } from '../../messaging/history.ts';
 import { exactPlural } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -59,8 +59,9 @@ export const command: CommandDefinition<HistoryFlags> = {
 
 function formatChange({ revision, time, type, cause, state, diff = [], truncated }: ObjectChange): string[] {
   const reason = [
-    cause.type,
-    cause.name,
+    ...(cause.failure
+      ? [`${failureTitle(cause.failure)}: ${cause.failure.message}`]
+      : [cause.type, cause.name]),
     cause.others && `and ${cause.others} more`,
     cause.user && `by ${cause.user}`,
     cause.from && `from ${cause.from}`,

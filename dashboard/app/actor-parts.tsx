@@ -98,6 +98,7 @@ export function MessageList({
           <code>{line.name}</code>
           <span class="muted peer">{peerText(line)}</span>
           <Outcome line={line} />
+          {line.failure && <p class="failure">{line.failure}</p>}
         </li>
       ))}
     </ol>

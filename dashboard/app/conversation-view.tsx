@@ -129,7 +129,7 @@ function Arrow({ line, parties }: { readonly line: Line; readonly parties: reado
   return (
     <li
       style={{ '--first': Math.min(from, to), '--span': Math.abs(from - to), '--to': to }}
-      title={description}
+      title={line.failure ? `${description}: ${line.failure}` : description}
     >
       <a href={page.href({ view: 'timeline', at })} title="Show the cluster at this time">
         <time>{timeText(page, line.atMs, true)}</time>

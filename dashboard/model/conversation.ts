@@ -1,5 +1,6 @@
 // Merges the recorded messages of some actors into one sequence. For the time before the recording, it derives messages
 // from the causes of their commits.
+import { failureTitle } from '../../messaging/history.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
 import type { ActorHistory, ActorLog, Commit } from './protocol.ts';
 import { stateLabel, timerLabel } from './states.ts';
@@ -7,6 +8,8 @@ import { stateLabel, timerLabel } from './states.ts';
 export interface Line extends LoggedMessage {
   /** The state that the receiver entered. */
   readonly entered?: string;
+  /** The error message of a failed handler or invocation. */
+  readonly failure?: string;
   /** When the commit was stored. */
   readonly committedMs?: number;
   /** The line is derived from the history, which does not keep message types. */
@@ -27,10 +30,11 @@ export function conversationLines(logs: readonly ActorLog[], histories: readonly
 
 function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: readonly Commit[]): Line[] {
   const outcomes = new Map(
-    commits.map(({ revision, state, atMs }, index) => {
+    commits.map(({ revision, state, atMs, cause: { failure } }, index) => {
       const label = state === undefined ? 'deleted' : stateLabel(state);
       const isNew = label !== stateLabel(commits[index - 1]?.state);
-      return [revision, { committedMs: atMs, entered: isNew ? label : undefined }];
+      const failed = failure && { name: failureTitle(failure), failure: failure.message };
+      return [revision, { committedMs: atMs, entered: isNew ? label : undefined, ...failed }];
     }),
   );
   const recorded = new Set(messages.map(({ revision }) => revision));
@@ -57,8 +61,8 @@ function lineFromCommit(key: string, { atMs, revision, state, cause }: Commit): 
 }
 
 /** Returns true for facts, and for routine messages that did not change the state. */
-export function isRoutine({ type, name, entered, error, isDerived, from, to }: Line): boolean {
-  if (entered || error) return false;
+export function isRoutine({ type, name, entered, error, failure, isDerived, from, to }: Line): boolean {
+  if (entered || error || failure !== undefined) return false;
   return (
     type === 'fact' || name === 'actor.reconcile' || (from === to && (isDerived === true || type !== 'timer'))
   );

@@ -53,7 +53,13 @@ function callOfAsk(record: ActorRecord, ref: Ref, { definition, actor }: Durable
     const { to, event } = check(fromJson(input, refuseActor));
     const given = eventMessage(to, event, actor.id);
     const call = { run: runOfInvocation(ref), name: callName(given), index: 0 };
-    const message = { ...given, wants: 'reply', traceparent: actor.span?.traceparent, call, cause } as const;
+    const message = {
+      ...given,
+      wants: 'reply',
+      traceparent: record.actor.traces?.[ref],
+      call,
+      cause,
+    } as const;
     checkMessagesFit([message]);
     return { message, isResumed: true };
   } catch {

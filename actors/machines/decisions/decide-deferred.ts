@@ -22,7 +22,8 @@ import {
   storing,
   withoutDeadline,
 } from './decide.ts';
-import type { Commit, Turn } from './turn.ts';
+import { traceOfStep } from './decide-work.ts';
+import type { Commit, DurableTurn, Turn } from './turn.ts';
 
 /** Each commit stores all of them. A larger event is taken if it is the only one. */
 export const DEFERRAL_LIMITS = { events: 256, bytes: 64 * 1024 };
@@ -34,19 +35,20 @@ export type Recalled = { readonly entry: DeferredEvent } & (
 );
 
 /** Stores the event of a sender that needs no reply. Errors: `deferral` for an `ask`; `TOO_MANY_REQUESTS`. */
-export function decideDeferral(
-  { message, nowMs }: Turn,
-  before: ActorRecord,
-  deferral: TroupeError,
-): Decision {
+export function decideDeferral(turn: DurableTurn, before: ActorRecord, deferral: TroupeError): Decision {
+  const { message, nowMs } = turn;
   const { id, from, event, options } = message;
   if (options?.mustHandle && options.wants !== 'nothing') throw deferral;
   const cause = causeOf(message).type;
-  const deferred = [...(before.actor.deferred ?? []), { id, from, cause, event }];
+  const deferred = [
+    ...(before.actor.deferred ?? []),
+    { id, from, cause, event, traceparent: traceOfStep(turn) },
+  ];
   const { events, bytes } = DEFERRAL_LIMITS;
   if (
     deferred.length > events ||
-    (deferred.length > 1 && bytesOf(deferred.map(({ cause: _, ...sent }) => sent)) > bytes)
+    (deferred.length > 1 &&
+      bytesOf(deferred.map(({ cause: _, traceparent: _trace, ...sent }) => sent)) > bytes)
   ) {
     const text = `the actor is busy, and stores at most ${events} deferred events or ${bytes} bytes of them`;
     throw busyError(text);

@@ -41,6 +41,7 @@ import { localEffect, SEND } from '../xstate/protocol.ts';
 import { withSlots } from '../xstate/slots.ts';
 import { noChange, storing } from './decide.ts';
 import { resultOfAsk } from './decide-asks.ts';
+import { traceOfStep } from './decide-work.ts';
 import type { DurableTurn } from './turn.ts';
 
 /** The event by which a machine learns that a message of `sendTo` or `publish` was refused or is undeliverable. */
@@ -59,7 +60,7 @@ export function deletedError({ message, before, actor: { id }, definition }: Dur
 
 /** Moves the messages that a decision sends into its record. Errors: `TOO_MANY_REQUESTS`. */
 export function withSentMessages(decision: Decision, turn: DurableTurn): Decision {
-  const { message, actor } = turn;
+  const { message } = turn;
   const { record, effects } = decision;
   let outbox = outboxOf(turn.before);
   if (!record || (effects.length === 0 && !outbox) || message.event.type === PROGRESS) return decision;
@@ -68,7 +69,7 @@ export function withSentMessages(decision: Decision, turn: DurableTurn): Decisio
     (outbox?.slots || effects.some(({ type }) => type === RESUME_EFFECTS))
   )
     outbox = upgradedOutbox(outbox ?? { sequence: 0 }, decision, turn);
-  return withSends(decision, outbox, headroomFor(message), turn, actor.span?.traceparent);
+  return withSends(decision, outbox, headroomFor(message), turn, traceOfStep(turn, record));
 }
 
 function upgradedOutbox(

@@ -57,6 +57,7 @@ import {
   isUserEvent,
 } from './decide-durable.ts';
 import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
+import { withFailure, withTraces } from './decide-work.ts';
 import { isQuery, withReply } from './replies.ts';
 import { type Commit, type DurableTurn, runStages, type Stage } from './turn.ts';
 
@@ -64,6 +65,8 @@ export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [
   withCalls,
   withTimers,
   withRecall,
+  withFailure,
+  withTraces,
   withHistory,
 ];
 

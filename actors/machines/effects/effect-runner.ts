@@ -16,6 +16,7 @@ import {
 import type { CommonDefinition, EffectScope, EventDetails, MachineHost } from '../definition/definition.ts';
 import type { CallActor, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
+import { runUserCode, stackOf } from './user-code.ts';
 
 /** What a durable machine adds to its effects. */
 export interface EffectHooks {
@@ -23,6 +24,7 @@ export interface EffectHooks {
   signalOf(effect: Effect): AbortSignal | undefined;
   /** Returns a function for the signal that decides whether the result of an entry effect counts. */
   started(effect: Effect, signal: AbortSignal): () => AbortSignal;
+  failed(effect: Effect, error: unknown, span: Span | undefined): void;
   callsOf(record: ActorRecord, effect: Effect | undefined, traceparent?: string): CallActor;
   handlerMessages(run: HandlerRun): HandlerMessages;
 }
@@ -54,7 +56,27 @@ export class EffectRunner {
     const origin = { type: 'result', uid: stored.record.object.metadata.uid, signal } as const;
     const signalOfResult = signal && this.hooks!.started(effect, signal);
     // The result is queued in the mailbox before the effect counts as finished.
-    return this.run(effect, origin, span, () => perform(effect.params, scope), signalOfResult).finally(end);
+    const call = () => perform(effect.params, scope);
+    const start = this.hooks ? () => this.runAsUsers(span, signal, call) : call;
+    return this.run(effect, origin, span, start, signalOfResult).finally(end);
+  }
+
+  /** A move would abort an entry effect, so it waits for one whose state is active. */
+  private runAsUsers<T>(
+    span: Span | undefined,
+    signal: AbortSignal | undefined,
+    call: () => Promise<T>,
+  ): Promise<T> {
+    const result = runUserCode(span, call);
+    if (signal?.aborted !== false) return result;
+    const allowMove = this.host.departures.begin(this.actor.id);
+    const end = () => {
+      signal.removeEventListener('abort', end);
+      allowMove();
+    };
+    signal.addEventListener('abort', end);
+    Promise.resolve(result).then(end, end);
+    return result;
   }
 
   private async run(
@@ -75,8 +97,11 @@ export class EffectRunner {
       const { code, message } = asTroupeError(error);
       const failure = { effect: effect.type, code, message };
       event = { type: EFFECT_FAILED, ...failure, ...(this.hooks && { params: effect.params }) };
-      if (!origin.signal?.aborted)
-        host.world.trace.log('warn', 'effect failed', { key: actor.key, ...failure });
+      if (!origin.signal?.aborted) {
+        const stack = this.hooks && { stack: stackOf(error) };
+        host.world.trace.log('warn', 'effect failed', { key: actor.key, ...failure, ...stack });
+        this.hooks?.failed(effect, error, span);
+      }
     }
     span?.end();
     if (event && !host.stopped.aborted && !origin.signal?.aborted)

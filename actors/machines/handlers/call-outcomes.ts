@@ -44,8 +44,11 @@ export function checkRebuiltReply(handlers: HandlersDefinition, request: Request
     throw appliedWithoutResult('its first attempt did not wait for the result');
 }
 
-export function failureOf({ name, message, fields }: NonNullable<CallEnd['error']>): TroupeError {
-  return new TroupeError('STEP_FAILED', message, { details: { name, ...(fields && { fields }) } });
+export function failureOf(
+  { name, message, fields }: NonNullable<CallEnd['error']>,
+  thrown?: ErrorOptions,
+): TroupeError {
+  return new TroupeError('STEP_FAILED', message, { ...thrown, details: { name, ...(fields && { fields }) } });
 }
 
 export function ticketReply(ticket: WaitTicket): Reply {

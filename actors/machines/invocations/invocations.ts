@@ -4,24 +4,40 @@
 // stopped and the missing ones are started, also after a crash or a move. starts.ts can hold a start back.
 
 import type { AnyEventObject } from 'xstate';
+import { failureTitle } from '../../../messaging/history.ts';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
-import type { LoadedRecord, Ref } from '../../runtime/index.ts';
+import { type LoadedRecord, objectAttributes, type Ref } from '../../runtime/index.ts';
 import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
+import { callErrorHook, reportError, runUserCode, shortMessageOf, stackOf } from '../effects/user-code.ts';
+import { runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
-import { LiveActor } from './live-actor.ts';
+import { isPromiseLogic, LiveActor } from './live-actor.ts';
 import { Reports } from './reports.ts';
 import { Starts } from './starts.ts';
+import { traceOfWork, type WorkName, workNameOf } from './work.ts';
 
 /** The events that are kept for a callback that has not started yet. */
 const MAX_EARLY_EVENTS = 1_000;
 
 interface Run {
   readonly id: string;
-  readonly actor: LiveActor;
+  readonly ref: Ref;
+  readonly work: WorkName;
+  /** A move waits only for a promise. An `askActor` continues at the next owner, and other logic may never end. */
+  readonly logic: 'promise' | 'ask' | 'other';
+  /** The record that started it. */
+  readonly started: LoadedRecord;
+  /** Set once it has started. */
+  actor?: LiveActor;
+  span?: Span;
+  /** The parent of its messages and of its result. */
+  traceparent?: string;
+  allowMove?: () => void;
   readonly abort: AbortController;
   /** Aborted when it has a result or is stopped. */
   readonly ended: AbortController;
@@ -70,7 +86,8 @@ export class Invocations implements StepRuntime {
       clock: host.world.clock,
       nextId: () => host.nextId(),
       origin: { type: 'report', uid },
-      send: (event, fields) => host.deliverResult(actor.id, event, fields),
+      send: (event, fields) =>
+        host.deliverResult(actor.id, event, { traceparent: this.traceOfResult(event[REPORT]!), ...fields }),
       isWanted: ({ from }) => !host.stopped.aborted && (from === undefined || this.runs.has(from)),
       onRefused: (type, { message }) => this.warn('EventFailed', `${type}: ${message}`),
     });
@@ -134,29 +151,48 @@ export class Invocations implements StepRuntime {
     const { machine, quarantine } = this.current.record.actor;
     const stored = machine?.actors?.[ref];
     if (this.isClosed || quarantine || !stored?.isInvocation || this.runs.has(ref)) return;
-    const abort = new AbortController();
-    const actor = new LiveActor(ref, {
-      scope: { ...this.scope(), signal: abort.signal },
-      stored: () => this.current.record.actor.machine,
-      read: () => this.read(),
-      report: (report) => this.report(report),
-    });
     const ended = new AbortController();
-    const run: Run = { id: stored.id, actor, abort, ended, earlyEvents: [], hasResult: false };
+    const run: Run = {
+      id: stored.id,
+      ref,
+      work: workNameOf(this.current.record, ref, this.owner.definition),
+      logic: this.logicOf(ref),
+      started: this.current,
+      abort: new AbortController(),
+      ended,
+      earlyEvents: [],
+      hasResult: false,
+    };
     this.runs.set(ref, run);
-    const isHarmless = isRestart && this.isAsk(ref);
+    const isHarmless = isRestart && run.logic === 'ask';
     this.starts.request({
       ref,
       isRestart,
       isHarmless,
       ended: ended.signal,
+      mayRun: () => !this.host.departures.isActive || this.mayRunBeforeMove(run),
       run: () => this.launch(run, isRestart),
     });
   }
 
-  /** False also if the machine no longer has the logic, which the invocation's start reports. */
-  private isAsk(ref: Ref): boolean {
-    return orElse(false, () => ASKING_LOGIC.has(this.read().logicOf(ref)));
+  /** If the machine no longer has the logic, the invocation's start reports that. */
+  private logicOf(ref: Ref): Run['logic'] {
+    const logic = this.owner.definition.stepper.charts.logicOf(this.current.record.actor.machine, ref);
+    if (!logic || !isPromiseLogic(logic)) return 'other';
+    return ASKING_LOGIC.has(logic) ? 'ask' : 'promise';
+  }
+
+  private mayRunBeforeMove({ logic, work }: Run): boolean {
+    const { actor, definition } = this.owner;
+    const isAwaited = definition.handlers && runningCallOf(this.current.record)?.request?.isFromOutbox;
+    return logic !== 'promise' || this.host.departures.mayStart(actor.id, work.name, isAwaited === true);
+  }
+
+  /** The other events of a callback can go on for ever, and so would their trace. */
+  private traceOfResult(report: Report): string | undefined {
+    return report.type === 'done' || report.type === 'error'
+      ? this.runs.get(report.from)?.traceparent
+      : undefined;
   }
 
   /** Tries the step without committing it. If it throws, so does the real step, which reports that. */
@@ -173,41 +209,83 @@ export class Invocations implements StepRuntime {
     const events = run.earlyEvents!;
     run.earlyEvents = undefined;
     run.allowHandover = this.delayHandover();
+    if (run.logic === 'promise')
+      run.allowMove = this.host.departures.begin(this.owner.actor.id, run.work.name);
+    if (this.host.world.tracer) this.startSpan(run);
+    const actor = new LiveActor(run.ref, {
+      scope: this.owner.effects.scope(run.started, run.traceparent, run.abort.signal),
+      stored: () => this.current.record.actor.machine,
+      read: () => this.read(),
+      report: (report) => this.report(report),
+    });
+    run.actor = actor;
     try {
       // No step has produced a record that was loaded, and work must not start if its result could not be applied.
       if (isRestart) this.read().snapshotOf(ROOT);
-      run.actor.start();
+      runUserCode(run.span, () => actor.start());
     } catch (error) {
-      run.ended.abort(ABORTED);
+      run.span?.fail(error);
+      this.end(run);
       this.warn('InvocationFailed', `${run.id} cannot start: ${messageOf(error)}`);
     }
-    for (const event of events) run.actor.send(event);
+    for (const event of events) this.forward(run.ref, event);
+  }
+
+  private startSpan(run: Run): void {
+    const { id } = this.owner.actor;
+    const parent = traceOfWork(run.started.record, run.ref);
+    if (run.logic !== 'ask') {
+      const attributes = { ...objectAttributes(id), 'troupe.attempt': run.work.attempt ?? 1 };
+      const options = { parent, attributes, keepsUnsampled: true };
+      run.span = this.host.world.tracer!.start(`${id.plural} run ${run.work.name}`, options);
+    }
+    run.traceparent = run.span?.traceparent ?? parent;
+  }
+
+  private end(run: Run): void {
+    if (run.ended.signal.aborted) return;
+    run.span?.end();
+    run.allowMove?.();
+    run.ended.abort(ABORTED);
+  }
+
+  failed(ref: Ref, error: unknown): void {
+    const run = this.runs.get(ref);
+    if (!run || run.ended.signal.aborted) return;
+    const type = this.owner.definition.handlers ? 'handler' : 'invocation';
+    run.span?.fail(error);
+    reportError(this.owner, error, { type, ...run.work }, run.span);
+    const message = `${failureTitle(run.work)}: ${shortMessageOf(error)}`;
+    this.host.recordEvent(this.current.record.object, { type: 'Warning', reason: 'AttemptFailed', message });
   }
 
   stop(ref: Ref): void {
     const run = this.runs.get(ref);
     if (!run) return;
     this.runs.delete(ref);
-    run.actor.stop();
+    run.actor?.stop();
     run.abort.abort(ABORTED);
-    run.ended.abort(ABORTED);
+    this.end(run);
     run.allowHandover?.();
   }
 
   forward(ref: Ref, event: AnyEventObject): void {
     const run = this.runs.get(ref);
-    if (!run?.earlyEvents) run?.actor.send(event);
+    if (!run?.earlyEvents) runUserCode(run?.span, () => run?.actor?.send(event));
     else if (run.earlyEvents.length < MAX_EARLY_EVENTS) run.earlyEvents.push(event);
     else
       this.warn('EventFailed', `${event.type}: ${run.id} has not started, and too many events wait for it`);
   }
 
   run(name: string, action: () => unknown): void {
-    const onError = (error: unknown) => this.warn('ActionFailed', `${name}: ${messageOf(error)}`);
+    const onError = (error: unknown) => {
+      this.warn('ActionFailed', `${name}: ${messageOf(error)}`, stackOf(error));
+      callErrorHook(this.owner, error, { type: 'action', name });
+    };
     const { simulateAction } = this.host.world;
     try {
       const simulated = simulateAction?.({ name, object: this.current.record.object, run: action });
-      Promise.resolve(simulated ?? action()).catch(onError);
+      Promise.resolve(simulated ?? runUserCode(undefined, action)).catch(onError);
     } catch (error) {
       onError(error);
     }
@@ -225,7 +303,14 @@ export class Invocations implements StepRuntime {
     if (from !== undefined && (!run || run.hasResult)) return;
     if (run && (report.type === 'done' || report.type === 'error')) {
       run.hasResult = true;
-      run.ended.abort(ABORTED);
+      if (report.type === 'error') this.failed(run.ref, report.value);
+      if (this.host.departures.isActive) {
+        // The handover that follows must wait for the commit of this result.
+        const earlier = run.allowHandover;
+        run.allowHandover = this.delayHandover();
+        earlier?.();
+      }
+      this.end(run);
     }
     if (this.reports.push(eventTypeOf(report, run?.id), report)) return;
     const value = new TroupeError('TOO_MANY_REQUESTS', 'events are sent faster than they can be stored');
@@ -255,8 +340,8 @@ export class Invocations implements StepRuntime {
     return this.owner.effects.scope(this.current);
   }
 
-  private warn(reason: string, message: string): void {
-    this.host.world.trace.log('warn', 'machine error', { key: this.owner.actor.key, reason, message });
+  private warn(reason: string, message: string, stack?: string): void {
+    this.host.world.trace.log('warn', 'machine error', { key: this.owner.actor.key, reason, message, stack });
     this.scope().recordEvent({ type: 'Warning', reason, message });
   }
 }

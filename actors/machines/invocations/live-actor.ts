@@ -149,6 +149,6 @@ export class LiveActor {
 const PROMISE_LOGIC = String(fromPromise(async () => {}).start);
 
 /** xstate does not mark the kinds of logic, but each has its own functions. */
-function isPromiseLogic(logic: AnyActorLogic): boolean {
+export function isPromiseLogic(logic: AnyActorLogic): boolean {
   return String(logic.start) === PROMISE_LOGIC;
 }

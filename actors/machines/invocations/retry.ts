@@ -13,6 +13,7 @@ import {
   sendTo,
   type UnknownMachineConfig,
 } from 'xstate';
+import { sha256 } from '../../../messaging/system/digest.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
@@ -21,6 +22,7 @@ import { ROOT } from '../record/stored-machine.ts';
 import type { Implementations } from '../xstate/internals.ts';
 import { ATTEMPT, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { refOf } from '../xstate/json.ts';
+import { stepTime } from '../xstate/step-time.ts';
 
 /** Tell the retry machine that its attempt waits for its turn, which does not count towards `timeoutMs`. */
 export const QUEUED = 'troupe.queued';
@@ -39,7 +41,19 @@ export interface RetryPolicy {
   readonly timeoutMs?: number;
   /** Return false for an error that another attempt cannot fix. Default: every error is retried. */
   readonly retryIf?: (error: unknown) => boolean;
+  /**
+   * The delay that an error asks for, as in `Retry-After`. A result above 0 replaces the back-off, and is limited to a
+   * day instead of `maxBackOffMs`. Default: none.
+   */
+  readonly retryAfterMs?: (error: unknown) => number | undefined;
+  /**
+   * Spreads the retries of many actors. A back-off gets shorter by up to this fraction, and a delay from `retryAfterMs`
+   * longer. Default: 0.
+   */
+  readonly jitter?: number;
 }
+
+const MAX_RETRY_AFTER_MS = 86_400_000;
 
 const delay = must('a number from 0', (ms) => Number.isFinite(ms) && Number(ms) >= 0);
 
@@ -49,12 +63,28 @@ export const RETRY_OPTIONS = fields<RetryPolicy>({
   maxBackOffMs: delay,
   timeoutMs: must('a number above 0', (ms) => Number.isFinite(ms) && Number(ms) > 0),
   retryIf: ofType('function'),
+  retryAfterMs: ofType('function'),
+  jitter: must('a number from 0 to 1', (share) => typeof share === 'number' && share >= 0 && share <= 1),
 });
 
 /** The argument of the retry machine's guards and mappers. */
 interface RetryArgs {
   readonly context: MachineContext;
   readonly event: AnyEventObject;
+  readonly self: AnyActorRef;
+}
+
+interface KnownPolicy {
+  readonly attempts: number;
+  /** The error of an attempt that has timed out. */
+  timeout(): TroupeError;
+}
+
+const policies = new WeakMap<object, KnownPolicy>();
+
+/** Undefined unless the logic is a result of `withRetry`. */
+export function policyOf(logic: object | undefined): KnownPolicy | undefined {
+  return logic && policies.get(logic);
 }
 
 export interface Invocation {
@@ -94,7 +124,7 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   policy: RetryPolicy = {},
 ): Logic {
   checkDefinition(isPlainObject(policy) ? RETRY_OPTIONS : tolerated(RETRY_OPTIONS), policy, 'withRetry');
-  const { attempts = 3, backOffMs = 1_000, maxBackOffMs = 60_000, timeoutMs, retryIf = () => true } = policy;
+  const { attempts = 3, timeoutMs, retryIf = () => true } = policy;
   const timeout = () => new TroupeError('TIMEOUT', `the attempt did not finish within ${timeoutMs} ms`);
   // The error is thrown on an event of its own, because xstate does not stop the children of a machine that throws.
   const onFailure = (errorOf: (event: AnyEventObject) => unknown) => [
@@ -142,12 +172,33 @@ export function withRetry<Logic extends PromiseActorLogic<any, any>>(
   };
   const delays = {
     timeout: timeoutMs ?? 0,
-    backOff: ({ context }: RetryArgs) => backOff(context.attempt - 1, backOffMs, maxBackOffMs),
+    backOff: delayOf(policy),
   };
-  return createMachine(
+  const machine = createMachine(
     config as UnknownMachineConfig,
     { actors: { [ATTEMPT]: logic }, delays } as Implementations,
-  ) as unknown as Logic;
+  );
+  policies.set(machine, { attempts, timeout });
+  return machine as unknown as Logic;
+}
+
+function delayOf({ backOffMs = 1_000, maxBackOffMs = 60_000, retryAfterMs, jitter }: RetryPolicy) {
+  return ({ context, event, self }: RetryArgs): number => {
+    const spread = jitter ? jitter * fractionFor(self, context.attempt) : 0;
+    const askedMs = 'error' in event ? Number(retryAfterMs?.(event.error)) : 0;
+    if (askedMs > 0) return Math.min(Math.ceil(askedMs * (1 + spread)), MAX_RETRY_AFTER_MS);
+    const ms = backOff(context.attempt - 1, backOffMs, maxBackOffMs);
+    return ms - Math.floor(ms * spread);
+  };
+}
+
+/** A number in [0, 1). A step has no randomness, so it is a digest of the actor, the attempt and the time. */
+function fractionFor(self: AnyActorRef, attempt: number): number {
+  let root = self;
+  while (root._parent) root = root._parent;
+  return (
+    Number.parseInt(sha256(`${root.id} ${self.sessionId} ${attempt} ${stepTime()}`).slice(0, 8), 16) / 2 ** 32
+  );
 }
 
 const WHILE_QUEUED = {

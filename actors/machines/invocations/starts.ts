@@ -5,6 +5,7 @@
 // suspect (suspects.ts), until it has survived a probation. One that has been the only suspect too often fails.
 // The crashes may have had another cause, so if that would stop its machine, it starts again after a back-off instead.
 
+import { ABORTED } from '../../../messaging/shared-abort.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Ref, Restarts, StoredMachine } from '../../runtime/index.ts';
 import type { DurableOwner, MachineHost } from '../definition/definition.ts';
@@ -40,6 +41,8 @@ export interface Start {
   readonly isHarmless: boolean;
   /** Aborted when the invocation has a result or is stopped. */
   readonly ended: AbortSignal;
+  /** False while it is left for the next owner of its shard. */
+  mayRun(): boolean;
   run(): void;
 }
 
@@ -173,20 +176,33 @@ export class Starts {
     ended.addEventListener('abort', () => timer.cancel());
   }
 
-  private withPermit({ name, ended }: Work, next: () => void): void {
+  private withPermit(work: Work, next: () => void): void {
     const { actor, host, definition } = this.options;
+    const { name, ended } = work;
+    const later = () =>
+      host.world.clock.after(HANDOVER_CHECK_MS, () => ended.aborted || this.withPermit(work, next));
+    if (!work.mayRun()) return void later();
     const limits = definition.invocations;
     if (limits.total === undefined && limits.actors.size === 0) return void next();
     const permits = permitsByHost.get(host) ?? new Permits(limits);
     permitsByHost.set(host, permits);
+    const permit = new AbortController();
+    const release = () => permit.abort(ABORTED);
+    if (ended.aborted) return;
+    ended.addEventListener('abort', release);
     let hasWaited = false;
     // What has waited does not start during a handover, which would only have to wait for it.
     const proceed = () => {
       if (ended.aborted) return;
-      if (hasWaited && !host.accepts(actor.id)) host.world.clock.after(HANDOVER_CHECK_MS, proceed);
+      if (!work.mayRun()) {
+        // The work of other shards needs the permit meanwhile.
+        ended.removeEventListener('abort', release);
+        release();
+        later();
+      } else if (hasWaited && !host.accepts(actor.id)) host.world.clock.after(HANDOVER_CHECK_MS, proceed);
       else next();
     };
-    permits.take(name, ended, proceed);
+    permits.take(name, permit.signal, proceed);
     hasWaited = true;
   }
 }

@@ -122,6 +122,8 @@ export function digestIfIdle(record: ActorRecord): string | undefined {
       actor.settled &&
       !actor.quarantine &&
       !actor.stuck &&
+      // Its owner must notice the resume.
+      !actor.isPaused &&
       (!actor.outgoing || !isPending(actor.outgoing)) &&
       (!actor.machine || invocationsOf(actor.machine).length === 0) &&
       metadata.deletionTimestamp === undefined &&

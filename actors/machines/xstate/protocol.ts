@@ -19,6 +19,8 @@ export const LOCAL = 'troupe.local';
 export interface StepRuntime {
   start(ref: Ref): void;
   stop(ref: Ref): void;
+  /** Reports an error with which the step has ended an invocation. */
+  failed(ref: Ref, error: unknown): void;
   /** Sends an event to a running callback. */
   forward(ref: Ref, event: AnyEventObject): void;
   /** Aborts the entry effects of a state. */

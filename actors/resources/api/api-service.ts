@@ -148,7 +148,8 @@ export class ApiService {
       const waiting = gated.start();
       if (waiting) await waiting;
       const json = withPacedJsonBody(this.options.host.world, this, message, gated);
-      const reply = await this.answer(address, 'then' in json ? await json : json, gated, span?.traceparent);
+      const traceparent = span?.traceparent ?? this.telemetry.unsampledParent(address, message);
+      const reply = await this.answer(address, 'then' in json ? await json : json, gated, traceparent);
       const data = reply && (reply.data ?? encode(reply.value));
       sentBytes = data?.length ?? 0;
       if (data) message.respond(data, reply.headers);

@@ -45,6 +45,12 @@ export class ApiTelemetry {
     return tracer.start(name, { parent, kind: 'server', attributes: objectAttributes(address) });
   }
 
+  /** An event without a span still passes its caller's on, so that the user's code makes the same sampling decision. */
+  unsampledParent({ verb }: ApiAddress, { headers }: Message): string | undefined {
+    const parent = headers[HEADER.traceparent];
+    return (verb === 'send' || verb === 'ask') && isTraceparent(parent) ? parent : undefined;
+  }
+
   /** `address` is undefined for a malformed subject. */
   finished(address: ApiAddress | undefined, startedAt: number, fault?: TroupeError, span?: Span): void {
     const verb = this.verbOf(address);

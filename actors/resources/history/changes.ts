@@ -37,13 +37,19 @@ export function changesOf(
       revision: String(entry.revision),
       time: preciseTimestamp(entry.createdAt),
       uid: (after ?? before)?.object.metadata.uid,
-      cause: { ...cause, user: after ? after.actor.user : entry.deletedBy },
+      cause: { ...cause, user: after ? after.actor.user : entry.deletedBy, ...(after && failureIn(after)) },
       state: { from: before?.actor.value, to: after?.actor.value },
       ...(diff && boundedDiff(diff, diffBytes / entries.length)),
     });
     before = after;
   }
   return changes;
+}
+
+function failureIn({ actor }: ActorRecord): Pick<ChangeCause, 'failure'> {
+  if (!actor.failure) return {};
+  const { id, ...failure } = actor.failure;
+  return id === actor.applied ? { failure } : {};
 }
 
 function deletionCause({ value }: Entry): ChangeCause {

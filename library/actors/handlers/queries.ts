@@ -25,7 +25,7 @@ export function queryReplies<Context, State>(
         Promise.resolve(result).catch(() => {});
         throw new TypeError(`the query "${name}" returned a promise; work that waits belongs in a handler`);
       } catch (thrown) {
-        throw failureOf(errorOf(thrown));
+        throw failureOf(errorOf(thrown), { cause: thrown });
       }
     };
   return Object.fromEntries(Object.keys(queries).map((name) => [name, replyOf(name)]));

@@ -113,7 +113,10 @@ test('a rejection without onError stops the machine, as in xstate, and is report
   expect(await status()).toMatchObject({ phase: 'charging', error: 'declined' });
   expect(await send({ type: 'change' })).toBe(false);
   expect(facts).toContainEqual(expect.stringMatching(/\.a\.failed$/));
-  expect(await host.warnings()).toEqual(['MachineFailed: unhandled error: declined']);
+  expect(await host.warnings()).toEqual([
+    'AttemptFailed: charging failed: declined',
+    'MachineFailed: unhandled error: declined',
+  ]);
 });
 
 const echo = (log: string[]) =>

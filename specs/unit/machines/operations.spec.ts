@@ -181,3 +181,26 @@ test('a forced deletion needs no replica, and neither it nor an earlier request 
   expect(charges.map(({ signal }) => signal.aborted)).toEqual([true, true]);
   expect(warnings).toEqual([]);
 });
+
+test.each([
+  ['a deploy has added', []],
+  ['was there before the handover', ['mail']],
+])('resume runs an entry effect that %s, once', async (_, entry) => {
+  const mail = jest.fn(async () => {});
+  const kindWith = (entry: string[]): any => {
+    const machine = setup({}).createMachine({ initial: 'held', states: { held: { entry } } } as any);
+    return defineKind({ kind: 'Thing', machine, effects: entry.length > 0 ? { mail } : {} } as any);
+  };
+  const host = await MachineHost.start(kindWith(entry));
+  const thing: any = host.api.actor(kindWith(entry), 'a');
+  await host.run(thing.apply({}));
+  await host.run(host.service.stop());
+  await host.serve([kindWith(['mail'])]);
+  for (let round = 0; round < 2; round += 1) {
+    mail.mockClear();
+    await host.run(thing.pause());
+    await host.run(thing.resume());
+    await host.clock.advance(2_000);
+    expect(mail).toHaveBeenCalledTimes(1);
+  }
+});

@@ -1,0 +1,44 @@
+// Describes a stored invocation as its author knows it: an attempt of `withRetry` has the name of the retried logic,
+// and the invocation of a handler has that of the handler. Pure.
+
+import type { WorkFailure } from '../../../messaging/history.ts';
+import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
+import { runningCallOf } from '../record/stored-call.ts';
+import { ROOT } from '../record/stored-machine.ts';
+import { ATTEMPT, isInline } from '../xstate/invoke-identity.ts';
+import { policyOf } from './retry.ts';
+
+/** xstate's ID for an `invoke` without one is `0.machine.state`. */
+const POSITION = /^\d+\.([^.]*\.)?/;
+
+export type WorkName = Omit<WorkFailure, 'message'>;
+
+/** The ref of an attempt's retry machine, or else `ref`. */
+export function workRefOf(machine: StoredMachine | undefined, ref: Ref): Ref {
+  const child = machine?.actors?.[ref];
+  return child?.id === ATTEMPT && child.src === ATTEMPT && child.parent !== ROOT ? child.parent : ref;
+}
+
+export function workNameOf(
+  record: ActorRecord,
+  ref: Ref,
+  { handlers, stepper }: DurableDefinition,
+): WorkName {
+  const { machine } = record.actor;
+  const work = workRefOf(machine, ref);
+  const { id, src, context } = machine!.actors![work]!;
+  const name = (handlers && runningCallOf(record)?.type) ?? (isInline(src) ? id.replace(POSITION, '') : src);
+  const attempts = work === ref ? undefined : policyOf(stepper.charts.logicOf(machine, work))?.attempts;
+  if (attempts === undefined) return { name };
+  return {
+    name,
+    attempt: (context as { attempt: number }).attempt,
+    ...(attempts < Infinity && { attempts }),
+  };
+}
+
+/** The traceparent of the step that started the invocation, or its first attempt. */
+export function traceOfWork({ actor }: ActorRecord, ref: Ref): string | undefined {
+  return actor.traces?.[workRefOf(actor.machine, ref)];
+}
