@@ -21,7 +21,7 @@ import {
   tolerated,
   withMethods,
 } from '../schemas/options.ts';
-import { areKinds, SERVE_OPTIONS } from './actors/options.ts';
+import { areKinds, drainMsOf, SERVE_OPTIONS, type ServeOptions } from './actors/options.ts';
 import { Replica } from './actors/replica.ts';
 import { checkClusterRuns, untilClusterAnswers } from './cluster-wait.ts';
 import { DashboardClient } from './dashboard-client.ts';
@@ -41,7 +41,7 @@ export interface ConnectOptions extends NatsTarget {
   readonly cluster?: string;
 }
 
-export interface HostKindsOptions extends ConnectOptions {
+export interface HostKindsOptions extends ConnectOptions, Pick<ServeOptions, 'drain' | 'onError'> {
   /** Results of `defineKind`. */
   readonly definitions: readonly ActorDefinition[];
   /** Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors. */
@@ -80,6 +80,8 @@ export const HOST_KINDS_OPTIONS = tolerated(
   fields<HostKindsOptions>({
     definitions: SERVE_OPTIONS.fields.kinds,
     name: text,
+    drain: SERVE_OPTIONS.fields.drain,
+    onError: SERVE_OPTIONS.fields.onError,
     withinMs: checkedLater('a number that is not negative'),
     trace: withMethods('log', 'with'),
     ...CONNECTION,
@@ -130,7 +132,7 @@ export async function hostKinds({ withinMs, ...options }: HostKindsOptions): Pro
 }
 
 async function connectAndJoin(
-  { definitions, name: given, ...target }: HostKindsOptions,
+  { definitions, name: given, drain, onError, ...target }: HostKindsOptions,
   onExists: () => void,
 ): Promise<DashboardClient> {
   const { world, cluster, onWarning, close, credential } = await open(target);
@@ -144,8 +146,15 @@ async function connectAndJoin(
     }
     const name = given ?? `service-${world.random.token(8)}`;
     const tracing = await applicationTracing(cluster, world.trace);
-    const traced = { ...world, tracer: tracing?.tracerOf(name) };
-    const replica = await Replica.join({ world: traced, cluster, definitions, name, credential });
+    const traced = { ...world, onError, tracer: tracing?.tracerOf(name) };
+    const replica = await Replica.join({
+      world: traced,
+      cluster,
+      definitions,
+      name,
+      credential,
+      drainMs: drainMsOf(drain),
+    });
     const client = { ...world, cluster, onWarning, traceparent: tracing?.traceparent };
     return new ConnectedClient(client, () => replica.stop().finally(close));
   } catch (error) {

@@ -8,6 +8,8 @@ export interface Tracing {
   tracerOf(instance: string): Tracer;
   /** The traceparent of the application's active span. */
   traceparent(): string | undefined;
+  /** Runs `work` below a remote span, unless the application has an active one. */
+  withRemoteParent<T>(traceparent: unknown, work: () => T): T;
 }
 
 /** Where every copy of @opentelemetry/api 1.x registers its providers. */
@@ -16,7 +18,7 @@ const GLOBAL_API = Symbol.for('opentelemetry.js.api.1');
 export async function applicationTracing(cluster: string, log: Trace): Promise<Tracing | undefined> {
   const registered = (globalThis as Record<symbol, { trace?: unknown; version?: string }>)[GLOBAL_API];
   if (!registered?.trace) return undefined;
-  const { activeTraceparent, globalProvider, tracerOf } = await import(
+  const { activeTraceparent, globalProvider, tracerOf, withRemoteParent } = await import(
     '../messaging/telemetry/opentelemetry.ts'
   );
   const provider = globalProvider();
@@ -27,5 +29,6 @@ export async function applicationTracing(cluster: string, log: Trace): Promise<T
   return {
     tracerOf: (instance) => tracerOf(provider, { 'troupe.cluster': cluster, 'troupe.instance': instance }),
     traceparent: activeTraceparent,
+    withRemoteParent,
   };
 }

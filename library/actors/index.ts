@@ -30,6 +30,7 @@ export {
 export type { ActorLimits, Publication, RecordUpgrade } from '../../actors/runtime/index.ts';
 export type { ActorRef, TypedKind } from '../../client/handle.ts';
 export type { ActorAddress } from '../../messaging/actor-address.ts';
+export type { ErrorSource } from '../../messaging/error-hook.ts';
 export { idOf } from '../../schemas/custom/actor-name.ts';
 export { ERRORS, type ErrorCode, TroupeError } from '../../schemas/errors.ts';
 export { defineKind } from '../definitions.ts';

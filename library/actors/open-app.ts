@@ -119,7 +119,7 @@ function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: 
   const current = () => slot.newest?.tier ?? tier;
   const check = () => healthOf(current(), ports, terminating.signal.aborted || closed !== undefined);
   const records = { source: () => current().source, opened: () => current().opened() };
-  const http = { clock, trace, inTime, terminating: terminating.signal, ...records };
+  const http = { clock, trace, tracing, inTime, terminating: terminating.signal, ...records };
   const probes = { health: () => inTime(check()), metrics: () => inTime(metricsOf(current(), check())) };
   return new App({ client, kinds, streams, time, http, close, ...probes });
 }

@@ -2,19 +2,25 @@
 
 import { type ActorDefinition, type LimitOverrides, resolveLimits } from '../../actors/resources/index.ts';
 import { checkedFactRetention, checkedRetention, type Retention } from '../../actors/runtime/index.ts';
+import type { ErrorSource } from '../../messaging/error-hook.ts';
 import { CLUSTER_NAME_RULE, isClusterName } from '../../messaging/subjects.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import {
+  atLeast,
   checkArgument,
-  atLeast, described, integer, ofType, fields,
+  described,
+  fields,
+  integer,
   mandatory,
   mapOf,
   must,
+  ofType,
   oneOf,
   refuse,
   text,
   withMethods,
 } from '../../schemas/options.ts';
+import { parseDuration } from '../../schemas/time.ts';
 import type { Logger } from '../logger.ts';
 import { NATS_TARGET, type NatsTarget } from '../nats-target.ts';
 
@@ -27,6 +33,7 @@ const LIMITS = {
   heartbeatMs: atLeast(1),
   selfFenceMs: atLeast(1),
   leaseMs: atLeast(1),
+  rebalanceMs: atLeast(0),
   requestBytes: atLeast(1),
   watchBacklog: integer(0),
   watchBacklogBytes: atLeast(0),
@@ -54,6 +61,13 @@ export interface ServeOptions {
   readonly streams?: Readonly<Record<string, readonly string[]>> | undefined;
   /** A pino-compatible logger. Default: warnings and errors go to standard error as JSON lines. */
   readonly logger?: Logger | undefined;
+  /** Gets each exception of your kinds' code in this replica, as it was thrown. Nothing waits for its result. */
+  readonly onError?: ((error: unknown, source: ErrorSource) => unknown) | undefined;
+  /**
+   * How long a shutdown waits for running handlers, promises and entry effects before the handover, which aborts them.
+   * Default: 0.
+   */
+  readonly drain?: number | string | undefined;
   /**
    * Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. It cannot be
    * used with `nats`.
@@ -97,6 +111,11 @@ export const SERVE_OPTIONS = fields<ServeOptions>({
   name: text,
   streams: mapOf(must('an array of subjects', Array.isArray)),
   logger: withMethods('debug', 'info', 'warn', 'error'),
+  onError: ofType('function'),
+  drain: must('milliseconds or a duration such as "25s"', (drain) => {
+    const ms = drainMsOf(drain as string);
+    return Number.isFinite(ms) && ms! >= 0;
+  }),
   time: oneOf('real', 'virtual'),
   seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
   replicas: must('an integer from 1 to 5', (count) => [1, 2, 3, 4, 5].includes(count as number)),
@@ -137,6 +156,10 @@ export function checkServeOptions(options: ServeOptions): void {
   if (options.time === 'virtual') refuse('options.nats', 'cannot be used in virtual time');
   if (options.seed !== undefined)
     refuse('options.seed', 'cannot be used with nats, because a restart would repeat stored UIDs');
+}
+
+export function drainMsOf(drain: ServeOptions['drain']): number | undefined {
+  return typeof drain === 'string' ? parseDuration(drain) : drain;
 }
 
 export function natsTargetOf(nats: NonNullable<ServeOptions['nats']>): NatsTarget {

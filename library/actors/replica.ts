@@ -5,15 +5,16 @@ import { whileHosting } from '../../actors/cluster/definitions/kind-lifecycle.ts
 import { checkSameStore } from '../../actors/cluster/same-store.ts';
 import { type StandaloneOptions, startStandalone } from '../../actors/cluster/standalone.ts';
 import { type Host, hostFamilies, serveHostMetrics } from '../../actors/resources/index.ts';
-import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';
-import type { Tier } from './tier.ts';
-import type { RecordSource } from '../http/records.ts';
 import type { Family } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { checkClusterRuns, untilClusterAnswers } from '../cluster-wait.ts';
+import type { RecordSource } from '../http/records.ts';
+import type { Tier } from './tier.ts';
 
 export interface ReplicaOptions extends StandaloneOptions {
   /** The ID of the connection's limited credential, which only a cluster issues. */
   readonly credential: string | undefined;
+  readonly drainMs?: number;
 }
 
 type Running = Omit<KindHosts, 'crash'> & { readonly kernel?: Host };
@@ -70,7 +71,10 @@ export class Replica implements Tier {
 
   async confirm(): Promise<void> {
     if (this.#hosts.some(({ stopped }) => stopped.aborted))
-      throw new TroupeError('UNAVAILABLE', `the replica ${this.#stopped ? 'has stopped' : 'is joining a cluster'}`);
+      throw new TroupeError(
+        'UNAVAILABLE',
+        `the replica ${this.#stopped ? 'has stopped' : 'is joining a cluster'}`,
+      );
     await this.source.view.freshness.confirm();
     if (!this.#hosts.every((host) => host.hasRecentHeartbeat))
       throw new TroupeError('UNAVAILABLE', 'the replica does not receive its own heartbeats');
@@ -100,7 +104,7 @@ export class Replica implements Tier {
     } catch (error) {
       if (signal.aborted) return false;
       this.#joinFailure = `the replica cannot join the cluster: ${(error as Error).message}`;
-        trace.log('error', 'this replica cannot join the cluster, and runs no actors', { error });
+      trace.log('error', 'this replica cannot join the cluster, and runs no actors', { error });
       return false;
     }
   }

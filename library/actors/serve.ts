@@ -1,17 +1,25 @@
 // The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
 import { jetStreamOf } from '../../messaging/jetstream.ts';
+import { detached } from '../../messaging/system/detached.ts';
 import { checkArgument } from '../../schemas/options.ts';
 import { createStreams } from '../cluster-streams.ts';
 import type { App } from './app.ts';
 import { reloadApp } from './hot-reload.ts';
 import { openApp, type StartTier } from './open-app.ts';
-import { CONNECT_APP_OPTIONS, type ConnectAppOptions, checkServeOptions, limitsOf, type ServeOptions } from './options.ts';
+import {
+  CONNECT_APP_OPTIONS,
+  type ConnectAppOptions,
+  checkServeOptions,
+  drainMsOf,
+  limitsOf,
+  type ServeOptions,
+} from './options.ts';
 import { Replica, type ReplicaOptions } from './replica.ts';
 import { WebTier } from './web-tier.ts';
 
 /**
  * Runs the actors of these kinds in this process. Replicas of the program share them, and need only a NATS server with
- * JetStream. Resolves when this replica holds its share, which it hands over on SIGTERM and on `close`.
+ * JetStream. Resolves when this replica has joined them. It hands its share over on SIGTERM and on `close`.
  *
  * Errors: `BAD_REQUEST` for an invalid or unknown option; `UNAVAILABLE` if no server answers; `UNAUTHORIZED`;
  * `INVALID` when stored actors need an upgrade that a kind lacks; `SETUP` when a kind needs a cluster.
@@ -45,7 +53,7 @@ export async function connectApp(options: ConnectAppOptions): Promise<App> {
 
 function open(caller: string, options: ServeOptions, start: StartTier): Promise<App> {
   checkServeOptions(options);
-  return options.hotReload ? reloadApp(caller, options, start) : openApp(options, start);
+  return detached(() => (options.hotReload ? reloadApp(caller, options, start) : openApp(options, start)));
 }
 
 async function startReplica(options: ServeOptions, given: ReplicaOptions): Promise<Replica> {
@@ -54,8 +62,17 @@ async function startReplica(options: ServeOptions, given: ReplicaOptions): Promi
   const isStoreExternal = options.nats !== undefined;
   if (!isStoreExternal && options.time !== 'virtual' && process.env.NODE_ENV === 'production')
     trace.log('warn', 'the option nats is undefined, so the actors are in memory and end with this process');
-  if (!isStoreExternal && factRetention) trace.log('warn', 'factRetention has no effect without the option nats');
+  if (!isStoreExternal && factRetention)
+    trace.log('warn', 'factRetention has no effect without the option nats');
   if (streams) await createStreams(jetStreamOf(store), streams, replicas);
   const onNats = isStoreExternal && { replicas, factRetention };
-  return Replica.start({ ...given, ...onNats, isStoreExternal, historyRetention, limits: limitsOf(options) });
+  return Replica.start({
+    ...given,
+    ...onNats,
+    isStoreExternal,
+    historyRetention,
+    world: { ...given.world, onError: options.onError },
+    drainMs: drainMsOf(options.drain),
+    limits: limitsOf(options),
+  });
 }

@@ -10,6 +10,7 @@ import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outc
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Tracing } from '../tracing.ts';
 import { authorizationOf } from './authorization.ts';
 import { SnapshotStream } from './event-stream.ts';
 import { openApiOf } from './openapi.ts';
@@ -32,6 +33,7 @@ export interface HandlerParts {
   readonly kinds: readonly ActorDefinition[];
   readonly clock: Clock;
   readonly trace: Trace;
+  readonly tracing?: Tracing;
   /** Aborted when the process is told to terminate. An open stream would keep its HTTP server from closing. */
   readonly terminating: AbortSignal;
   /** The store and the view that the replica uses now. */
@@ -53,8 +55,10 @@ const METHODS = new Map([
 /** Errors: `BAD_REQUEST` for an invalid or unknown option. */
 export function createHandler(parts: HandlerParts, options: HandlerOptions): Handler {
   const routes = new Routes(parts, settingsOf(options, parts.kinds));
-  const direct: DirectHandler = (request, body) =>
-    routes.serve(request, body).catch((error: unknown) => routes.failed(request, error));
+  const direct: DirectHandler = (request, body) => {
+    const serve = () => routes.serve(request, body).catch((error: unknown) => routes.failed(request, error));
+    return parts.tracing?.withRemoteParent(request.headers.get('traceparent'), serve) ?? serve();
+  };
   const handler: Handler = async (request) => {
     const response = await direct(request);
     return response instanceof JsonResponse ? new Response(response.text, response) : response;

@@ -138,7 +138,7 @@ const SECTIONS: readonly Section[] = [
   {
     title: 'hostKinds',
     table: HOST_KINDS_OPTIONS,
-    types: ['library/connect.ts HostKindsOptions'],
+    types: ['library/connect.ts HostKindsOptions', 'library/actors/options.ts ServeOptions'],
     base: 'connect',
   },
   { title: 'simulate', table: SIMULATE_OPTIONS, types: ['lab/sim/simulate.ts SimulateOptions', ...CODE] },
