@@ -1,0 +1,111 @@
+// The application of the growth spec, filled to given sizes.
+import { assign, createMachine, enqueueActions } from 'xstate';
+import { actorOf, defineHandlers, defineKind } from '../../../library/actors/index.ts';
+import { createHandler } from '../../../library/http/handler.ts';
+import { silentTrace } from '../../../messaging/system/index.ts';
+import { meteredService } from './service.ts';
+
+export const SIZES = {
+  /** Idle actors of the same kind. */
+  actors: 30,
+  /** The bytes in the context of the actor `main`. */
+  context: 3_000,
+  /** Actors that send to it, and that it sends to. */
+  senders: 30,
+  /** Its open event streams. */
+  followers: 5,
+  /** The request IDs that it retains. */
+  requestIds: 30,
+  /** Other kinds of the same service. */
+  kinds: 1,
+  /** The past commits of the actor `aged`, and the actors that were deleted. */
+  age: 6,
+};
+
+export type Sizes = typeof SIZES;
+
+export const range = (length: number) => Array.from({ length }, (_, at) => at);
+
+const add = { actions: assign({ count: ({ context }: any) => context.count + 1 }) };
+const tell = (kind: () => any) => ({
+  actions: enqueueActions(({ enqueue, event }: any) => {
+    for (const id of event.ids) enqueue.sendTo(actorOf(kind(), id), { type: 'add' });
+  }),
+});
+
+export function noteKind(fields = {}, states = {}): any {
+  return defineKind({
+    kind: 'Note',
+    machine: createMachine({
+      context: { owner: '', text: '', count: 0, ...fields },
+      initial: 'open',
+      on: { add, tell: tell(() => Peer), set: { actions: assign(({ event }: any) => event.fields) } },
+      states: { open: { on: { snooze: 'snoozed' } }, snoozed: { after: { 1000: 'open' } }, ...states },
+    } as any),
+    status: ({ context }: any) => ({ owner: context.owner, count: context.count }),
+    publicContext: ({ context }: any) => ({ count: context.count }),
+    selectableFields: ['status.owner'],
+    // Only the larger number of senders exceeds it.
+    limits: { mailbox: 64 },
+    requestIds: { retention: '24h' },
+  });
+}
+
+export const Note = noteKind();
+export const Peer: any = defineKind({
+  kind: 'Peer',
+  machine: createMachine({ context: { count: 0 }, on: { add, tell: tell(() => Note) } } as any),
+});
+const Tally = defineHandlers({
+  kind: 'Tally',
+  state: { count: 0, text: '' },
+  handlers: {
+    add: async ({ state }) => (state.count += 1),
+    write: async ({ state }, text: string) => void Object.assign(state, { text }),
+  },
+  queries: { count: ({ state }) => state.count },
+});
+
+export type Application = Awaited<ReturnType<typeof startApplication>>;
+
+export async function startApplication(sizes: Sizes) {
+  const service = meteredService();
+  const { clock, client, replicas, run } = service;
+  const others = range(sizes.kinds).map((at) =>
+    defineKind({ kind: `Other${at}`, machine: createMachine({}) }),
+  );
+  const start = (release = Note) => service.start([release, Peer, Tally, ...others]);
+  await run(start().then(() => start()));
+  const note = (id: string): any => client.actor(Note, id);
+  const [main, tally] = [note('main'), Tally.of(client, 'main')];
+  const closing = new AbortController();
+  const parts = {
+    client,
+    clock,
+    kinds: [Note],
+    trace: silentTrace,
+    terminating: closing.signal,
+    source: () => replicas[0]!.replica.hosts[0]!,
+    inTime: <T>(work: Promise<T>) => work,
+  };
+  const handler = createHandler(parts, { authorize: () => true });
+  const http = (path: string, init?: RequestInit) =>
+    handler(new Request(`http://localhost/actors/notes/${path}`, init));
+
+  async function fill() {
+    const set = (id: string, owner: string, text = '') =>
+      note(id).send({ type: 'set', fields: { owner, text } });
+    await Promise.all(range(sizes.actors).map((at) => set(`n${at}`, at < 3 ? 'ann' : `user${at}`)));
+    for (const at of range(sizes.requestIds)) await main.send({ type: 'add' }, { requestId: `id-${at}` });
+    for (const at of range(sizes.age)) {
+      await Promise.all([note('aged').send({ type: 'add' }), tally.add(), set(`gone${at}`, 'ann')]);
+      await note(`gone${at}`).delete();
+    }
+    const text = 'x'.repeat(sizes.context);
+    await Promise.all([set('main', 'me', text), tally.write(text)]);
+    for (const _ of range(sizes.followers)) void (await http('main/watch')).text();
+  }
+  await run(fill());
+  const notes = client.resource(Note, { namespace: 'default' });
+  return { ...service, sizes, start, note, notes, main, tally, http, endStreams: () => closing.abort() };
+}

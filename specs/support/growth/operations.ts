@@ -1,0 +1,141 @@
+// The public operations of the growth spec. They run in this order on one application, and each checks its result.
+import { type Application, noteKind, Peer, range, type Sizes } from './application.ts';
+import type { Counts } from './meter.ts';
+
+export interface Operation {
+  /** The counts that the job itself makes proportional to a size. No other count may grow. */
+  readonly grows?: Partial<Record<keyof Sizes, readonly (keyof Counts)[]>>;
+  run(app: Application): Promise<unknown>;
+}
+
+const ALL = ['messages', 'bytes', 'writes'] as const;
+const READS = ['messages', 'bytes'] as const;
+/** A record is read and written whole. */
+const RECORD = { context: ['bytes'] } as const;
+const KIND = { ...RECORD, actors: READS };
+/** Each kind has its own definition and shards. */
+const REPLICA = { kinds: ALL };
+const ADD = { type: 'add' };
+
+const countOf = async (actor: any) => (await actor.get()).status.count;
+const peersOf = ({ sizes }: Application) => range(sizes.senders).map((at) => `p${at}`);
+
+async function until({ clock }: Application, isDone: () => Promise<boolean>) {
+  do await clock.sleep(2_000);
+  while (!(await isDone()));
+}
+
+async function firstSnapshot({ body }: Response) {
+  for await (const chunk of body!) {
+    const data = /^data: ?(.*)/m.exec(Buffer.from(chunk).toString());
+    if (data) return JSON.parse(data[1]!);
+  }
+}
+
+const listing = (options: object, length: (sizes: Sizes) => number) => async (app: Application) =>
+  expect((await app.notes.list(options)).items).toHaveLength(length(app.sizes));
+
+const deploying = (release: unknown) => async (app: Application) => {
+  for (const _ of range(app.replicas.length)) await app.start(release).then(app.stop);
+};
+
+const WITH_TIMER = noteKind(
+  { isPinned: false },
+  { snoozed: {}, archived: {}, open: { after: { 1e9: 'archived' } } },
+);
+
+export const OPERATIONS: Record<string, Operation> = {
+  'do nothing': { run: ({ clock }) => clock.sleep(10_000) },
+  'send from many actors': {
+    grows: { ...RECORD, senders: ALL },
+    async run(app) {
+      const expected = (await countOf(app.main)) + app.sizes.senders;
+      const event = { type: 'tell', ids: ['main'] };
+      await Promise.all(peersOf(app).map((id) => app.client.actor(Peer, id).send(event)));
+      await until(app, async () => (await countOf(app.main)) === expected);
+    },
+  },
+  'send to many actors': {
+    grows: { ...RECORD, senders: ALL },
+    async run(app) {
+      const ids = peersOf(app);
+      const last: any = app.client.actor(Peer, ids.at(-1)!);
+      await app.main.send({ type: 'tell', ids });
+      await until(app, async () => (await last.get()).status.context.count === 1);
+    },
+  },
+  create: { run: async ({ note }) => expect((await note('new').ask(ADD)).status.count).toBe(1) },
+  delete: { run: ({ note }) => note('new').delete() },
+  get: { grows: RECORD, run: async ({ main }) => expect((await main.get()).status.owner).toBe('me') },
+  send: { grows: RECORD, run: async ({ main }) => expect(await main.send(ADD)).toBe(true) },
+  'send with a request ID': { grows: RECORD, run: ({ main }) => main.send(ADD, { requestId: 'new' }) },
+  'repeat a request ID': { grows: RECORD, run: ({ main }) => main.send(ADD, { requestId: 'id-0' }) },
+  'ask until a timer': { grows: RECORD, run: ({ main }) => main.ask({ type: 'snooze' }, { until: 'open' }) },
+  patch: { grows: RECORD, run: ({ notes }) => notes.patch('main', { metadata: { labels: { a: 'b' } } }) },
+  'pause, edit and resume': {
+    grows: RECORD,
+    async run({ main }) {
+      await main.pause();
+      await main.edit({ context: { count: 0 } });
+      await main.resume();
+    },
+  },
+  'call a handler': {
+    grows: RECORD,
+    run: async (app) => expect(await app.tally.add()).toBe(app.sizes.age + 1),
+  },
+  query: { grows: RECORD, run: async (app) => expect(await app.tally.count()).toBe(app.sizes.age + 1) },
+  'send over HTTP': {
+    grows: RECORD,
+    async run({ http }) {
+      const headers = { 'Content-Type': 'application/json' };
+      expect((await http('main/send', { method: 'POST', headers, body: JSON.stringify(ADD) })).ok).toBe(true);
+    },
+  },
+  follow: {
+    run: async ({ http, sizes }) =>
+      expect((await firstSnapshot(await http('aged/watch'))).context).toEqual({ count: sizes.age }),
+  },
+  'resume a follower': {
+    async run({ http, note, sizes }) {
+      const { revision } = (await (await http('aged')).json()) as any;
+      await note('aged').send(ADD);
+      const response = await http('aged/watch', { headers: { 'Last-Event-ID': `${revision}` } });
+      expect((await firstSnapshot(response)).context).toEqual({ count: sizes.age + 1 });
+    },
+  },
+  'watch one actor': {
+    async run({ notes }) {
+      for await (const { type } of notes.watch({ fieldSelector: 'metadata.name=aged' }))
+        return expect(type).toBe('ADDED');
+    },
+  },
+  'list by a declared field': { run: listing({ fieldSelector: 'status.owner=ann' }, () => 3) },
+  'list by name': { run: listing({ fieldSelector: 'metadata.name=aged' }, () => 1) },
+  'list stuck actors': { run: listing({ fieldSelector: 'stuck=true' }, () => 0) },
+  'list one page': { run: listing({ limit: 5 }, () => 5) },
+  'list by label': { grows: KIND, run: listing({ labelSelector: 'a=b' }, () => 1) },
+  'list in pages': {
+    grows: KIND,
+    async run({ notes, sizes }) {
+      const pages = [await notes.list({ limit: 10 })];
+      while (pages.at(-1)!.metadata.continue)
+        pages.push(await notes.list({ limit: 10, continue: pages.at(-1)!.metadata.continue }));
+      expect(pages.flatMap(({ items }) => items)).toHaveLength(sizes.actors + 2);
+    },
+  },
+  'end the event streams': { run: async (app) => app.endStreams() },
+  'start a replica': { grows: REPLICA, run: (app) => app.start() },
+  'stop a replica': { grows: REPLICA, run: (app) => app.stop() },
+  'take over after a crash': {
+    grows: REPLICA,
+    async run({ kill, clock, note }) {
+      kill();
+      await clock.sleep(10_000);
+      await note('aged').send(ADD);
+    },
+  },
+  'deploy a field': { grows: REPLICA, run: deploying(noteKind({ isPinned: false })) },
+  'deploy a state': { grows: REPLICA, run: deploying(noteKind({ isPinned: false }, { archived: {} })) },
+  'deploy a timer': { grows: { ...REPLICA, ...RECORD, actors: ALL }, run: deploying(WITH_TIMER) },
+};

@@ -1,0 +1,67 @@
+// Runs each public operation at 1 and 10 times each size. Its counts may grow only as its job does.
+import { SIZES, type Sizes, startApplication } from '../../support/growth/application.ts';
+import type { Counts } from '../../support/growth/meter.ts';
+import { OPERATIONS } from '../../support/growth/operations.ts';
+
+const FACTOR = 10;
+const TOLERANCE = 1.5;
+/** Periodic work can fall into any measurement, and an actor may read one page of request IDs. */
+const SLACK: Counts = { messages: 25, bytes: 14_000, writes: 3 };
+
+/** The sizes with which an operation still grows too fast. `KNOWN=none` reports these too. */
+const KNOWN: Record<string, (keyof Sizes)[]> = {
+  'send from many actors': ['senders'],
+  'resume a follower': ['age'],
+  'list by a declared field': ['actors', 'context', 'senders', 'age'],
+  'list by name': ['age'],
+  'list stuck actors': ['actors', 'context', 'senders', 'age'],
+  'list one page': ['actors', 'context', 'senders', 'age'],
+  'list by label': ['senders', 'age'],
+  'list in pages': ['actors', 'senders', 'age'],
+  'start a replica': ['actors', 'senders'],
+  'take over after a crash': ['actors', 'context', 'senders', 'age'],
+  'deploy a field': ['actors', 'context', 'senders'],
+  'deploy a state': ['actors', 'context', 'senders'],
+  'deploy a timer': ['senders'],
+};
+
+async function measure(sizes: Sizes) {
+  const app = await startApplication(sizes);
+  const costs: Record<string, Counts> = {};
+  for (const [name, { run }] of Object.entries(OPERATIONS))
+    costs[name] = await app
+      .cost(() => run(app))
+      .catch((cause) => {
+        throw new Error(`"${name}" failed`, { cause });
+      });
+  await app.clock.until(app.stop());
+  return costs;
+}
+
+let small: Record<string, Counts>;
+
+beforeAll(async () => {
+  small = await measure(SIZES);
+});
+
+test('the meter sees the commit of an event', () => {
+  expect(small.send!.writes).toBeGreaterThanOrEqual(1);
+  expect(small.send!.bytes).toBeGreaterThan(SIZES.context);
+});
+
+test.each(Object.keys(SIZES) as (keyof Sizes)[])(
+  'costs follow the job with 10 times the %s',
+  async (size) => {
+    const large = await measure({ ...SIZES, [size]: FACTOR * SIZES[size] });
+    const faults = Object.entries(OPERATIONS).flatMap(([name, { grows }]) => {
+      const excess = (Object.keys(SLACK) as (keyof Counts)[]).flatMap((count) => {
+        const [before, after] = [small[name]![count], large[name]![count]];
+        const needed = grows?.[size]?.includes(count) ? FACTOR * before : before;
+        return after > TOLERANCE * needed + SLACK[count] ? `${count} ${before} -> ${after}` : [];
+      });
+      if (KNOWN[name]?.includes(size) && process.env.KNOWN !== 'none') return [];
+      return excess.length > 0 ? `${name}: ${excess.join(', ')}` : [];
+    });
+    expect(faults).toEqual([]);
+  },
+);
