@@ -212,7 +212,7 @@ test('the saga example conserves money on two replicas under kill -9', async () 
   try {
     const output = await example('saga-demo', join(cluster.directory, 'context.json'));
     const withoutTiming = (text: string) => text.replace(/\d+ transfers in flight/g, '');
-    expect(withoutTiming(output)).toBe(withoutTiming(outputInGuide('saga')));
+    expect(withoutTiming(output)).toBe(withoutTiming(outputInGuide('actor-messages')));
   } finally {
     expect(await cluster.remove()).toEqual([]);
   }
