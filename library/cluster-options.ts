@@ -17,7 +17,6 @@ import {
   RENAMED_LIMITS,
 } from '../actors/resources/index.ts';
 import type { Retention } from '../actors/runtime/index.ts';
-import { SERVE_OPTIONS } from './actors/options.ts';
 import { initialRanges, type ServiceRanges } from '../actors/service/cluster-ranges.ts';
 import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { AUDIT_OPTIONS, type AuditOptions } from '../daemon/audit/options.ts';
@@ -43,6 +42,7 @@ import {
   tolerated,
   withMethods,
 } from '../schemas/options.ts';
+import { SERVE_OPTIONS } from './actors/options.ts';
 import type { Logger } from './logger.ts';
 import { NATS_TARGET, type NatsTarget, PASSED_ON } from './nats-target.ts';
 import { type NodeGroup, readNodeGroups } from './node-groups.ts';

@@ -27,10 +27,16 @@ export async function createStreams(
   streams: Readonly<Record<string, readonly string[]>>,
   replicas?: number,
 ): Promise<void> {
-  for (const [name, subjects] of Object.entries(streams)) await createStream(jetStream, name, subjects, replicas);
+  for (const [name, subjects] of Object.entries(streams))
+    await createStream(jetStream, name, subjects, replicas);
 }
 
-async function createStream(jetStream: JetStream, name: string, subjects: readonly string[], replicas?: number): Promise<void> {
+async function createStream(
+  jetStream: JetStream,
+  name: string,
+  subjects: readonly string[],
+  replicas?: number,
+): Promise<void> {
   checkStreamName(name);
   const refuse = (text: string) => new TroupeError('BAD_REQUEST', `stream "${name}": ${text}`);
   if (!Array.isArray(subjects) || subjects.length === 0 || subjects.some((one) => typeof one !== 'string'))

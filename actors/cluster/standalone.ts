@@ -16,7 +16,13 @@ import {
   serveHostMetrics,
   watchedKinds,
 } from '../resources/index.ts';
-import { checkedFactRetention, checkedRetention, type Retention, saveFactSetting, Compactor } from '../runtime/index.ts';
+import {
+  Compactor,
+  checkedFactRetention,
+  checkedRetention,
+  type Retention,
+  saveFactSetting,
+} from '../runtime/index.ts';
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
 import { DeadLetter } from './dead-letters/actor.ts';
 import { CustomResourceDefinition } from './definitions/actor.ts';
@@ -56,7 +62,8 @@ export async function startStandalone(options: StandaloneOptions): Promise<Stand
     opened = withSharedLeases(await open(STANDALONE));
     if (belongsToCluster(opened.settings)) return undefined;
     const facts = checkedFactRetention(options.factRetention);
-    if (facts !== undefined) await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
+    if (facts !== undefined)
+      await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
     kernel = await startKernel(options, opened);
     kernel.stopped.addEventListener('abort', () => pings.unsubscribe());
   } finally {

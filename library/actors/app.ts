@@ -1,6 +1,8 @@
 // What `serve` and `connectApp` return: handles on actors, operations, virtual time, and the end of the replica.
 import type { ActorDefinition } from '../../actors/resources/index.ts';
 import type { Client } from '../../client/index.ts';
+import { type ActorAddress, resolveActor } from '../../messaging/actor-address.ts';
+import type { ObjectHistory, PointInTime } from '../../messaging/history.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ClusterStreams } from '../cluster-streams.ts';
 import type { DashboardClient } from '../dashboard-client.ts';
@@ -8,8 +10,6 @@ import { createHandler, type Handler, type HandlerParts } from '../http/handler.
 import type { HandlerOptions } from '../http/options.ts';
 import type { VirtualTime } from '../virtual-time.ts';
 import type { Health } from './tier.ts';
-import { type ActorAddress, resolveActor } from '../../messaging/actor-address.ts';
-import type { ObjectHistory, PointInTime } from '../../messaging/history.ts';
 
 export interface AppParts {
   readonly client: DashboardClient;

@@ -33,7 +33,8 @@ export class FoldedLog {
     const target = this.#target.with(bound);
     return {
       log: (level, message, fields) => {
-        if (level !== 'warn' || !this.#fold(message, { ...bound, ...fields })) target.log(level, message, fields);
+        if (level !== 'warn' || !this.#fold(message, { ...bound, ...fields }))
+          target.log(level, message, fields);
       },
       with: (more) => this.with({ ...bound, ...more }),
     };

@@ -47,5 +47,8 @@ export async function healthOf(tier: Tier, { bus, clock }: World, isStopping: bo
 
 export async function metricsOf(tier: Tier, health: Promise<Health>): Promise<string> {
   const [families, { ready }] = await Promise.all([tier.families(), health]);
-  return render([single('gauge', 'ready', 'Whether the app can serve requests.', ready ? 1 : 0), ...families]);
+  return render([
+    single('gauge', 'ready', 'Whether the app can serve requests.', ready ? 1 : 0),
+    ...families,
+  ]);
 }

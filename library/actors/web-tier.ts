@@ -66,5 +66,8 @@ async function sourceOf(options: ReplicaOptions): Promise<RecordSource> {
   if (!(await findObjects(world.store, cluster)))
     throw new TroupeError('UNAVAILABLE', `no replica has run under the cluster name "${cluster}" yet`);
   const bucket = await objectBucket(options, { create: false });
-  return { bucket, view: hostView(bucket, { world, limits: KERNEL_LIMITS, digestIfIdle, omitsWaiting: true }) };
+  return {
+    bucket,
+    view: hostView(bucket, { world, limits: KERNEL_LIMITS, digestIfIdle, omitsWaiting: true }),
+  };
 }

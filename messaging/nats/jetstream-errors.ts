@@ -83,7 +83,8 @@ const LIMITS: Readonly<Record<number, string>> = {
     'Raise "max_consumers" of the account or stream: each host and service reads through its own',
   [JS_ERROR.maxStreamBytes]: 'Raise "disk_max_stream_bytes" or "memory_max_stream_bytes" of the account',
   [JS_ERROR.storageExceeded]: 'Raise "max_file_store" of the server, or "max_file" of the account',
-  [JS_ERROR.noTier]: 'Give the account JetStream limits for this number of replicas, or set --replicas (replicas)',
+  [JS_ERROR.noTier]:
+    'Give the account JetStream limits for this number of replicas, or set --replicas (replicas)',
   [JS_ERROR.streamSealed]: 'A stream that is "sealed" accepts no writes: restore a backup into a new one',
 };
 

@@ -218,13 +218,9 @@ export class NatsStore implements Store {
 function tooFewServers({ name, num_replicas: replicaCount }: StreamConfig, cause: unknown): TroupeError {
   const text = `stream ${name}: there are too few NATS servers for ${replicaCount} replicas`;
   const remedy = 'Start more servers, raise their "max_ha_assets", or set --replicas (replicas) to 1';
-  return new TroupeError(
-    'SETUP',
-    `${text} (${(cause as Error).message}). ${remedy}`,
-    {
-      cause,
-    },
-  );
+  return new TroupeError('SETUP', `${text} (${(cause as Error).message}). ${remedy}`, {
+    cause,
+  });
 }
 
 function streamOf(bucket: string): string {

@@ -109,8 +109,20 @@ const SECTIONS: readonly Section[] = [
     table: RENAME_TIMERS_OPTIONS,
     types: ['actors/machines/upgrades/rename-invokes.ts RenameInvokesOptions'],
   },
-  { title: 'serve', table: SERVE_OPTIONS, types: ['library/actors/options.ts ServeOptions', 'actors/runtime/limits.ts RuntimeLimits limits', 'actors/resources/limits.ts KernelLimits limits'] },
-{ title: 'connectApp', table: CONNECT_APP_OPTIONS, types: ['library/actors/options.ts ConnectAppOptions', 'library/actors/options.ts ServeOptions'] },
+  {
+    title: 'serve',
+    table: SERVE_OPTIONS,
+    types: [
+      'library/actors/options.ts ServeOptions',
+      'actors/runtime/limits.ts RuntimeLimits limits',
+      'actors/resources/limits.ts KernelLimits limits',
+    ],
+  },
+  {
+    title: 'connectApp',
+    table: CONNECT_APP_OPTIONS,
+    types: ['library/actors/options.ts ConnectAppOptions', 'library/actors/options.ts ServeOptions'],
+  },
   {
     title: 'app.handler',
     table: handlerOptions([]),

@@ -91,7 +91,8 @@ test("Prometheus scrapes a replica, and the checklist's alert follows a stalled 
   await using app = await serve(optionsOf('scraped'));
   await using web = await connectApp(optionsOf('scraped'));
   await Counter.of(app, 'a').add();
-  for (const one of [app, web]) execFileSync('promtool', ['check', 'metrics'], { input: await one.metrics() });
+  for (const one of [app, web])
+    execFileSync('promtool', ['check', 'metrics'], { input: await one.metrics() });
   const http = createServer(async (_, response) =>
     response.setHeader('content-type', 'text/plain; version=0.0.4').end(await app.metrics()),
   );
@@ -105,8 +106,12 @@ test("Prometheus scrapes a replica, and the checklist's alert follows a stalled 
   const rules = /```yaml\n(.*?)```/s.exec(readFileSync('docs/guides/production.md', 'utf8'))![1]!;
   writeFileSync(join(server.directory, 'rules.yml'), rules);
   writeFileSync(join(server.directory, 'prometheus.yml'), JSON.stringify(config));
-  const address = `127.0.0.1:${await freePort()}`;
-  const flags = ['--config.file=prometheus.yml', '--storage.tsdb.path=tsdb', `--web.listen-address=${address}`];
+  const address = `127.0.0.1:${await freePort('127.0.0.1')}`;
+  const flags = [
+    '--config.file=prometheus.yml',
+    '--storage.tsdb.path=tsdb',
+    `--web.listen-address=${address}`,
+  ];
   const prometheus = spawn('prometheus', flags, { cwd: server.directory, stdio: 'ignore' });
   const exited = once(prometheus, 'close');
   const query = (text: string) =>

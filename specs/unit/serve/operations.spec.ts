@@ -33,18 +33,21 @@ test('an app is ready until it closes, and its metrics show its limits and work'
 test.each([
   [undefined, true],
   [{ maxAgeMs: 30_000 }, false],
-])('with historyRetention %j, history is complete after ten minutes: %j', async (historyRetention, complete) => {
-  await using app = await serve({ kinds, time: 'virtual', historyRetention });
-  await using facts = app.facts(Counter);
-  for (const _ of [1, 2]) await Counter.of(app, 'a/b c').add();
-  expect((await facts.next()).value.subject).toContain('counters');
-  expect((await app.history(Counter, 'a/b c')).complete).toBe(true);
-  await app.advance('10m');
-  await Counter.of(app, 'other').add();
-  for (let step = 0; step < 60; step += 1) await app.advance('1s');
-  expect((await app.history(Counter, 'a/b c')).complete).toBe(complete);
-  await expect(app.history('counters' as never, 'a')).rejects.toThrow('kind must be a result of');
-});
+])(
+  'with historyRetention %j, history is complete after ten minutes: %j',
+  async (historyRetention, complete) => {
+    await using app = await serve({ kinds, time: 'virtual', historyRetention });
+    await using facts = app.facts(Counter);
+    for (const _ of [1, 2]) await Counter.of(app, 'a/b c').add();
+    expect((await facts.next()).value.subject).toContain('counters');
+    expect((await app.history(Counter, 'a/b c')).complete).toBe(true);
+    await app.advance('10m');
+    await Counter.of(app, 'other').add();
+    for (let step = 0; step < 60; step += 1) await app.advance('1s');
+    expect((await app.history(Counter, 'a/b c')).complete).toBe(complete);
+    await expect(app.history('counters' as never, 'a')).rejects.toThrow('kind must be a result of');
+  },
+);
 
 test('a dead letter is listed and redelivered', async () => {
   const Flaky = counterOf(jest.fn(() => 1).mockImplementationOnce(() => JSON.parse('')));
