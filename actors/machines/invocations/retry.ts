@@ -101,7 +101,10 @@ export const KEY_USERS = new WeakSet<object>();
  * Describes the invocation whose `self` is given. Under `createActor`, the key is unique only within the process.
  *
  * @example
- * fromPromise(({ input, self }) => charge(input, { idempotencyKey: invocationOf(self).key }));
+ * const charge = fromPromise(({ self, signal }) => {
+ *   const headers = { 'idempotency-key': invocationOf(self).key };
+ *   return fetch('https://bank.example/charges', { method: 'POST', headers, signal });
+ * });
  */
 export function invocationOf(self: Pick<AnyActorRef, 'sessionId' | '_parent'>): Invocation {
   KEY_USERS.add(self);
@@ -116,7 +119,8 @@ export function invocationOf(self: Pick<AnyActorRef, 'sessionId' | '_parent'>): 
  * Repeats a promise until it succeeds. `onError` receives the error of the last attempt. Errors: `INVALID`.
  *
  * @example
- * setup({ actors: { charge: withRetry(fromPromise(charge), { attempts: 5, timeoutMs: 10_000 }) } });
+ * const quote = fromPromise(({ signal }) => fetch('https://bank.example/rates', { signal }));
+ * setup({ actors: { quote: withRetry(quote, { attempts: 5, timeoutMs: 10_000 }) } });
  */
 // biome-ignore lint/suspicious/noExplicitAny: logic reads and writes its input and output, so `unknown` fails.
 export function withRetry<Logic extends PromiseActorLogic<any, any>>(

@@ -38,7 +38,7 @@ type ValueOr<Value, C extends MachineContext, X extends EventObject, E extends E
  * gives the name of its CustomResourceDefinition, since its type cannot refer to itself.
  *
  * @example
- * sendTo(({ context }) => actorOf(Wallet, context.to), { type: 'deposit', cents: 100 })
+ * createMachine({ entry: sendTo(() => actorOf(Wallet, 'ada'), { type: 'deposit', cents: 100 }) });
  */
 export function actorOf<Event = EventObject & Record<string, unknown>>(
   kind: TypedKind<unknown, Event> | string,
@@ -51,7 +51,7 @@ export function actorOf<Event = EventObject & Record<string, unknown>>(
  * An action that publishes to a NATS subject through the outbox, with a `Nats-Msg-Id` that is the same for every copy.
  *
  * @example
- * publish(({ context }) => ({ stream: 'ORDERS', subject: 'orders.paid', data: { id: context.id } }))
+ * createMachine({ entry: publish({ stream: 'ORDERS', subject: 'orders.paid', data: { cents: 100 } }) });
  */
 export function publish<
   C extends MachineContext,
@@ -71,7 +71,10 @@ export function publish<
  * reason as its message.
  *
  * @example
- * withdraw: [{ guard: 'hasFunds', actions: 'debit' }, { actions: refuse('insufficient funds') }]
+ * createMachine({
+ *   context: { cents: 0 },
+ *   on: { close: { guard: ({ context }) => context.cents > 0, actions: refuse('the wallet is not empty') } },
+ * });
  */
 export function refuse<
   C extends MachineContext,
@@ -90,7 +93,13 @@ export function refuse<
  * is stored or sent.
  *
  * @example
- * sending: { invoke: { src: 'deliver', onDone: 'idle' }, on: { mail: { actions: defer() } } }
+ * createMachine({
+ *   initial: 'idle',
+ *   states: {
+ *     idle: { on: { mail: 'resting' } },
+ *     resting: { after: { 1000: 'idle' }, on: { mail: { actions: defer() } } },
+ *   },
+ * });
  */
 export function defer<
   C extends MachineContext,

@@ -37,7 +37,9 @@ type TypeOf<Event> = Extract<Event, EventObject>['type'];
  * of that type, and its output has the type of their reply.
  *
  * @example
- * setup({ actors: { withdraw: askActor(Wallet, 'withdraw') } })
+ * setup({ actors: { withdraw: askActor(Wallet, 'withdraw') } }).createMachine({
+ *   invoke: { src: 'withdraw', input: { id: 'ada', event: { type: 'withdraw', cents: 100 } } },
+ * });
  */
 export function askActor<
   Event = EventObject & Record<string, unknown>,

@@ -23,7 +23,7 @@ export const RENAME_INVOKES_OPTIONS = tolerated(RENAME_TIMERS_OPTIONS);
  * new ID. `actor` names a child machine in `setup({ actors })`. Errors: `INVALID`.
  *
  * @example
- * upgrades: [renameInvokes({ '0.order.charging': 'charge' })]
+ * const upgrades = [renameInvokes({ '0.order.charging': 'charge' })];
  */
 export function renameInvokes(
   ids: Readonly<Record<string, string>>,
@@ -43,7 +43,7 @@ export function renameInvokes(
  * has fired. It is cancelled if no timer has the new type. Errors: `INVALID`.
  *
  * @example
- * upgrades: [renameTimers({ 'xstate.after.1000.order.unpaid': 'xstate.after.5000.order.unpaid' })]
+ * const upgrades = [renameTimers({ 'xstate.after.1000.order.unpaid': 'xstate.after.5000.order.unpaid' })];
  */
 export function renameTimers(
   ids: Readonly<Record<string, string>>,

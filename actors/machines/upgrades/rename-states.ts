@@ -47,7 +47,12 @@ export const RENAME_STATES_OPTIONS = tolerated(
 
 type Path = readonly string[];
 
-/** Pending `after` timers, running invocations and remembered history move with their state. */
+/**
+ * An upgrade for renamed states. Pending `after` timers, running invocations and remembered history move with their state.
+ *
+ * @example
+ * const upgrades = [renameStates({ up: { unpaid: 'due' }, down: { due: 'unpaid' } })];
+ */
 export function renameStates<Context>(options: Renaming<Context>): RecordUpgrade {
   checkDefinition(RENAME_STATES_OPTIONS, options, 'renameStates');
   const { up, down, added = [], actor: src } = options;

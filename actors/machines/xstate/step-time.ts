@@ -10,7 +10,10 @@ let stepMs: number | undefined;
  * `createActor`, it is the system's time.
  *
  * @example
- * bid: { guard: ({ context }) => stepTime() < context.closesAt, actions: 'accept' }
+ * createMachine({
+ *   context: () => ({ closesAt: stepTime() + 60_000 }),
+ *   on: { bid: { guard: ({ context }) => stepTime() >= context.closesAt, actions: refuse('too late') } },
+ * });
  */
 export function stepTime(): number {
   return stepMs ?? systemClock().now();

@@ -68,7 +68,12 @@ export const kernelEffects = {
   [DELETE_SELF]: effect(),
 };
 
-/** An action that deletes the actor after this step. No later message reaches it. */
+/**
+ * An action that deletes the actor after this step. No later message reaches it.
+ *
+ * @example
+ * createMachine({ on: { logOut: { actions: deleteSelf() } } });
+ */
 export function deleteSelf(): () => void {
   return ownEffect({ type: DELETE_SELF });
 }
