@@ -9,10 +9,12 @@ export {
   actorOf,
   askActor,
   defer,
+  defineLog,
   type EffectScope,
   effect,
   type Invocation,
   invocationOf,
+  type Log,
   type OutboxFailed,
   type PerformEffect,
   publish,
@@ -79,6 +81,7 @@ export { defineActor, defineKind } from './library/definitions.ts';
 export type { Logger } from './library/logger.ts';
 export type { SimulatedNodeOptions } from './library/simulated-node.ts';
 export type { ActorAddress } from './messaging/actor-address.ts';
+export type { LogQuery, LogRange } from './messaging/actor-log.ts';
 export { ManualClock, seededRandom } from './messaging/memory/index.ts';
 export type { Bus, Clock, Random, Store, Trace, World } from './messaging/ports.ts';
 export { silentTrace, systemRandom } from './messaging/system/index.ts';

@@ -68,6 +68,19 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'as for `ask` without `until`',
   ),
   row(
+    'readlog',
+    "Reads a range of the actor's log.",
+    '`{ after, before, limit, last, uid }`',
+    '`{ uid, first, last, entries }`',
+  ),
+  row(
+    'followlog',
+    'With `uid`, waits up to 3 s for an entry after `after`. Without it, waits as long for the actor, and replies ' +
+      'with `Troupe-Result: pending` if that does not exist.',
+    '`{ after, last, uid }`',
+    'as for `readlog`',
+  ),
+  row(
     'pause',
     'Stops the steps of such an actor. Like the next three, it needs no replica.',
     'nothing',

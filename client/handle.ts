@@ -1,5 +1,6 @@
 // A typed handle on one object of a kind from `defineKind`.
 
+import { checkedLogQuery, type LogEntryOf, type LogQuery, type LogRange } from '../messaging/actor-log.ts';
 import type { ActorEdit, StoredActorState } from '../messaging/actor-operations.ts';
 import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
@@ -8,6 +9,7 @@ import { type Plain, taggedJson } from '../schemas/custom/tagged-values.ts';
 import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../schemas/object.ts';
 import { askUntil } from './ask-until.ts';
+import { type FollowLogOptions, followLog } from './follow-log.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
 import type { RawClient } from './raw-client.ts';
 import type { AskOptions, RequestIdOption } from './types.ts';
@@ -94,6 +96,19 @@ export class ActorRef<
     if (isReply(value) && value.isTicket)
       throw appliedWithoutResult('its first attempt had until; repeat it with that');
     return (isReply(value) ? value.value : value) as ClientReply<Replies, Type, Own>;
+  }
+
+  /** Reads committed entries of the actor's log. It needs no service. Errors: `NOT_FOUND`, `GONE`. */
+  async readLog(query?: LogQuery): Promise<LogRange<LogEntryOf<Own>>> {
+    return (await this.#rawClient.ask('readlog', this.id, { body: checkedLogQuery(query) })).value as never;
+  }
+
+  /**
+   * Yields a first range as soon as the actor exists, and then each later entry once and in order, unless it is trimmed
+   * first. It continues after an outage. Errors: `GONE` if the actor is deleted, or its log ends before `after`.
+   */
+  followLog(options?: FollowLogOptions): AsyncGenerator<LogRange<LogEntryOf<Own>>> {
+    return followLog(this.#rawClient.requester, this.id, options) as never;
   }
 
   /**

@@ -163,7 +163,7 @@ function takeCopy({ session, clock }: Requester): boolean {
 }
 
 function isRead(verb: string): boolean {
-  return verb === 'get' || verb === 'list' || verb === ACCESS_VERB;
+  return verb === 'get' || verb === 'list' || verb === 'readlog' || verb === ACCESS_VERB;
 }
 
 async function sendWithRetries(

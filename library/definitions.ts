@@ -46,6 +46,7 @@ const SHARED = {
   ...unlisted(
     'eventCodec',
     'handlers',
+    'log',
     'initialSpec',
     'subscribes',
     'lifecycle',

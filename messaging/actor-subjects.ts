@@ -7,7 +7,7 @@ import { toToken } from './identity.ts';
 import type { Message } from './ports.ts';
 import { SUBJECTS } from './subject-families.ts';
 
-const VERBS = ['send', 'ask', 'wait', 'get', 'watch', 'history', 'delete'];
+const VERBS = ['send', 'ask', 'wait', 'get', 'watch', 'history', 'delete', 'readlog', 'followlog'];
 
 /** The prefix can be that of a limited credential. */
 const FAMILY = /^([^.]+\.[^.]+(?:\.user\.[^.]+)?)\.actor\.(.*)$/s;

@@ -31,6 +31,8 @@ const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: strin
   send: ['create', 'send'],
   ask: ['create', 'send'],
   wait: ['create', 'send'],
+  readlog: ['get', 'log'],
+  followlog: ['get', 'log'],
   pause: ['create', 'pause'],
   resume: ['create', 'resume'],
   edit: ['create', 'edit'],

@@ -92,7 +92,7 @@ export function rulesOf({ kinds, owns, watches, sends }: ServiceGrant): PolicyRu
       return { apiGroups, resources: suffixes.map((suffix) => resource + suffix), verbs };
     });
   return [
-    ...rules(kinds, write, ['', '/send', '/scale', '/status']),
+    ...rules(kinds, write, ['', '/send', '/scale', '/status', '/log']),
     ...rules(owns, write),
     ...rules(watches, read),
     // A first message creates its receiver.

@@ -1,12 +1,14 @@
 // The behavior of a user's kind. Its machine may use all of xstate, has an outbox, and shares commits among waiting
 // events. An exception fails only the message that caused it.
 
+import type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import {
   type ActorHandle,
   type ActorMessage,
   type ActorRecord,
+  committedLog,
   DELETE,
   type Decision,
   FORGET,
@@ -15,6 +17,7 @@ import {
   type PendingRequest,
   type RunningWork,
   recordIn,
+  removeLog,
   UPGRADE,
 } from '../runtime/index.ts';
 import { DURABLE_RULES, eventsDueBefore, isUserEvent } from './decisions/decide-durable.ts';
@@ -42,6 +45,8 @@ import { Callers, mayEndCall } from './handlers/callers.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
+import { LogWriter } from './log/log-writer.ts';
+import { readOwnLog } from './log/read-own-log.ts';
 import { PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
@@ -146,6 +151,8 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   invocations: Invocations | undefined;
   /** Created when the record has an outbox, or an effect may use one. */
   private outbox: Outbox | undefined;
+  /** Created when the record has a log. */
+  logWriter: LogWriter | undefined;
   /** Created when a deferred event needs more than a decision. */
   deferrals: Deferrals | undefined;
   readonly callers: Callers | undefined = undefined;
@@ -243,6 +250,10 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     return handlerMessages(this, this.outbox ?? this.openOutbox(), run);
   }
 
+  readLog(started: ActorRecord, log: object, query: LogQuery): Promise<LogRange> {
+    return readOwnLog(this, { started, latest: this.observed[0] }, log, query);
+  }
+
   get isRunning(): boolean {
     return this.deferrals?.asks.isEmpty === false || this.invocations?.isRunning === true;
   }
@@ -265,6 +276,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   observe(record: ActorRecord | undefined, revision: number): void {
     this.mustResume ||= this.isNewlyResumed(record);
     this.observed = [record, revision];
+    if (this.logWriter || record?.actor.outgoing?.log) this.logWriter = LogWriter.after(this, record);
     if (this.outbox) this.outbox.observe(record, revision);
     else if (outboxOf(record)) this.openOutbox();
   }
@@ -297,6 +309,8 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
     });
     perform();
     this.reconcile(isRemoved);
+    if (isRemoved && actor.outgoing?.log)
+      void removeLog(this.host, committedLog(this.actor.id, record)).then(this.actor.begin());
     if (isRemoved && actor.deferred) void this.openDeferrals().onRemoved(record);
     this.deferrals?.asks.offer();
   }

@@ -46,6 +46,7 @@ export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
+export { defineLog, type Log } from './log/define-log.ts';
 export { type ActorTarget, actorOf, defer, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
 export type { StreamFitness } from './outbox/destinations.ts';
@@ -65,6 +66,14 @@ export {
   RUNNING,
   withNewFields,
 } from './record/stored-call.ts';
+export {
+  appendedBytes,
+  appending,
+  checkAppendedBytes,
+  type LogChange,
+  type LogTrim,
+  trimming,
+} from './record/stored-log.ts';
 export {
   digestIfIdle,
   type MachineRecord,
@@ -94,6 +103,7 @@ export { invokesOf, isRetryMachine } from './xstate/invoke-identity.ts';
 export { fromJson, readStored, showStored, toJson } from './xstate/json.ts';
 export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
+export { LOG, LOG_TARGET } from './xstate/protocol.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
 export { stepTime } from './xstate/step-time.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

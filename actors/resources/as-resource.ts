@@ -41,6 +41,7 @@ import { type ActorDefinition, admissionOf } from './definition/definition.ts';
 import type { SharedRule } from './definition/observation.ts';
 import { presentRecord, withResourceVersion } from './definition/stored-objects.ts';
 import { ActorControl, CONTROL_EVENTS } from './operations/actor-control.ts';
+import { followsLog } from './operations/log-followers.ts';
 import { Reconciler } from './reconcile/reconciler.ts';
 import type { ResourceHost } from './registry/registry.ts';
 import { clientStatusStage, decideCorrection } from './verbs/client-status.ts';
@@ -128,7 +129,7 @@ class ResourceActor implements Decider {
   }
 
   prepare(message: ActorMessage): ActorMessage {
-    if (CONTROL_EVENTS.has(message.event.type)) this.openControl();
+    if (CONTROL_EVENTS.has(message.event.type) || followsLog(message)) this.openControl();
     if (message.event.type !== RECONCILE || this.actor.current?.record.actor.isPaused)
       return this.control?.prepare(message) ?? message;
     this.reconciler ??= new Reconciler(this, this.host);

@@ -64,6 +64,20 @@ export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
 export { hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
+export {
+  type CommittedLog,
+  committedLog,
+  currentLog,
+  EMPTY_LOG,
+  isLogKey,
+  LOG_BLOCK,
+  LOG_PAGE_KIND,
+  lastOfPage,
+  lastPaged,
+  writePages,
+} from './store/log-pages.ts';
+export { logGone, readLog } from './store/log-reader.ts';
+export { lastRemovable, removeLog, removePages } from './store/log-removal.ts';
 export { objectBucket } from './store/object-bucket.ts';
 export {
   deletePlainRecord,
@@ -89,6 +103,7 @@ export {
   encodeTombstone,
   isPending,
   type LoadedRecord,
+  type LogPage,
   type NewMessage,
   type ObjectIn,
   type OutboxMessage,
@@ -101,6 +116,7 @@ export {
   recordIn,
   type StoredCauses,
   type StoredChild,
+  type StoredLog,
   type StoredMachine,
   type StoredOutbox,
   type StoredSnapshot,

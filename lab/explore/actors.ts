@@ -30,6 +30,8 @@ export interface TrackedActor {
   /** Of the newest release that has the kind. */
   readonly definition: ActorDefinition;
   readonly record: ActorRecord;
+  /** All entries that it has appended. */
+  readonly appended: readonly unknown[];
 }
 
 export interface Deadline {
@@ -41,6 +43,14 @@ export interface Deadline {
 }
 
 export const labelOf = (object: KubeObject): string => `${object.kind} ${idOf(object)}`;
+
+/** Each entry is in the record of the commit that appends it. */
+function appendedAfter(before: TrackedActor | undefined, { object, actor }: ActorRecord): unknown[] {
+  const all = before && before.record.object.metadata.uid === object.metadata.uid ? [...before.appended] : [];
+  for (const { first, entries } of actor.outgoing?.log?.tail ?? [])
+    for (const [index, entry] of entries.entries()) all[first - 1 + index] = entry;
+  return all;
+}
 
 export class Actors {
   /** By key. */
@@ -104,7 +114,8 @@ export class Actors {
     const context = layout.readContext(
       handlers ? withNewFields(stored as HandlersContext, handlers.initial) : stored,
     );
-    this.#views.set(actor, { id: actor.id, value, context, matches: (state) => isActive(state, value) });
+    const log = actor.appended.slice((actor.record.actor.outgoing?.log?.first ?? 1) - 1);
+    this.#views.set(actor, { id: actor.id, value, context, log, matches: (state) => isActive(state, value) });
     return this.#views.get(actor)!;
   }
 
@@ -152,7 +163,16 @@ export class Actors {
       return before;
     }
     const { object } = record;
-    const actor = { key, kind: object.kind, id: idOf(object), label: labelOf(object), definition, record };
+    const appended = appendedAfter(before, record);
+    const actor = {
+      key,
+      kind: object.kind,
+      id: idOf(object),
+      label: labelOf(object),
+      definition,
+      record,
+      appended,
+    };
     this.live.set(key, actor);
     const edges = [...(this.#uncommitted.get(actor.label) ?? [])];
     this.#uncommitted.delete(actor.label);
@@ -236,6 +256,7 @@ export class Actors {
     const changes = [
       ...(from === to || actor.definition.handlers ? [] : [`${from} → ${to}`.trim()]),
       ...fields,
+      ...actor.appended.slice(before?.appended.length).map((entry) => `log += ${show(entry)}`),
     ].join(', ');
     const cause = edges.map(({ trigger }) => trigger).join(', ');
     return cause || changes ? `  ${actor.label}${cause && ` on ${cause}`}${changes && `: ${changes}`}` : '';

@@ -47,6 +47,8 @@ export interface ExploredActor<Context = Record<string, unknown>> {
   readonly value: unknown;
   /** The machine's context, or the state of handlers. */
   readonly context: Context;
+  /** The entries of its log that are not trimmed, oldest first. */
+  readonly log: readonly unknown[];
   /** Whether the state with this path, such as `shipping.packed`, is active. */
   matches(state: string): boolean;
 }

@@ -6,8 +6,10 @@ export {
   actorOf,
   askActor,
   defer,
+  defineLog,
   type Invocation,
   invocationOf,
+  type Log,
   type OutboxFailed,
   publish,
   type RetryPolicy,
@@ -30,6 +32,7 @@ export {
 export type { ActorLimits, Publication, RecordUpgrade } from '../../actors/runtime/index.ts';
 export type { ActorRef, TypedKind } from '../../client/handle.ts';
 export type { ActorAddress } from '../../messaging/actor-address.ts';
+export type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
 export type { ErrorSource } from '../../messaging/error-hook.ts';
 export { idOf } from '../../schemas/custom/actor-name.ts';
 export { ERRORS, type ErrorCode, TroupeError } from '../../schemas/errors.ts';

@@ -1,4 +1,5 @@
 // `troupe credential create`, on a real nats-server: what a service can do with the credential, and what it cannot.
+
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { credsAuthenticator, connect as dial, type NatsConnection } from '@nats-io/transport-node';
@@ -8,6 +9,7 @@ import { encodeParts, type Operation } from '../../actors/cluster/hosting/protoc
 import { relayedConsumers } from '../../actors/cluster/hosting/stream-relay.ts';
 import { consumerOf } from '../../actors/machines/index.ts';
 import { listPlainRecords } from '../../actors/runtime/index.ts';
+import { headId } from '../../actors/runtime/store/log-pages.ts';
 import { pageId } from '../../actors/runtime/store/request-pages.ts';
 import { saveContext } from '../../daemon/context.ts';
 import {
@@ -26,6 +28,7 @@ import { decode, encode } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';
+import { linesOf, Room } from '../support/log-kinds.ts';
 import { bindingOf, roleOf, rule } from '../support/rbac.ts';
 import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { denyPolicy, SECRET, shopKind } from '../support/shop-kinds.ts';
@@ -473,3 +476,25 @@ test('a kind consumes the stream that --stream names, and no other stream or con
     await own.close();
   }
 }, 60_000);
+
+test('a service writes and removes the logs of its own kinds only', async () => {
+  const { contextFile } = await issue('rooms', '--kind rooms.actors.troupe.dev');
+  await using service = await hostKinds({ definitions: [Room], contextFile });
+  const room = service.actor(Room, 'r');
+  await room.send({ type: 'post', lines: linesOf(40) });
+  await room.ask({ type: 'quote', last: 30 }, { until: 'open' });
+  const { uid, entries } = await room.readLog();
+  expect(entries.map(({ value }) => value)).toEqual([...linesOf(40), linesOf(30, 0, 11).join()]);
+  const follower = room.followLog({ after: 41 });
+  await follower.next();
+  const [{ value }] = await Promise.all([follower.next(), room.send({ type: 'post', lines: ['new'] })]);
+  expect(value.entries).toEqual([{ position: 42, value: 'new' }]);
+  const key = keyOf(headId({ id: { ...Room.kind, namespace: 'default' }, uid } as any));
+  await expect(call('store', { bucket: 'objects', method: 'get', key })).rejects.toThrow(
+    'may not host rooms',
+  );
+  await expect(replicas[0]!.actor(Room, 'r').readLog()).rejects.toThrow('cannot get resource "rooms/log"');
+  await room.delete();
+  const bucket = await cluster.nats.store.bucket('troupe_spec');
+  await until('the log is removed', async () => (await bucket.get(key))?.operation === 'delete' || undefined);
+});

@@ -15,6 +15,8 @@ import { checkKind, checkNamespace } from '../../access/service-grant.ts';
 import { checkDepth, type Host } from '../../resources/index.ts';
 import {
   decodeRecord,
+  isLogKey,
+  LOG_PAGE_KIND,
   ownerOfPage,
   ownerOfPosition,
   PAGE_KIND,
@@ -121,7 +123,7 @@ const CHECKS: Readonly<Record<StoreRequest['bucket'], Check>> = {
   },
 };
 
-/** A stream position needs the grant for its kind, and a page of request IDs that for its actor. */
+/** A stream position needs the grant for its kind, and a page of request IDs or of a log that for its actor. */
 async function allowedKind(
   host: Host,
   caller: Caller,
@@ -132,14 +134,16 @@ async function allowedKind(
     await hostedDefinition(host, caller, ownerOfPosition(id));
     return { kind: POSITION_KIND, apiVersion };
   }
-  const owner = id.plural === PAGES ? ownerOfPage(id) : id;
+  const pageKind = id.plural === PAGES ? PAGE_KIND : isLogKey(id.plural) && LOG_PAGE_KIND;
+  const owner = pageKind ? ownerOfPage(id) : id;
   const { kind } = await hostedDefinition(host, caller, owner.plural);
   checkNamespace(caller.grant, owner.plural, owner.namespace);
-  return id.plural === PAGES ? { kind: PAGE_KIND, apiVersion } : kind;
+  return pageKind ? { kind: pageKind, apiVersion } : kind;
 }
 
 function checkIdentity({ plural }: ActorId, key: string, object: KubeObject): void {
-  checkDepth(object);
+  // The entries of a log were committed in their actor's record, so their page must not be refused.
+  checkDepth(isLogKey(key) ? object.metadata : object);
   decodeOrThrow(objectMeta, object.metadata, 'metadata');
   const { namespace = '', name } = object.metadata;
   if (keyOf({ plural, namespace, name }) !== key)

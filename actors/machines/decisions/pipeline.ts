@@ -56,6 +56,7 @@ import {
   firstOfSameTime,
   isUserEvent,
 } from './decide-durable.ts';
+import { checkLogChanges, withLog } from './decide-log.ts';
 import { decideProgress, deletedError, withSentMessages } from './decide-outbox.ts';
 import { withFailure, withTraces } from './decide-work.ts';
 import { isQuery, withReply } from './replies.ts';
@@ -68,9 +69,16 @@ export const STEP_STAGES: readonly Stage<DurableTurn, Commit>[] = [
   withFailure,
   withTraces,
   withHistory,
+  checkLogChanges,
 ];
 
-const COMMIT_STAGES: readonly Stage<DurableTurn>[] = [withSentMessages, withAsks, withStuckCauses, withReply];
+const COMMIT_STAGES: readonly Stage<DurableTurn>[] = [
+  withSentMessages,
+  withAsks,
+  withLog,
+  withStuckCauses,
+  withReply,
+];
 
 /** Errors: also `UNAVAILABLE`, if the message is left to another release. */
 export function decideStep(turn: DurableTurn): Decision {

@@ -18,6 +18,7 @@ import type {
 import type { CommonDefinition, DurableDefinition, MachineHost } from '../definition/definition.ts';
 import type { StuckTracker } from '../failures/stuck.ts';
 import type { Callers } from '../handlers/callers.ts';
+import type { LogWriter } from '../log/log-writer.ts';
 import type { Layout } from '../xstate/layout.ts';
 import type { Step, Steps } from '../xstate/step.ts';
 
@@ -61,6 +62,7 @@ export interface DurableTurn extends Turn {
   readonly memory: {
     readonly stuck: StuckTracker;
     readonly invocations: { hasResult(ref: Ref): boolean } | undefined;
+    readonly logWriter: LogWriter | undefined;
     readonly callers: Callers | undefined;
     readonly deferrals: { checkTurn(message: ActorMessage): void } | undefined;
   };

@@ -1,5 +1,7 @@
 // What this layer needs to know of a kind: its machine, events, effects and status. It has no state and does no I/O.
+
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { LogQuery, LogRange } from '../../../messaging/actor-log.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { StartedRelease } from '../../../schemas/custom/releases.ts';
@@ -72,6 +74,8 @@ export interface EffectScope<Own = KubeObject> {
   readonly callActor?: CallActor;
   /** @internal Only for a user's kind. */
   readonly handlerMessages?: (run: HandlerRun) => HandlerMessages;
+  /** @internal Only for a user's kind. */
+  readonly readLog?: (log: object, query: LogQuery) => Promise<LogRange>;
   /** Records a Kubernetes Event about this object. */
   recordEvent(details: EventDetails): void;
   // COMPAT(0.2.0): the former name of `recordEvent`.
@@ -130,6 +134,8 @@ interface DurableFields {
   readonly publicContext?: (state: object) => unknown;
   /** @internal Set for a kind from `defineHandlers`. */
   readonly handlers?: HandlersDefinition;
+  /** @internal The `log` option of a user's kind. */
+  readonly log?: object;
   /** @internal The `events` option of a user's kind. */
   readonly eventCodec?: unknown;
   /** The spec of an actor that its first message creates. If absent, such a message fails with NOT_FOUND. */

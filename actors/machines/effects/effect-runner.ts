@@ -2,6 +2,7 @@
 // effect is sent back to the actor as an event.
 
 import type { AnyEventObject } from 'xstate';
+import type { LogQuery, LogRange } from '../../../messaging/actor-log.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { requestsDryRun } from '../../../messaging/verb-options.ts';
@@ -20,6 +21,7 @@ import { runUserCode, stackOf } from './user-code.ts';
 
 /** What a durable machine adds to its effects. */
 export interface EffectHooks {
+  readLog(started: ActorRecord, log: object, query: LogQuery): Promise<LogRange>;
   /** The signal of an entry effect, which is aborted when its state is left. */
   signalOf(effect: Effect): AbortSignal | undefined;
   /** Returns a function for the signal that decides whether the result of an entry effect counts. */
@@ -145,6 +147,7 @@ export class EffectRunner {
       storedContext: record.actor.context,
       callActor: this.hooks?.callsOf(record, effect, traceparent),
       handlerMessages: this.hooks && ((run) => this.hooks!.handlerMessages({ ...run, traceparent })),
+      readLog: this.hooks && ((log, query) => this.hooks!.readLog(record, log, query)),
       recordEvent,
       note: recordEvent,
     };

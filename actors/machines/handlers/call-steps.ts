@@ -9,7 +9,7 @@ import { ROOT, type State } from '../record/stored-machine.ts';
 import { REF_BASE, StepNames } from '../xstate/causes.ts';
 import { identityOf, isRetryMachine } from '../xstate/invoke-identity.ts';
 import { REF, toJson } from '../xstate/json.ts';
-import { localEffect, type MachineSteps, REPORT, type ReportEvent } from '../xstate/protocol.ts';
+import { LOG, localEffect, type MachineSteps, REPORT, type ReportEvent } from '../xstate/protocol.ts';
 import type { Step, StepOrigin, Steps } from '../xstate/step.ts';
 
 const COMMON = { changed: true, done: false, arm: new Map<string, number>(), disarm: [] } as const;
@@ -20,6 +20,7 @@ interface Returned {
   readonly state: object;
   readonly output: unknown;
   readonly sends?: readonly unknown[];
+  readonly changes?: readonly unknown[];
 }
 
 export class CallSteps implements Steps {
@@ -84,7 +85,7 @@ export class CallSteps implements Steps {
 /** Undefined unless the event is the result of the running handler, and that has sent nothing. */
 function returned({ id, context, machine }: State, { [REPORT]: report }: ReportEvent): Step | undefined {
   if (report?.type !== 'done' || machine?.children?.[HANDLER] !== report.from) return undefined;
-  const { state, output, sends } = report.value as Returned;
+  const { state, output, sends, changes } = report.value as Returned;
   if (sends?.length || !machine.actors?.[report.from]?.isInvocation) return undefined;
   const { sequence, causes, timers } = machine;
   return {
@@ -92,7 +93,7 @@ function returned({ id, context, machine }: State, { [REPORT]: report }: ReportE
     value: IDLE,
     context: { ...context, ...stored({ state, ended: { output }, running: undefined }, 'context') },
     machine: { unset: ['running'], sequence, causes, timers, lastReport: report.id } satisfies StoredMachine,
-    effects: [],
+    effects: changes ? [{ type: LOG, params: { type: LOG, changes } }] : [],
     microsteps: [RETURNED, IDLE],
     settled: true,
     ...COMMON,

@@ -22,14 +22,14 @@ import { targetOf } from './targets.ts';
 /** A target for xstate's `sendTo`. It is only an address, and has none of the methods of a running xstate actor. */
 export type ActorTarget<Event> = ActorRef<Snapshot<unknown>, Extract<Event, EventObject>>;
 
-type Params = ParameterizedObject['params'] | undefined;
-type Action<
+export type Params = ParameterizedObject['params'] | undefined;
+export type Action<
   C extends MachineContext,
   X extends EventObject,
   E extends EventObject,
   P extends Params,
 > = ActionFunction<C, X, E, P, never, never, never, never, never>;
-type ValueOr<Value, C extends MachineContext, X extends EventObject, E extends EventObject, P> =
+export type ValueOr<Value, C extends MachineContext, X extends EventObject, E extends EventObject, P> =
   | Value
   | ((args: ActionArgs<C, X, E>, params: P) => Value);
 

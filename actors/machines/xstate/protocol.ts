@@ -2,6 +2,7 @@
 
 import type { AnyActorLogic, AnyActorRef, AnyEventObject } from 'xstate';
 import type { Ref, Restarts } from '../../runtime/index.ts';
+import type { LogChange } from '../record/stored-log.ts';
 import type { State } from '../record/stored-machine.ts';
 import type { Charts } from './charts.ts';
 import type { Effect, Steps } from './step.ts';
@@ -11,6 +12,19 @@ export const SEND = 'troupe.send';
 
 /** The type of the event by which `publish` passes its message to `sendTo`. */
 export const PUBLISH = 'troupe.publish';
+
+/** The type of the event by which the actions of a log pass their changes to `sendTo`, and of its effect. */
+export const LOG = 'troupe.log';
+
+export interface LogEvent {
+  readonly type: typeof LOG;
+  /** The result of `defineLog`. A handler has only that of its kind. */
+  readonly log?: object;
+  readonly changes: readonly LogChange[];
+}
+
+/** The target of that `sendTo`. An event from outside that a machine forwards cannot have it. */
+export const LOG_TARGET = {} as AnyActorRef;
 
 /** An effect whose parameter is a function of the {@link StepRuntime}. */
 export const LOCAL = 'troupe.local';

@@ -20,7 +20,7 @@ import {
   type XSystem,
 } from './internals.ts';
 import { copyJson, fromJson, REF, refOf } from './json.ts';
-import { PUBLISH, REPORT, type ReportEvent } from './protocol.ts';
+import { LOG, LOG_TARGET, PUBLISH, REPORT, type ReportEvent } from './protocol.ts';
 import { Scheduler } from './scheduler.ts';
 import { type Member, restoreSnapshot } from './snapshots.ts';
 import { atStepTime } from './step-time.ts';
@@ -122,7 +122,9 @@ export class System {
 
   /** False if it has children, or effects, which can still use its actors after the commit. */
   get mayReopen(): boolean {
-    return this.members.size === 1 && this.actions.effects.every(({ type }) => type === ANNOUNCE);
+    return (
+      this.members.size === 1 && this.actions.effects.every(({ type }) => type === ANNOUNCE || type === LOG)
+    );
   }
 
   /**
@@ -148,7 +150,8 @@ export class System {
       );
     } else if (this.phase === 'running' && !this.fault) {
       const actor = to === undefined ? undefined : this.actorOf(to);
-      if (++this.events > MAX_EVENTS)
+      if (target === LOG_TARGET) this.actions.effects.push({ type: LOG, params: event });
+      else if (++this.events > MAX_EVENTS)
         this.fail(
           new Error(`Infinite loop detected: machines sent more than ${MAX_EVENTS} events in one step`),
         );

@@ -14,10 +14,11 @@ import { operate } from '../operations/operate.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkDepth } from '../verbs/verbs.ts';
+import { handleFollowLog, handleReadLog } from './log-verbs.ts';
 import type { ApiReply } from './reads.ts';
 import { type AddressedRequest, checkNotStalled, writeIdentityOf } from './requests.ts';
 
-export const ACTOR_VERBS: readonly string[] = ['wait', ...OPERATIONS];
+export const ACTOR_VERBS: readonly string[] = ['wait', 'readlog', 'followlog', ...OPERATIONS];
 
 export function handleActorVerb(host: ResourceHost, request: AddressedRequest): Promise<ApiReply> {
   const { kind, message, options, user } = request;
@@ -28,6 +29,8 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
   checkDepth(body);
   const id = { plural, namespace, name };
   if (verb === 'wait') return wait(host, kind, id, body);
+  if (verb === 'readlog') return handleReadLog(host, id, body);
+  if (verb === 'followlog') return handleFollowLog(host, kind, id, body);
   checkNotStalled(host);
   const identity = isMutation(verb, body, options) ? writeIdentityOf(message.headers) : undefined;
   return operate(host, {

@@ -56,6 +56,7 @@ export interface ApiServiceOptions {
   readonly observe?: RequestObserver;
 }
 
+const HELD = /\.api\.(wait|followlog)\./;
 const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
 
 export class ApiService {
@@ -128,7 +129,7 @@ export class ApiService {
   /** Resolves when the host has finished with the request. */
   private accept(message: Message): Promise<void> {
     const answered = this.receive(message).finally(() => this.inFlight.delete(answered));
-    if (!isStreamed(message.subject) && !message.subject.includes('.api.wait.')) this.inFlight.add(answered);
+    if (!isStreamed(message.subject) && !HELD.test(message.subject)) this.inFlight.add(answered);
     return answered;
   }
 
@@ -201,7 +202,7 @@ export class ApiService {
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
     if (preparing) await preparing;
-    if (isPast || address.verb === 'history') await gated.startPage();
+    if (isPast || address.verb === 'history' || address.verb === 'readlog') await gated.startPage();
     switch (address.verb) {
       case 'get': {
         const reply = isPast

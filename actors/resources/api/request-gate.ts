@@ -84,7 +84,7 @@ export class RequestGate {
     const tracked = (wait: Promise<void> | undefined) =>
       wait && headers[HEADER.id] && verb !== 'watch' ? this.track(copyKey(), wait) : wait;
     const run = () => {
-      if (verb !== 'watch' && verb !== 'wait')
+      if (verb !== 'watch' && verb !== 'wait' && verb !== 'followlog')
         return ticket.startTurn(this.expectedBytes(address, data.length));
       ticket.leaveSeat();
       if (flow && verb === 'watch') ticket.take(this.control.streams);

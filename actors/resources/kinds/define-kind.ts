@@ -10,6 +10,7 @@ import type {
   TagsFrom,
 } from 'xstate';
 import type { TypedKind } from '../../../client/handle.ts';
+import type { WithLog } from '../../../messaging/actor-log.ts';
 import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -95,11 +96,12 @@ export function defineKind<
   Status = DefaultStatus<Spec, M>,
   Replies = unknown,
   Public extends object = Record<never, never>,
+  Entry = unknown,
 >(
-  options: UserKindOptions<Spec, M, Event, Status, Replies, Public>,
+  options: UserKindOptions<Spec, M, Event, Status, Replies, Public, Entry>,
 ): ActorDefinition &
   TypedKind<
-    UserObject<Spec, M, Status> & WithSpecInput<Spec>,
+    UserObject<Spec, M, Status> & WithSpecInput<Spec> & WithLog<Plain<Entry>>,
     Event,
     Replies,
     StatePath<StateValueFrom<M>>

@@ -101,6 +101,7 @@ export const KIND_OPTIONS = fields<Options>({
       'must have a function for each event type',
     ),
   ),
+  log: must('the result of defineLog', (log) => isPlainObject(log) && isFunction(log.append)),
   requestIds: fields<RequestIdOptions>({
     retention: mandatory(checkedLater('a duration')),
     maxBytes: checkedLater('a whole number'),

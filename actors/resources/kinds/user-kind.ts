@@ -100,6 +100,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     status: statusFor(options, layout, rules),
     publicContext: options.publicContext as ActorDefinition['publicContext'],
     handlers,
+    log: options.log,
     eventCodec: events,
     subscribes: checkedSubscriptions(options.subscribes, refuse),
     replies: repliesFor(options, layout),

@@ -13,7 +13,7 @@ import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts'
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
-import type { InvocationOptions, LifecycleOptions, StreamSubscription } from '../../machines/index.ts';
+import type { InvocationOptions, LifecycleOptions, Log, StreamSubscription } from '../../machines/index.ts';
 import type { ActorLimits, RecordUpgrade } from '../../runtime/index.ts';
 import type { WriteSubresource } from '../definition/definition.ts';
 import type { KindRef, ObjectName } from '../definition/watch.ts';
@@ -123,6 +123,7 @@ export interface UserKindOptions<
   Status,
   Replies = unknown,
   Public extends object = object,
+  Entry = unknown,
 > extends InvocationOptions {
   /** The name of the kind, such as `Booking`. */
   readonly kind: string;
@@ -175,6 +176,8 @@ export interface UserKindOptions<
   readonly schedules?: NoInfer<LifecycleOptions<UserState<Spec, M>, EventOfMachine<M>>['schedules']>;
   /** What `ask` resolves to. An event that has a reply and no transition in any state is a query. */
   readonly replies?: Replies & NoInfer<UserReplies<Spec, M, Event>>;
+  /** Gives each actor a log, which the machine changes with the actions of this result of `defineLog`. */
+  readonly log?: Log<Entry>;
   /** How long an actor remembers the `requestId` of a call, with its reply. Default: two minutes. */
   readonly requestIds?: RequestIdOptions;
   /** The release whose behaviour the kind gets where 0.3.0 and 0.4.0 differ. Default: `'0.4'`. */

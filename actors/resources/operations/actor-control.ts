@@ -1,5 +1,5 @@
-// The part of an activation that serves operators, and callers who wait for a state. An activation gets it when it
-// first needs it, and it then stands between the runtime and the machine's running work.
+// The part of an activation that serves operators, and callers who wait for a state or a log. An activation gets it
+// when it first needs it, and it then stands between the runtime and the machine's running work.
 //
 // While the actor is paused, the machine gets nothing, and its work is not told of the record, so none starts or stops.
 // A message with a sender is refused for a retry. Timers and results are held in memory, and are delivered again in
@@ -32,6 +32,7 @@ import {
   upgradeRecord,
   WAKE,
 } from '../../runtime/index.ts';
+import { followsLog, LogFollowers } from './log-followers.ts';
 import { edited } from './operated-record.ts';
 import { Waiters } from './waiters.ts';
 
@@ -55,6 +56,7 @@ export class ActorControl implements RunningWork {
   private readonly owner: DurableOwner;
   private readonly inner: RunningWork;
   private readonly waiters: Waiters;
+  private followers: LogFollowers | undefined;
   /** Each with the function that ends its time as an effect in flight. */
   private readonly held = new Map<ActorMessage, (() => void) | undefined>();
   private isPaused: boolean;
@@ -72,6 +74,10 @@ export class ActorControl implements RunningWork {
   prepare(message: ActorMessage): ActorMessage {
     const { type } = message.event;
     if (type === WAIT) return { ...message, answer: () => this.waiters.add(message) };
+    if (followsLog(message)) {
+      this.followers ??= new LogFollowers(this.owner);
+      return { ...message, answer: () => this.followers!.add(message) };
+    }
     if (type === YIELD) message.answer({ ok: true, value: {} });
     else if (this.mustHold(message))
       this.held.set(message, message.origin.type === 'result' ? this.owner.actor.begin() : undefined);
@@ -82,7 +88,7 @@ export class ActorControl implements RunningWork {
   /** Undefined if the machine decides. Errors: `UNAVAILABLE` while the actor is paused; `INVALID` for an edit. */
   decide(message: ActorMessage): Decision | Promise<Decision> | undefined {
     const { event } = message;
-    if (event.type === WAIT) return noChange();
+    if (event.type === WAIT || followsLog(message)) return noChange();
     if (event.type === YIELD) return this.owner.host.world.clock.sleep(YIELD_MS).then(() => noChange());
     if (event.type === CHECK_EDIT) return this.checkEdit(event.edit as ActorEdit);
     if (!this.isPaused || WHILE_PAUSED.has(event.type)) return undefined;
@@ -142,6 +148,7 @@ export class ActorControl implements RunningWork {
     this.isPaused = record?.actor.isPaused === true;
     this.hasMissedCommit ||= record?.actor.deadlines[EDITED] !== undefined;
     this.waiters.observe(record && { record, revision });
+    this.followers?.observe(record);
     if (this.isPaused) return;
     this.inner.observe(record, revision);
     this.release((message) => this.owner.actor.deliver(message));
@@ -159,6 +166,7 @@ export class ActorControl implements RunningWork {
 
   close(): void {
     this.waiters.close();
+    this.followers?.close();
     this.inner.close();
     this.release((message) => message.answer({ ok: false, error: actorMovedError(this.owner.actor.key) }));
   }

@@ -22,10 +22,12 @@ import {
   type ActorRecord,
   type ActorResponse,
   commitFailedError,
+  committedLog,
   type LoadedRecord,
   OutsideWriter,
   objectRevisionOf,
   recordIn,
+  removeLog,
   senderOf,
   throwNoLeader,
 } from '../../runtime/index.ts';
@@ -145,6 +147,7 @@ async function remove(
     const revision = await writer.remove();
     if (record) {
       host.facts.announce(id, kind.kind, { fact: 'deleted' }, { record, revision });
+      if (outboxOf(record)?.log) void removeLog(host, committedLog(id, record));
       void releaseReceivers(host, id, { record, revision });
     }
   }

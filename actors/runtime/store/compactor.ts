@@ -5,6 +5,7 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
+import { LogSweep } from './log-removal.ts';
 import { PAGES, removeExpiredPages } from './request-pages.ts';
 import type { ManagedBucket } from './reserve.ts';
 import { clusterId, type Retention, retentionIn, saveRetention } from './retention.ts';
@@ -29,6 +30,7 @@ export class Compactor {
   /** A policy that is not stored yet. It already applies, so that it can free a full store. */
   private unsaved: Retention | undefined;
   private compaction: Compaction | undefined;
+  private readonly logSweep: LogSweep;
   private pause = new AbortController();
   private isStopped = false;
   private pagesCheckedAt = Number.NEGATIVE_INFINITY;
@@ -37,6 +39,7 @@ export class Compactor {
     const { view, world } = host;
     this.host = host;
     this.unsaved = retention;
+    this.logSweep = new LogSweep(host);
     this.subscriptions = [
       view.onChange(({ key, revision, now }) => {
         // While the view resynchronises, its changes are not entries of the log.
@@ -53,6 +56,7 @@ export class Compactor {
 
   stop(): void {
     this.isStopped = true;
+    this.logSweep.stop();
     for (const unsubscribe of this.subscriptions) unsubscribe();
     this.reset();
     this.pause.abort();
@@ -97,6 +101,7 @@ export class Compactor {
     const id = clusterId(cluster);
     if (!this.host.hasLease(id)) this.reset();
     if (this.isStopped || !this.host.owns(id) || !view.isSynced) return false;
+    this.logSweep.startIfDue();
     const stored = retentionIn(view.get(keyOf(id))?.record);
     const retention = this.unsaved ? { ...stored, ...this.unsaved } : stored;
     const secretsOnly = retention === undefined;

@@ -242,6 +242,25 @@ export interface StoredOutbox {
   readonly calls?: Readonly<Record<string, Readonly<Record<string, CallLog>>>>;
   /** The object is deleted, and its record is removed as soon as the outbox is empty. */
   readonly isDeleted?: true;
+  /** It is part of the outbox because earlier releases keep the outbox's unknown fields, and drop the actor's. */
+  readonly log?: StoredLog;
+}
+
+export interface StoredLog {
+  /** The oldest position that is not trimmed. */
+  readonly first: number;
+  readonly last: number;
+  /** The pages up to this position are removed. */
+  readonly removed?: number;
+  /** The newest pages. All earlier ones were written to their keys (log-pages.ts). */
+  readonly tail: readonly LogPage[];
+}
+
+export interface LogPage {
+  readonly first: number;
+  readonly bytes: number;
+  readonly entries: readonly unknown[];
+  readonly isFull?: true;
 }
 
 export type NewMessage = EventMessage | Publication;

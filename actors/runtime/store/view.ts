@@ -14,6 +14,7 @@ import type { LogEvent } from './compacted-log.ts';
 import { epochIn } from './epoch.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
+import { isLogKey } from './log-pages.ts';
 import { RecentCache } from './recent.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
 import { RevisionWaiters } from './revision-waiters.ts';
@@ -290,9 +291,11 @@ export class View {
       this.remove(before, revision - 1);
       before = undefined;
     }
-    if (now) this.put(now);
+    const isLog = isLogKey(key);
+    if (now && !isLog) this.put(now);
     else this.drop(key);
-    if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, now, before });
+    if (isLog) this.listeners.notify({ key, revision, now, before, isQuiet: true }, 'logpages');
+    else if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, now, before });
     if (this.synced) this.waiters.wakeUpTo(this.latest);
   }
 

@@ -1,9 +1,11 @@
 // `defineHandlers`: a kind that is written as state and async functions, and a typed client for it.
+
 import type { AnyStateMachine } from 'xstate';
 import {
   type CallEvent,
   type CallResult,
   type HandlersContext,
+  type Log,
   RETURNED,
   type RetryPolicy,
   toJson,
@@ -20,6 +22,7 @@ import type { TypedKind } from '../../../client/handle.ts';
 import type { Client } from '../../../client/index.ts';
 import type { AskOptions } from '../../../client/types.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { WithLog } from '../../../messaging/actor-log.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import { systemRandom } from '../../../messaging/system/index.ts';
 import type { PublicTypes } from '../../../schemas/custom/public-snapshot.ts';
@@ -78,6 +81,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   ),
   queries: mapOf(ofType('function')),
   inputs: mapOf(must('a Standard Schema', isStandardSchema)),
+  log: KIND_OPTIONS.fields.log,
   retry: checkedLater('the options of withRetry'),
   publicState: ofType('function'),
   ...(Object.fromEntries(SHARED.map((name) => [name, KIND_OPTIONS.fields[name]])) as Record<Shared, Rule>),
@@ -85,20 +89,28 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
 
 type KindOptions = Pick<UserKindOptions<undefined, AnyStateMachine, CallEvent, unknown>, Shared>;
 
-export interface HandlersOptions<State, Handlers, Public = object, Queries = None, Inputs = None>
-  extends KindOptions {
+export interface HandlersOptions<
+  State,
+  Handlers,
+  Public = object,
+  Queries = None,
+  Inputs = None,
+  Entry = unknown,
+> extends KindOptions {
   /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
   readonly state: State;
   /** Each takes at most one input. An actor runs one at a time. */
   readonly handlers: Handlers &
-    Readonly<Record<string, HandlerFunction<NoInfer<State>>>> &
-    Validated<HandlerScope<NoInfer<State>>, NoInfer<Inputs>>;
+    Readonly<Record<string, HandlerFunction<NoInfer<State>, NoInfer<Entry>>>> &
+    Validated<HandlerScope<NoInfer<State>, NoInfer<Entry>>, NoInfer<Inputs>>;
   /** Synchronous functions that read the committed state. They do not wait for a running handler. */
   readonly queries?: Queries &
     Readonly<Record<string, QueryFunction<NoInfer<State>>>> &
     Validated<QueryContext<NoInfer<State>>, NoInfer<Inputs>>;
   /** A Standard Schema for the input of each handler or query with that name. Default: inputs are not checked. */
   readonly inputs?: Inputs;
+  /** Gives each actor a log, which handlers get as `log`. */
+  readonly log?: Log<Entry>;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
   /** How long a call's `requestId` prevents a second run, and returns the first outcome. Default: two minutes. */
@@ -129,10 +141,16 @@ type RepliesOf<Handlers> = { [Name in keyof Handlers]: () => Partial<CallResult<
 type AnswersOf<Queries> = { [Name in keyof Queries]: () => OutputOf<Queries[Name]> };
 type ObjectOf<State> = KubeObject<unknown, unknown> & { status: { phase: Phase; state: Plain<State> } };
 
-export type HandlersKind<State, Handlers, Public = object, Queries = None> = ActorDefinition &
+export type HandlersKind<
+  State,
+  Handlers,
+  Public = object,
+  Queries = None,
+  Entry = unknown,
+> = ActorDefinition &
   Callable<Handlers, Queries> &
   TypedKind<
-    ObjectOf<State>,
+    ObjectOf<State> & WithLog<Plain<Entry>>,
     EventOf<Handlers> | EventOf<Queries>,
     RepliesOf<Handlers> & AnswersOf<Queries>,
     Phase | typeof RETURNED
@@ -160,13 +178,14 @@ export type HandlersKind<State, Handlers, Public = object, Queries = None> = Act
  */
 export function defineHandlers<
   State extends object,
-  Handlers extends Record<string, HandlerFunction<State>>,
+  Handlers extends Record<string, HandlerFunction<State, Entry>>,
   Public extends object = object,
   Queries extends object = None,
   Inputs extends Schemas = None,
+  Entry = unknown,
 >(
-  options: HandlersOptions<State, Handlers, Public, Queries, Inputs>,
-): HandlersKind<State, WithInputs<Handlers, Inputs>, Public, WithInputs<Queries, Inputs>> {
+  options: HandlersOptions<State, Handlers, Public, Queries, Inputs, Entry>,
+): HandlersKind<State, WithInputs<Handlers, Inputs>, Public, WithInputs<Queries, Inputs>, Entry> {
   checkOptions(options);
   const { state, handlers, queries = {}, inputs, retry, publicState, ...kindOptions } = options;
   const byName = <Value>(make: (name: string) => Value) =>
@@ -180,7 +199,7 @@ export function defineHandlers<
   const made = defineKind({
     ...kindOptions,
     ...{ [HANDLERS]: { names: new Set(Object.keys(handlers)), initial } },
-    machine: handlersMachine(state, handlers, retry),
+    machine: handlersMachine(state, handlers as never, retry, options.log as Log<unknown> | undefined),
     status: ({ value, context }) => ({ phase: value, state: stateOf(context) }),
     events: inputs && eventsSchemaOf(names, inputs),
     replies: { ...byName(() => resultOf), ...queryReplies(queries, stateOf) },

@@ -1,5 +1,6 @@
 // The state machine behind `defineHandlers`. It is idle, or runs one handler as an invocation and defers other calls.
 // The kernel takes its two usual steps itself (actors/machines/handlers/call-steps.ts), so change both together.
+
 import { type AnyActorRef, type AnyStateMachine, assign, enqueueActions, fromPromise, setup } from 'xstate';
 import {
   type CallEvent,
@@ -10,6 +11,10 @@ import {
   type HandlersContext,
   IDLE,
   invocationOf,
+  LOG,
+  LOG_TARGET,
+  type Log,
+  type LogChange,
   messagesOfInvocation,
   RETURNED,
   type RetryPolicy,
@@ -24,6 +29,7 @@ import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { OtherActors } from './context.ts';
 import { errorOf, sizeOf } from './errors.ts';
+import { handlerLog } from './log.ts';
 import { runObserved } from './observed.ts';
 import type { HandlerFunction, HandlerScope } from './types.ts';
 
@@ -34,10 +40,20 @@ const MAX_VALUE_BYTES = 256 * 1024;
 class HandlerRemoved extends TroupeError {}
 
 type Handlers = Readonly<Record<string, HandlerFunction<never>>>;
-type Returned = { readonly state: object; readonly output: unknown; readonly sends?: readonly HandlerSend[] };
+type Returned = {
+  readonly state: object;
+  readonly output: unknown;
+  readonly sends?: readonly HandlerSend[];
+  readonly changes?: readonly LogChange[];
+};
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 
-export function handlersMachine(initial: object, handlers: Handlers, retry?: RetryPolicy): AnyStateMachine {
+export function handlersMachine(
+  initial: object,
+  handlers: Handlers,
+  retry?: RetryPolicy,
+  declaredLog?: Log<unknown>,
+): AnyStateMachine {
   // The input names the actor in place of its state, because an invocation's input is stored.
   const handler = fromPromise<Returned, Run>(async ({ input, self, signal }) => {
     const { actor, event } = input;
@@ -46,14 +62,21 @@ export function handlersMachine(initial: object, handlers: Handlers, retry?: Ret
     const state = structuredClone(withNewFields(contextOf(actor, self), initial));
     const others = new OtherActors(() => messagesOfInvocation(self, signal));
     const { call, send } = others;
-    const context = Object.freeze({ state, id: actor.id, signal, call, send, ...invocationOf(self) });
+    const { log, end } = handlerLog(declaredLog, self);
+    const context = Object.freeze({ state, id: actor.id, signal, call, send, log, ...invocationOf(self) });
     const [run, scope] = [handlers[event.type]!, context as HandlerScope<never>];
     const notes = WORK_NOTES.get(scopeOfInvocation(self)?.signal ?? signal);
     const output = await (notes
       ? runObserved(handlers, scope, event, notes)
       : run.call(handlers, scope, event.input as never));
+    const changes = end();
     const sends = await others.end();
-    return { sends, state: storable(state, 'state'), output: storable(plainJson(output), 'the result') };
+    return {
+      sends,
+      changes,
+      state: storable(state, 'state'),
+      output: storable(plainJson(output), 'the result'),
+    };
   });
   const on = (transition: object) =>
     Object.fromEntries(Object.keys(handlers).map((name) => [name, transition]));
@@ -76,6 +99,7 @@ export function handlersMachine(initial: object, handlers: Handlers, retry?: Ret
             target: RETURNED,
             actions: enqueueActions(({ event: { output }, enqueue }) => {
               enqueue.assign({ state: output.state, ended: { output: output.output } });
+              if (output.changes) enqueue.sendTo(() => LOG_TARGET, { type: LOG, changes: output.changes });
               for (const { to, event, delayMs } of output.sends ?? [])
                 enqueue.sendTo(() => to as unknown as AnyActorRef, event, { delay: delayMs });
             }),

@@ -1,6 +1,8 @@
 // The types of what handlers and queries get, and of the methods that call them.
+import type { LogTrim } from '../../../actors/machines/index.ts';
 import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
+import type { LogQuery, LogRange } from '../../../messaging/actor-log.ts';
 import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
 
@@ -19,7 +21,9 @@ export interface HandlerContext<State> {
 }
 
 /** What a handler gets before its input. */
-export interface HandlerScope<State> extends HandlerContext<State> {
+export interface HandlerScope<State, Entry = unknown> extends HandlerContext<State> {
+  /** The actor's log, if the kind has the option `log`. */
+  readonly log: HandlerLog<Entry>;
   /**
    * Methods that call another actor and resolve to its result. A call is applied once, also if this handler runs again,
    * and is not undone if it throws. Errors: those of the receiver; `CONFLICT` if actors would wait for each other, or
@@ -36,6 +40,15 @@ export interface HandlerScope<State> extends HandlerContext<State> {
     id: ActorAddress,
     options?: ScopeSendOptions,
   ) => Sends<Kind>;
+}
+
+/** Its changes are committed when the handler returns, and dropped if it throws. */
+export interface HandlerLog<Entry> {
+  append(...entries: Entry[]): void;
+  /** Removes the oldest entries. The others keep their positions. */
+  trim(options: LogTrim): void;
+  /** Reads the committed entries, without the changes of this call. */
+  read(query?: LogQuery): Promise<LogRange<Plain<Entry>>>;
 }
 
 export interface ScopeCallOptions {
@@ -56,7 +69,10 @@ export interface QueryContext<State> {
   readonly id: string;
 }
 
-export type HandlerFunction<State> = (context: HandlerScope<State>, input: never) => unknown;
+export type HandlerFunction<State, Entry = unknown> = (
+  context: HandlerScope<State, Entry>,
+  input: never,
+) => unknown;
 export type QueryFunction<State> = (context: QueryContext<State>, input: never) => unknown;
 
 export type None = Record<never, never>;

@@ -1,0 +1,92 @@
+// The requests that wait for the next entry of one activation's log. Each is held outside the mailbox for at most
+// `HOLD_MS`. Nothing about them is stored: a follower repeats its request, also to the next owner.
+
+import type { LogQuery } from '../../../messaging/actor-log.ts';
+import type { Timer } from '../../../messaging/ports.ts';
+import { HOLD_MS } from '../../../messaging/state-wait.ts';
+import { busyError } from '../../../schemas/errors.ts';
+import { type DurableOwner, READ } from '../../machines/index.ts';
+import {
+  type ActorEvent,
+  type ActorMessage,
+  type ActorRecord,
+  type ActorReply,
+  actorMovedError,
+  committedLog,
+  lastOfPage,
+} from '../../runtime/index.ts';
+
+// COMPAT(0.4.0): its replicas would pass an event of a new type to the machine.
+/**
+ * Without `uid`, it waits for the actor's creation. The reply has the `uid` and the `log` of
+ * the last commit, without the entries that the follower has.
+ */
+export function followEvent({ uid, after }: LogQuery): ActorEvent {
+  return { type: READ, followsLog: true, uid, after };
+}
+
+/** A service may read the objects that it sends to, but not their logs. */
+export function followsLog({ event, from }: ActorMessage): boolean {
+  return event.type === READ && event.followsLog === true && from?.startsWith('host/') === true;
+}
+
+const MAX_FOLLOWERS = 10_000;
+
+export class LogFollowers {
+  private readonly owner: DurableOwner;
+  private readonly held = new Map<ActorMessage, Timer>();
+  private record: ActorRecord | undefined;
+
+  constructor(owner: DurableOwner) {
+    this.owner = owner;
+    this.record = owner.actor.current?.record;
+  }
+
+  add(message: ActorMessage): void {
+    const { actor, host } = this.owner;
+    if (this.hasNews(message)) this.answer(message);
+    else if (this.held.size >= MAX_FOLLOWERS)
+      message.answer({
+        ok: false,
+        error: busyError(`the log of "${actor.key}" has ${MAX_FOLLOWERS} followers`),
+      });
+    else
+      this.held.set(
+        message,
+        host.world.clock.after(HOLD_MS, () => this.answer(message)),
+      );
+  }
+
+  observe(record: ActorRecord | undefined): void {
+    this.record = record;
+    for (const message of this.held.keys()) if (this.hasNews(message)) this.answer(message);
+  }
+
+  close(): void {
+    for (const message of this.held.keys())
+      this.answer(message, { ok: false, error: actorMovedError(this.owner.actor.key) });
+  }
+
+  private hasNews({ event: { uid, after = 0 } }: ActorMessage): boolean {
+    const current = this.record && committedLog(this.owner.actor.id, this.record);
+    return current?.uid !== uid || (current?.log.last ?? 0) !== after;
+  }
+
+  private answer(message: ActorMessage, reply = this.replyTo(message.event as LogQuery)): void {
+    this.held.get(message)?.cancel();
+    this.held.delete(message);
+    message.answer(reply);
+  }
+
+  private replyTo({ after = 0 }: LogQuery): ActorReply {
+    if (!this.record) return { ok: true, value: {} };
+    const { uid, log } = committedLog(this.owner.actor.id, this.record);
+    const tail = log.tail.flatMap((page) => {
+      const known = Math.max(0, after + 1 - page.first);
+      return lastOfPage(page) > after
+        ? { first: page.first + known, entries: page.entries.slice(known) }
+        : [];
+    });
+    return { ok: true, value: { uid, log: { ...log, tail } } };
+  }
+}

@@ -1,0 +1,69 @@
+// Follows an actor's log with one waiting request at a time, so a slow follower makes nobody buffer for it.
+
+import { checkedLogQuery, type LogQuery, type LogRange } from '../messaging/actor-log.ts';
+import { decodeReply, encode, HEADER } from '../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../messaging/identity.ts';
+import { HOLD_MS, PENDING } from '../messaging/state-wait.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { CLIENT_LIMITS } from './limits.ts';
+import { clientBackoffMs, type Requester, requestHeaders } from './request.ts';
+import { combineSignals, unlessAborted } from './signals.ts';
+
+export interface FollowLogOptions extends Pick<LogQuery, 'after' | 'last' | 'uid'> {
+  /** Ends the iteration. */
+  readonly signal?: AbortSignal;
+}
+
+const WARN_AFTER_FAILURES = 10;
+
+export async function* followLog(
+  requester: Requester,
+  id: ActorId,
+  options: FollowLogOptions = {},
+): AsyncGenerator<LogRange> {
+  const { signal: given, ...start } = options;
+  const { uid, ...first } = checkedLogQuery(typeof options === 'object' ? start : options, 'followLog');
+  const { signal, release } = combineSignals(requester.signal, given);
+  try {
+    // A request without the UID is answered at once if the actor exists.
+    let range = await nextRange(requester, id, first, signal, uid === undefined);
+    if (uid !== undefined && range?.uid !== uid && !signal.aborted)
+      throw new TroupeError('GONE', `"${keyOf(id)}" was deleted with its log`);
+    for (let isFirst = true; range; isFirst = false) {
+      const next = { uid: range.uid, after: range.entries.at(-1)?.position ?? range.last };
+      if (isFirst || range.entries.length > 0) yield range;
+      range = await nextRange(requester, id, next, signal);
+    }
+  } finally {
+    release();
+  }
+}
+
+async function nextRange(
+  requester: Requester,
+  id: ActorId,
+  query: LogQuery,
+  signal: AbortSignal,
+  awaitsCreation = false,
+): Promise<LogRange | undefined> {
+  const { bus, clock, random, subjects } = requester;
+  const timeoutMs = HOLD_MS + CLIENT_LIMITS.attemptMs;
+  // Not retry(): a request that was held is repeated at once, and resets the back-off.
+  for (let failures = 0; !signal.aborted; ) {
+    try {
+      const headers = requestHeaders(requester, undefined);
+      const sent = bus.request(subjects.api('followlog', id), encode(query), { timeoutMs, headers });
+      const reply = await unlessAborted(sent, signal);
+      if (reply?.headers[HEADER.result] !== PENDING) return reply && (decodeReply(reply) as LogRange);
+      if (!awaitsCreation) break;
+      failures = 0;
+    } catch (error) {
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS')) throw error;
+      requester.onRetry(error);
+      if (++failures === WARN_AFTER_FAILURES)
+        requester.onWarning(`cannot follow the log of "${keyOf(id)}"; retrying: ${error.message}`);
+      await clock.sleep(clientBackoffMs(failures - 1, random), signal);
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,57 @@
+// The wire format of the verbs `readlog` and `followlog`.
+import { checkArgument, fields, must, type Rule, refuse, text } from '../schemas/options.ts';
+
+export const MAX_RANGE_ENTRIES = 1_000;
+
+/** Selects entries of an actor's log. Their positions start at 1, and never change. */
+export interface LogQuery {
+  /** Only entries after this position. */
+  readonly after?: number;
+  /** Only entries before this position. */
+  readonly before?: number;
+  /** At most this many of them, from the oldest. Default: 1,000. */
+  readonly limit?: number;
+  /** At most this many of them, up to the newest. */
+  readonly last?: number;
+  /** Fail with `GONE` unless the actor has this UID. An actor that is created again has another log. */
+  readonly uid?: string;
+}
+
+/** Consecutive entries, oldest first. A range ends early at about 256 KiB. */
+export interface LogRange<Entry = unknown> {
+  /** The UID of the actor. */
+  readonly uid: string;
+  /** The oldest position of the log that is not trimmed. */
+  readonly first: number;
+  /** The newest position of the log; 0 before the first append. */
+  readonly last: number;
+  readonly entries: readonly { readonly position: number; readonly value: Entry }[];
+}
+
+/** Gives the type of a kind's objects that of its entries. The field has no value. */
+export type WithLog<Entry> = unknown extends Entry ? unknown : { readonly '~log'?: { readonly type: Entry } };
+
+export type LogEntryOf<Own> = Own extends { readonly '~log'?: { readonly type: infer Entry } }
+  ? Entry
+  : unknown;
+
+const isPosition = (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 0;
+export const logPosition: Rule = must('a whole number from 0', isPosition);
+const count = must(
+  `a whole number from 0 to ${MAX_RANGE_ENTRIES}`,
+  (value) => isPosition(value) && (value as number) <= MAX_RANGE_ENTRIES,
+);
+
+const START = { after: logPosition, last: count, uid: text };
+const QUERIES = {
+  readLog: fields<LogQuery>({ ...START, before: logPosition, limit: count }),
+  followLog: fields<typeof START>(START),
+};
+
+/** Errors: `BAD_REQUEST`. */
+export function checkedLogQuery(given: unknown = {}, method: keyof typeof QUERIES = 'readLog'): LogQuery {
+  checkArgument(QUERIES[method], given, method);
+  const query = given as LogQuery;
+  if (query.limit !== undefined && query.last !== undefined) refuse(method, 'takes limit or last, not both');
+  return query;
+}
