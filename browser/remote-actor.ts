@@ -1,7 +1,11 @@
 // A handle on an actor behind `app.handler()`, with the `send`, `subscribe` and `getSnapshot` of an xstate actor.
+
+import type { ProgressUpdate } from '../schemas/custom/page-protocol.ts';
 import type { Plain } from '../schemas/custom/tagged-values.ts';
+import { type Endpoint, endpointOf } from './connection.ts';
+import { RemoteError } from './errors.ts';
 import { REMOTE_ACTOR_OPTIONS, type RemoteActorOptions, warnOfUnknown } from './options.ts';
-import { type Fetch, type Follower, follow, poster, RemoteError } from './requests.ts';
+import { Post } from './post.ts';
 import {
   LOADING,
   type RemoteKind,
@@ -11,11 +15,8 @@ import {
   snapshotOf,
   type TypesOf,
 } from './snapshot.ts';
-
-interface Observer<Snapshot> {
-  next?(snapshot: Snapshot): void;
-  error?(error: unknown): void;
-}
+import { type Observer, subscriptions } from './subscriptions.ts';
+import { Turns } from './turns.ts';
 
 type Answer<
   Kind extends RemoteKind,
@@ -27,11 +28,14 @@ type Answer<
     : RemoteSnapshot<Kind>
   : RemoteSnapshot<Kind>;
 
-/** Events are applied once each, in the order of the calls. All errors are {@link RemoteError}s. */
+/**
+ * Events are applied once each, in the order of the calls, which the `queries` of handlers can overtake. All errors are
+ * {@link RemoteError}s.
+ */
 export interface RemoteActor<Kind extends RemoteKind = RemoteKind> {
   /** The last snapshot received. It changes only while the actor has a subscriber. */
   getSnapshot(): RemoteSnapshot<Kind>;
-  /** The first subscriber opens the stream, and the last one to leave closes it. */
+  /** The actor is followed while it has a subscriber. All handles of a page share one connection. */
   subscribe(observer: Observer<RemoteSnapshot<Kind>> | ((snapshot: RemoteSnapshot<Kind>) => void)): {
     unsubscribe(): void;
   };
@@ -47,8 +51,6 @@ export interface RemoteActor<Kind extends RemoteKind = RemoteKind> {
   ): Promise<Answer<Kind, Type>>;
 }
 
-/** The events that may wait for their turn, as while the page is offline. */
-const MAX_WAITING = 1_000;
 const MAX_WAIT_MS = 60_000;
 
 /**
@@ -64,23 +66,14 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
   options: RemoteActorOptions = {},
 ): RemoteActor<Kind> {
   warnOfUnknown('remoteActor', options, Object.keys(REMOTE_ACTOR_OPTIONS));
-  const { fetch: given = (...args) => fetch(...args) } = options;
-  const request: Fetch = (path, init) => given(url + path, init);
-  let previous: Promise<unknown> = Promise.resolve();
-  let waiting = 0;
-  const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
-    if (waiting >= MAX_WAITING)
-      throw new RemoteError(0, { code: 'TOO_MANY_REQUESTS', message: `${waiting} events are waiting` });
-    waiting += 1;
-    const result = previous.then(work).finally(() => (waiting -= 1));
-    previous = result.catch(() => {});
-    return result;
-  };
+  const endpoint = endpointOf(url, options);
+  const turns = new Turns();
+  const postOf = (event: unknown) => new Post(endpoint, event, (queries) => turns.exempt(queries));
   return {
-    ...subscriptions<Kind>(request),
+    ...snapshots<Kind>(endpoint),
     async send(event) {
-      const post = poster(request, event);
-      return (await inTurn(() => post(() => '/send'))).handled as boolean;
+      const post = postOf(event);
+      return (await turns.run(() => post.send(() => '/send'))).handled as boolean;
     },
     async ask(event, { until, withinMs = MAX_WAIT_MS, ...others } = {}) {
       warnOfUnknown('ask', others, ['until', 'withinMs']);
@@ -89,69 +82,50 @@ export function remoteActor<Kind extends RemoteKind = RemoteKind>(
           code: 'BAD_REQUEST',
           message: `withinMs must be from 1 to ${MAX_WAIT_MS}`,
         });
-      const post = poster(request, event);
+      const post = postOf(event);
       const states = until === undefined ? [] : ([until].flat() as string[]);
       const path = `/ask?${new URLSearchParams(states.map((state): [string, string] => ['until', state]))}`;
       // The event's turn ends at its commit. The wait is a second request with the same key.
-      let answer = await inTurn(() => post(() => path, states.length > 0 ? { prefer: 'respond-async' } : {}));
-      if (answer.applied) {
-        const endsAt = Date.now() + withinMs;
-        const waitPath = () => `${path}&withinMs=${Math.max(1, Math.ceil(endsAt - Date.now()))}`;
-        answer = await post(waitPath, {}, withinMs);
-      }
+      const headers = states.length > 0 ? { prefer: 'respond-async' } : {};
+      let answer = await turns.run(() => post.send(() => path, headers), event?.type);
+      if (answer.applied) answer = await post.wait(path, withinMs);
       return (answer.snapshot ? snapshotOf(answer.snapshot as SnapshotData, true) : answer.reply) as never;
     },
   };
 }
 
-function subscriptions<Kind extends RemoteKind>(
-  request: Fetch,
+function snapshots<Kind extends RemoteKind>(
+  endpoint: Endpoint,
 ): Pick<RemoteActor<Kind>, 'getSnapshot' | 'subscribe'> {
-  const observers = new Set<{ readonly observer: Observer<RemoteSnapshot<Kind>> }>();
   let data = LOADING;
-  let snapshot = snapshotOf<Kind>(data, false);
-  let stream: AbortController | undefined;
-  const publish = (connected: boolean, error?: Error) => {
-    snapshot = snapshotOf(error ? { ...data, status: 'error', error } : data, connected);
-    for (const { observer } of [...observers]) {
-      try {
-        if (snapshot.error && observer.error) observer.error(snapshot.error);
-        else observer.next?.(snapshot);
-      } catch (thrown) {
-        // As in xstate, one observer's exception is reported and does not affect the others.
-        setTimeout(() => {
-          throw thrown;
-        });
-      }
-    }
-  };
-  const follower: Follower = {
-    revision: () => (data === LOADING ? undefined : data.revision),
-    next(received) {
-      data = received ?? data;
-      if (received || !snapshot.connected) publish(true);
+  let progress: RemoteSnapshot['progress'] = {};
+  /** True once the current channel has sent progress. */
+  let hasProgress = false;
+  const { getSnapshot, subscribe } = subscriptions(endpoint, {
+    request(): [string, Record<string, string>] {
+      hasProgress = false;
+      return ['/watch', data === LOADING ? {} : { 'last-event-id': `${data.revision}` }];
     },
-    disconnected: () => snapshot.connected && publish(false),
-  };
-  return {
-    getSnapshot: () => snapshot,
-    subscribe(given) {
-      const entry = { observer: typeof given === 'function' ? { next: given } : given };
-      observers.add(entry);
-      if (!stream) {
-        stream = new AbortController();
-        follow(request, follower, stream.signal).catch((error: Error) => {
-          stream = undefined;
-          publish(false, error);
-        });
+    receive(message) {
+      if (message.event === 'progress') {
+        const { texts, hasSnapshot } = JSON.parse(message.data!) as ProgressUpdate;
+        progress = Object.fromEntries(
+          Object.entries(texts).map(([name, { at, text }]) => [
+            name,
+            at ? progress[name]!.slice(0, at) + text : text,
+          ]),
+        );
+        hasProgress = true;
+        return !hasSnapshot;
       }
-      const unsubscribe = () => {
-        if (!observers.delete(entry) || observers.size > 0 || !stream) return;
-        stream.abort();
-        stream = undefined;
-        publish(false);
-      };
-      return { unsubscribe };
+      if (message.event) return false;
+      data = JSON.parse(message.data!);
+      // A replica whose release has no progress would never end the texts of another.
+      if (!hasProgress && Object.keys(progress).length > 0) progress = {};
+      return true;
     },
-  };
+    snapshot: (connected, error) =>
+      snapshotOf<Kind>(error ? { ...data, status: 'error', error } : data, connected, progress),
+  });
+  return { getSnapshot, subscribe };
 }

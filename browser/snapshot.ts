@@ -21,6 +21,8 @@ interface Common<Kind extends RemoteKind> {
   /** False while the stream is down, when the snapshot may be outdated. */
   readonly connected: boolean;
   readonly revision: number;
+  /** By name, the texts of the running invocations, if the kind has `publicProgress`. */
+  readonly progress: Readonly<Record<string, string | undefined>>;
   /** Takes a path such as `shipping.packed`, or a state value, as in xstate. */
   matches(state: StateOf<Kind> | PartialValue<TypesOf<Kind>['value']>): boolean;
   hasTag(tag: TypesOf<Kind>['tag']): boolean;
@@ -63,11 +65,13 @@ export const LOADING: SnapshotData = {
 export function snapshotOf<Kind extends RemoteKind>(
   { tags, ...data }: SnapshotData,
   connected: boolean,
+  progress: RemoteSnapshot['progress'] = {},
 ): RemoteSnapshot<Kind> {
   return {
     ...(data.status === 'error' && { error: new Error('the machine of the actor has failed') }),
     ...data,
     connected,
+    progress,
     matches: (state: unknown) => matches(typeof state === 'string' ? valueOfPath(state) : state, data.value),
     hasTag: (tag: string) => tags.includes(tag),
   } as RemoteSnapshot<Kind>;

@@ -92,6 +92,7 @@ export function servicePermissions(
       subjects.user(credential),
       subjects.hosting(credential, '*'),
       ...hosted.map(({ hostBeats }) => hostBeats),
+      ...plurals.map(subjects.live),
       inbox,
       `${PRIVILEGED_INBOX}.>`,
     ],

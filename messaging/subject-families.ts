@@ -61,7 +61,9 @@ export const SUBJECTS = {
   },
   beat: {
     form: 'troupe.<cluster>.beat.<node>',
-    about: 'Heartbeats of nodes; those of hosts go to `troupe.<cluster>.beat.host.<host>`.',
+    about:
+      'Heartbeats of nodes; those of hosts go to `troupe.<cluster>.beat.host.<host>`. ' +
+      'Below `beat.kind.<plural>.live`, replicas exchange progress and the requests of pages.',
   },
   dead: {
     form: 'troupe.<cluster>.dead.<plural>.<namespace>.<name>',

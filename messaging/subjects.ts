@@ -35,6 +35,19 @@ function hostedSubjects(root: string, plural: string) {
   };
 }
 
+/** What the replicas of a kind tell each other for pages. Every service credential may subscribe below this prefix. */
+function liveSubjects(root: string) {
+  const live = (plural: string) => `${root}.beat.kind.${plural}.live`;
+  const ofActor = (verb: string) => (id: ActorId) =>
+    `${live(id.plural)}.${verb}.${toToken(id.namespace)}.${toToken(id.name)}`;
+  return {
+    live: (plural: string) => `${live(plural)}.*.>`,
+    progress: ofActor('progress'),
+    progressRequest: ofActor('resend'),
+    pageStreams: (plural: string, handler: string) => `${live(plural)}.page.${handler}`,
+  };
+}
+
 /** The subjects for joining, renewing and revoking credentials, and for rotating keys. */
 function credentialSubjects(root: string) {
   return {
@@ -112,6 +125,7 @@ export function subjectsOf(cluster: string) {
       `${root}.metrics.host.${toToken(host).replace(/^([0-9a-f]{12})=3A(?=.)/, '$1.')}`,
     metricsHosts: `${root}.metrics.hosts`,
     ...credentialSubjects(root),
+    ...liveSubjects(root),
     /** A NATS micro service that provisions volumes. */
     storage: (name: string, verb: string) => `${root}.storage.${toToken(name)}.${verb}`,
     /** A Service that is exposed as a NATS subject. */

@@ -82,6 +82,7 @@ export {
   resultOf,
   type State,
   stateOf,
+  wantedInvocations,
   withFields,
 } from './record/stored-machine.ts';
 export { bytesOf } from './record/stored-outbox.ts';
@@ -100,7 +101,7 @@ export { UpgradeNeeded, unknownState } from './xstate/declarations.ts';
 export { DELETE_SELF, effect } from './xstate/declared-effects.ts';
 export { handlersOf, STREAMS, WRITES } from './xstate/handlers.ts';
 export { invokesOf, isRetryMachine } from './xstate/invoke-identity.ts';
-export { fromJson, readStored, showStored, toJson } from './xstate/json.ts';
+export { fromJson, readStored, refOf, showStored, toJson } from './xstate/json.ts';
 export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
 export { LOG, LOG_TARGET } from './xstate/protocol.ts';

@@ -41,6 +41,7 @@ export type { Handler } from '../http/handler.ts';
 export { toNodeListener } from '../http/node-adapter.ts';
 export type { Access, HandlerLimits, HandlerOptions } from '../http/options.ts';
 export type { Logger } from '../logger.ts';
+export { type Progress, progressOf } from '../progress/writer.ts';
 export type { App } from './app.ts';
 export {
   type CallOptions,

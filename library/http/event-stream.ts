@@ -1,178 +1,169 @@
-// Streams the snapshots of one actor as server-sent events, whose IDs are revisions of the store. Any replica can
-// therefore resume a stream. A stream that might miss a change ends instead, and its client resumes it.
-import { keyOf } from '../../messaging/identity.ts';
+// The body of a response with server-sent events, which carries one channel or, for a page, several. It asks a channel
+// for a message only when the reader has taken the last one, so each channel decides what waits for a slow reader.
 import type { Clock, Timer } from '../../messaging/ports.ts';
+import { ABORTED } from '../../messaging/shared-abort.ts';
 import { KEEP_ALIVE_MS } from '../../schemas/custom/public-snapshot.ts';
-import type { Follower, Records } from './records.ts';
-import { publicSnapshot, type Target, uidOf, type Version } from './snapshots.ts';
+import { HEADERS } from './responses.ts';
 
-/** The messages that may wait for a slow reader. Beyond it the oldest are dropped, since each is a whole snapshot. */
-const MAX_QUEUED_BYTES = 64 * 1024;
-/** The changes that may arrive while the first snapshot is read, or while the reader is authorized. */
-const MAX_EARLY = 16;
+/** A comment. The delay applies to `EventSource`, whose default is several seconds. */
+const KEEP_ALIVE = ':\nretry: 500\n\n';
+/** A stream takes no channel while this many have ended without their last messages being read. */
+const MAX_UNREAD_CHANNELS = 100;
 
 const encoder = new TextEncoder();
-/** A comment. The delay applies to `EventSource`, whose default is several seconds. */
-const KEEP_ALIVE = encoder.encode(':\nretry: 500\n\n');
 
-interface Message {
-  readonly data: Uint8Array;
-  /** The snapshot without its revision. */
-  readonly content: string;
+/** What a channel uses of its stream. */
+export interface Outlet {
+  /** Aborted when the channel ends. */
+  readonly signal: AbortSignal;
+  /** Says that the channel may have a message. */
+  wake(): void;
+  /** The messages that the channel still has are delivered. */
+  end(): void;
 }
 
-/** The streams of one actor share each version, so its message is built once. */
-const messages = new WeakMap<Version, Message>();
+export interface Channel {
+  /** The next messages, each with its empty line. */
+  take(): readonly string[];
+}
+
+interface Slot {
+  readonly ended: AbortController;
+  /** Undefined while it opens. */
+  channel?: Channel;
+  hasStarted?: boolean;
+}
 
 export interface StreamOptions {
-  readonly target: Target;
-  readonly records: Records;
   readonly clock: Clock;
-  readonly lifetimeMs: number;
-  /** Called before the stream shows another actor that has got the same ID. */
-  readonly isAllowed: () => Promise<boolean>;
-  /** Called once. */
+  /** Set if the stream is shared. */
+  readonly address: string | undefined;
+  /** Rejects if this replica would miss changes. */
+  readonly confirm: () => Promise<void>;
+  /** Called once, when the last channel has ended. */
   readonly onEnd: () => void;
-  readonly onError: (error: unknown) => void;
 }
 
-export class SnapshotStream implements Follower {
+export class EventStream {
   readonly #options: StreamOptions;
-  readonly #queue: Uint8Array[] = [];
-  #queuedBytes = 0;
-  #early: Version[] | undefined = [];
-  #revision = -1;
-  /** The actor that the reader is authorized for. Undefined until there is one. */
-  #uid: string | undefined;
-  #content: string | undefined;
+  readonly #slots = new Map<number, Slot>();
+  /** The channels that may have a message, in the order of their turns. */
+  readonly #due = new Set<number>();
+  #running = 0;
   #isEnded = false;
+  /** A message of the stream itself. */
+  #own = '';
   #wake = () => {};
-  #unfollow = () => {};
   #timer: Timer | undefined;
 
   constructor(options: StreamOptions) {
     this.#options = options;
+    if (options.address) this.#own = `event: open\ndata: "${options.address}"\n\n`;
   }
 
-  /** Starts with the current snapshot, or with the retained ones after a revision. Errors: `UNAVAILABLE`. */
-  async open(after: number | undefined): Promise<ReadableStream<Uint8Array>> {
-    const { records, target, clock, lifetimeMs } = this.#options;
-    const key = keyOf(target.id);
+  accepts(id: number): boolean {
+    return !this.#isEnded && !this.#slots.has(id) && this.#slots.size - this.#running < MAX_UNREAD_CHANNELS;
+  }
+
+  /** Rejects as `open` does, and the reader then gets nothing of the channel. */
+  async add(id: number, open: (outlet: Outlet) => Promise<Channel>): Promise<void> {
+    const slot: Slot = { ended: new AbortController() };
+    const { signal } = slot.ended;
+    const end = () => slot.ended.abort(ABORTED);
+    const wake = () => {
+      if (slot.channel && this.#slots.get(id) === slot) this.#due.add(id);
+      this.#wake();
+    };
+    this.#slots.set(id, slot);
+    this.#running += 1;
+    signal.addEventListener('abort', () => {
+      if (--this.#running === 0) this.#finish();
+      wake();
+    });
     try {
-      this.#unfollow = records.follow(key, this);
-      const current = await records.current(key);
-      const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
-      const past = mayResume ? await records.before(key, current, after) : [];
-      const known = [...past, current].find(({ revision }) => revision === after);
-      if (known) [this.#revision, this.#content] = [known.revision, this.#messageOf(known).content];
-      const missed = past.filter(({ revision }) => revision > after!);
-      for (const version of [...missed, current]) this.#write(version);
-      this.#continueWith(current);
+      slot.channel = await open({ signal, wake, end });
+      wake();
     } catch (error) {
-      this.end();
+      this.#slots.delete(id);
+      end();
       throw error;
     }
-    this.#keepAlive(clock.monotonic() + lifetimeMs);
-    const source = { pull: this.#pull.bind(this), cancel: () => this.end() };
-    return new ReadableStream<Uint8Array>(source, { highWaterMark: 0 });
   }
 
-  next(version: Version): void {
-    if (this.#early) {
-      if (this.#early.push(version) > MAX_EARLY) this.#early.shift();
-      return;
-    }
-    if (this.#isEnded || version.revision <= this.#revision) return;
-    this.#uid ??= uidOf(version);
-    try {
-      if (version.record && uidOf(version) !== this.#uid) this.#authorize(version);
-      else this.#write(version);
-    } catch (error) {
-      this.#fail(error);
-    }
+  leave(id: number): void {
+    this.#slots.get(id)?.ended.abort(ABORTED);
   }
 
   end(): void {
-    if (this.#isEnded) return;
+    for (const id of [...this.#slots.keys()]) this.leave(id);
+  }
+
+  /** Call it once, after the first channel has opened. */
+  response(): Response {
+    this.#keepAlive();
+    const source = { pull: this.#pull.bind(this), cancel: () => this.end() };
+    // The last two keep compressing middleware and nginx from holding messages back.
+    const headers = {
+      ...HEADERS,
+      'content-type': 'text/event-stream',
+      'cache-control': 'no-store, no-transform',
+      'x-accel-buffering': 'no',
+    };
+    return new Response(new ReadableStream<Uint8Array>(source, { highWaterMark: 0 }), { headers });
+  }
+
+  #finish(): void {
     this.#isEnded = true;
-    this.#unfollow();
     this.#timer?.cancel();
-    this.#wake();
     this.#options.onEnd();
   }
 
-  #fail(error: unknown): void {
-    this.#options.onError(error);
-    this.end();
-  }
-
-  #authorize(successor: Version): void {
-    this.#early = [];
-    this.#options.isAllowed().then(
-      (isAllowed) => (isAllowed ? this.#continueWith(successor) : this.end()),
-      (error: unknown) => this.#fail(error),
-    );
-  }
-
-  #continueWith(allowed: Version): void {
-    const versions = [allowed, ...this.#early!];
-    this.#early = undefined;
-    this.#uid = uidOf(allowed);
-    for (const version of versions) this.next(version);
-  }
-
   async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
-    if (this.#queue.length === 0 && !this.#isEnded) await new Promise<void>((wake) => (this.#wake = wake));
-    const data = this.#queue.shift();
-    this.#queuedBytes -= data?.length ?? 0;
+    let text = this.#next();
+    while (!text && !this.#isEnded) {
+      await new Promise<void>((wake) => (this.#wake = wake));
+      text = this.#next();
+    }
     // After a cancellation, the stream ignores the error that these calls throw.
-    if (data) controller.enqueue(data);
+    if (text) controller.enqueue(encoder.encode(text));
     else controller.close();
   }
 
-  /** A commit that changes nothing public sends nothing. */
-  #write(version: Version): void {
-    if (version.revision <= this.#revision) return;
-    const { data, content } = this.#messageOf(version);
-    if (content !== this.#content) this.#enqueue(data);
-    [this.#revision, this.#content] = [version.revision, content];
-  }
-
-  #messageOf(version: Version): Message {
-    const known = messages.get(version);
-    if (known) return known;
-    const snapshot = publicSnapshot(this.#options.target, version, this.#options.clock.now());
-    const message = {
-      data: encoder.encode(`id: ${snapshot.revision}\ndata: ${JSON.stringify(snapshot)}\n\n`),
-      content: JSON.stringify({ ...snapshot, revision: 0 }),
-    };
-    messages.set(version, message);
-    return message;
-  }
-
-  #enqueue(data: Uint8Array): void {
-    this.#queue.push(data);
-    this.#queuedBytes += data.length;
-    while (this.#queuedBytes > MAX_QUEUED_BYTES && this.#queue.length > 1)
-      this.#queuedBytes -= this.#queue.shift()!.length;
-    this.#wake();
-  }
-
-  #keepAlive(endsAt: number): void {
-    const { clock, records } = this.#options;
-    const leftMs = endsAt - clock.monotonic();
-    if (this.#isEnded || leftMs <= 0) {
-      this.end();
-      return;
+  #next(): string {
+    const own = this.#own;
+    this.#own = '';
+    if (own) return own;
+    for (const id of this.#due) {
+      this.#due.delete(id);
+      const messages = this.#messagesOf(id, this.#slots.get(id)!);
+      const label = this.#options.address ? `channel: ${id}\n` : '';
+      if (messages.length > 0) return label + messages.join(label);
     }
-    if (this.#queue.length === 0) this.#enqueue(KEEP_ALIVE);
-    this.#timer = clock.after(Math.min(KEEP_ALIVE_MS, leftMs), () => {
-      // A timer can fire just before `endsAt`.
-      if (leftMs <= KEEP_ALIVE_MS) return this.end();
-      records.confirm().then(
-        () => this.#keepAlive(endsAt),
-        () => this.end(),
-      );
-    });
+    return '';
+  }
+
+  #messagesOf(id: number, slot: Slot): readonly string[] {
+    const messages = slot.channel!.take();
+    if (messages.length > 0 || !slot.hasStarted) {
+      slot.hasStarted = true;
+      this.#due.add(id);
+      // A reader that resumes learns that it has missed nothing.
+      return messages.length > 0 ? messages : [KEEP_ALIVE];
+    }
+    if (!slot.ended.signal.aborted) return [];
+    this.#slots.delete(id);
+    this.#due.delete(id);
+    return this.#options.address ? ['event: end\n\n'] : [];
+  }
+
+  #keepAlive(): void {
+    if (this.#isEnded) return;
+    const confirmed = () => {
+      if (!this.#isEnded && this.#due.size === 0) this.#own ||= KEEP_ALIVE;
+      this.#wake();
+      this.#keepAlive();
+    };
+    const { clock, confirm } = this.#options;
+    this.#timer = clock.after(KEEP_ALIVE_MS, () => void confirm().then(confirmed, () => this.end()));
   }
 }

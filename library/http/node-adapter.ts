@@ -1,6 +1,7 @@
-// Adapts a handler to `node:http`, and so to Express and other frameworks that pass on its request and response.
+// Adapts a handler to `node:http` and `node:http2`, and so to frameworks that pass on their request and response.
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import { TroupeError } from '../../schemas/errors.ts';
 import { directHandlers, type Handler } from './handler.ts';
 import type { BodyReader } from './requests.ts';
@@ -10,19 +11,21 @@ import { type AnyResponse, errorResponse, JsonResponse } from './responses.ts';
 type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
 
 /**
- * Returns a listener for `createServer`, or a middleware for Express.
+ * Returns a listener for a server of `node:http` or `node:http2`, or a middleware for Express.
  *
  * @example
  * createServer(toNodeListener(app.handler({ authorize }))).listen(3000);
  */
 export function toNodeListener(
   handler: Handler,
-): (request: IncomingMessage, response: ServerResponse) => void {
+): (request: IncomingMessage | Http2ServerRequest, response: ServerResponse | Http2ServerResponse) => void {
   const direct = directHandlers.get(handler);
-  return (incoming, outgoing) => {
+  return (...pair) => {
+    // The classes of HTTP/2 have the members that are used here.
+    const [incoming, outgoing] = pair as [IncomingMessage, ServerResponse];
     const left = new AbortController();
     outgoing.once('close', () => outgoing.writableEnded || left.abort());
-    if (outgoing.destroyed) return;
+    if (outgoing.destroyed || (pair[1] as Http2ServerResponse).stream?.destroyed) return;
     const body = direct && !incoming.readableEnded ? readerOf(incoming) : undefined;
     const request = requestOf(incoming, left.signal, !body);
     const answered: Promise<AnyResponse> = request
@@ -43,8 +46,10 @@ function requestOf(incoming: NodeRequest, signal: AbortSignal, withBody: boolean
     for (const [name, values = []] of Object.entries(given))
       if (!name.startsWith(':'))
         for (const value of Array.isArray(values) ? values : [values]) headers.push([name, value]);
+    const host = (given[':authority'] as string | undefined) ?? given.host;
+    if (host && !given.host) headers.push(['host', host]);
     // Only the origin is taken from the Host header, so that it cannot change the path.
-    const { origin } = new URL(`${'encrypted' in socket ? 'https' : 'http'}://${given.host ?? 'localhost'}`);
+    const { origin } = new URL(`${'encrypted' in socket ? 'https' : 'http'}://${host ?? 'localhost'}`);
     const path = incoming.originalUrl ?? incoming.url ?? '/';
     const body = !withBody || method === 'GET' || method === 'HEAD' ? undefined : bodyOf(incoming);
     const init = { method, headers, body, signal, duplex: 'half' as const };
@@ -80,13 +85,16 @@ async function write(
   signal: AbortSignal,
 ): Promise<void> {
   const isJson = response instanceof JsonResponse;
+  // HTTP/2 forbids the Connection header.
+  const isHttp2 = incoming.httpVersionMajor === 2;
   outgoing.statusCode = response.status;
   for (const [name, value] of isJson ? Object.entries(response.headers) : response.headers) {
     if (name === 'set-cookie') outgoing.appendHeader(name, value);
-    else outgoing.setHeader(name, value);
+    else if (name !== 'connection' || !isHttp2) outgoing.setHeader(name, value);
   }
   // The rest of the body is never read, so the connection cannot carry another request.
-  if (incoming.method !== 'GET' && !incoming.readableEnded) outgoing.setHeader('connection', 'close');
+  if (!isHttp2 && incoming.method !== 'GET' && !incoming.readableEnded)
+    outgoing.setHeader('connection', 'close');
   if (isJson) return void outgoing.end(response.text);
   const reader = response.body?.getReader();
   const cancel = () => void reader?.cancel().catch(() => {});

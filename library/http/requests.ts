@@ -1,12 +1,14 @@
 // Parses the body, headers and query of an HTTP request, which are untrusted input.
 import { sha256 } from '../../messaging/system/digest.ts';
+import { PAGE } from '../../schemas/custom/page-protocol.ts';
 import { TAG } from '../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import { refuse } from '../../schemas/options.ts';
 import type { UncheckedEvent } from './options.ts';
 
-/** The default and the maximum of `withinMs`. */
+/** Below the 60 s after which nginx and other proxies give up on a silent server. */
+export const DEFAULT_WAIT_MS = 55_000;
 export const MAX_WAIT_MS = 60_000;
 
 const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -21,9 +23,7 @@ export async function eventIn(
   maxBytes: number,
   body?: BodyReader,
 ): Promise<UncheckedEvent> {
-  // A page of another origin cannot send this type without a preflight, so it cannot use the caller's cookies.
-  if (!/^application\/json\s*(;|$)/i.test(request.headers.get('content-type') ?? ''))
-    throw new TroupeError('UNSUPPORTED_MEDIA', 'the Content-Type must be application/json');
+  checkContentType(request);
   const bytes = await bodyOf(request, maxBytes, body);
   let event: unknown;
   let hasTag = false;
@@ -40,6 +40,12 @@ export async function eventIn(
   if (!isPlainObject(event) || typeof event.type !== 'string')
     refuse('body', 'must be an event with a "type"');
   return event as UncheckedEvent;
+}
+
+/** A page of another origin cannot send this type without a preflight, so it cannot use the caller's cookies. */
+function checkContentType({ headers }: Request): void {
+  if (!/^application\/json\s*(;|$)/i.test(headers.get('content-type') ?? ''))
+    throw new TroupeError('UNSUPPORTED_MEDIA', 'the Content-Type must be application/json');
 }
 
 async function bodyOf(
@@ -83,7 +89,7 @@ export function waitIn(query: URLSearchParams, verb: string): { until?: string[]
   const [until, within] = [query.getAll('until'), query.get('withinMs')];
   if (until.length === 0) return within === null ? {} : refuse('withinMs', 'needs until');
   if (verb !== 'ask') refuse('until', 'applies only to ask');
-  const withinMs = Number(within ?? MAX_WAIT_MS);
+  const withinMs = Number(within ?? DEFAULT_WAIT_MS);
   if (!Number.isInteger(withinMs) || withinMs < 1 || withinMs > MAX_WAIT_MS)
     refuse('withinMs', `must be an integer between 1 and ${MAX_WAIT_MS}`);
   return { until, withinMs };
@@ -93,6 +99,20 @@ export function lastEventIdIn({ headers }: Request): number | undefined {
   const id = headers.get('last-event-id');
   if (!id) return undefined;
   return /^\d{1,15}$/.test(id) ? Number(id) : refuse('Last-Event-ID', 'must be a revision');
+}
+
+/** What a page says in its Accept header. Undefined for any other client. */
+export function pageIn(
+  request: Request,
+): { channel?: number; address?: string; isLeaving: boolean } | undefined {
+  const parameters = request.headers.get('accept')?.split(PAGE)[1]?.split(',')[0];
+  if (parameters === undefined) return undefined;
+  const [, channel, verb, address] =
+    /^(?:; ?channel=(\d{1,15})(?:; ?(join|leave)=([a-z0-9]{12}\.[0-9a-f-]{36}))?)?$/.exec(parameters) ??
+    refuse('Accept', `the parameters of ${PAGE} are not valid`);
+  // Otherwise a page of another origin could add the caller's actors to its own stream.
+  if (address) checkContentType(request);
+  return { channel: channel ? Number(channel) : undefined, address, isLeaving: verb === 'leave' };
 }
 
 export function decodedSegment(segment: string): string {

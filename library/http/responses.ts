@@ -5,11 +5,13 @@ export const HEADERS = { 'cache-control': 'no-store', 'x-content-type-options': 
 
 /** A complete response. It becomes a `Response` only if needed, since that one's stream costs more than an event. */
 export class JsonResponse {
+  readonly body: object;
   readonly text: string;
   readonly status: number;
   readonly headers: Record<string, string>;
 
-  constructor(body: unknown, status = 200, headers: Record<string, string> = {}) {
+  constructor(body: object, status = 200, headers: Record<string, string> = {}) {
+    this.body = body;
     this.text = JSON.stringify(body);
     this.status = status;
     this.headers = { 'content-type': 'application/json', ...HEADERS, ...headers };

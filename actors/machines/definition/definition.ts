@@ -132,6 +132,8 @@ interface DurableFields {
   readonly replies?: Readonly<Record<string, (state: any) => unknown>>;
   /** @internal Computes the context that the HTTP handler shows. */
   readonly publicContext?: (state: object) => unknown;
+  /** @internal */
+  readonly publicProgress?: boolean;
   /** @internal Set for a kind from `defineHandlers`. */
   readonly handlers?: HandlersDefinition;
   /** @internal The `log` option of a user's kind. */

@@ -99,6 +99,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout, rules),
     publicContext: options.publicContext as ActorDefinition['publicContext'],
+    publicProgress: options.publicProgress,
     handlers,
     log: options.log,
     eventCodec: events,

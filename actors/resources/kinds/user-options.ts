@@ -170,6 +170,8 @@ export interface UserKindOptions<
   readonly status?: (state: NoInfer<UserState<Spec, M>>) => Status;
   /** The context that callers of `app.handler()` see. It must be a pure function. Default: `{}`. */
   readonly publicContext?: (state: NoInfer<UserState<Spec, M>>) => Public;
+  /** Whether callers of `app.handler()` who follow an actor see its progress. Default: false. */
+  readonly publicProgress?: boolean;
   /** Paths in the spec or status that field selectors accept, besides `state` and `status.phase`. */
   readonly selectableFields?: readonly string[];
   readonly expireAfter?: NoInfer<LifecycleOptions<UserState<Spec, M>>['expireAfter']>;

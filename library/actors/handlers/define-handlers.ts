@@ -71,6 +71,7 @@ const SHARED = [
   'expireAfter',
   'upgrades',
   'subscribes',
+  'publicProgress',
 ] as const;
 type Shared = (typeof SHARED)[number];
 

@@ -27,6 +27,7 @@ import {
 import { WORK_NOTES } from '../../../messaging/simulated-invocation.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { progressOf } from '../../progress/writer.ts';
 import { OtherActors } from './context.ts';
 import { errorOf, sizeOf } from './errors.ts';
 import { handlerLog } from './log.ts';
@@ -63,7 +64,17 @@ export function handlersMachine(
     const others = new OtherActors(() => messagesOfInvocation(self, signal));
     const { call, send } = others;
     const { log, end } = handlerLog(declaredLog, self);
-    const context = Object.freeze({ state, id: actor.id, signal, call, send, log, ...invocationOf(self) });
+    const progress = (name: string) => progressOf(self, name);
+    const context = Object.freeze({
+      state,
+      id: actor.id,
+      signal,
+      call,
+      send,
+      log,
+      progress,
+      ...invocationOf(self),
+    });
     const [run, scope] = [handlers[event.type]!, context as HandlerScope<never>];
     const notes = WORK_NOTES.get(scopeOfInvocation(self)?.signal ?? signal);
     const output = await (notes

@@ -5,6 +5,7 @@ import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import type { LogQuery, LogRange } from '../../../messaging/actor-log.ts';
 import type { StandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import type { Plain } from '../../../schemas/custom/tagged-values.ts';
+import type { Progress } from '../../progress/writer.ts';
 
 /** The state and the identity of a call. A handler that also uses `call` or `send` takes a {@link HandlerScope}. */
 export interface HandlerContext<State> {
@@ -40,6 +41,8 @@ export interface HandlerScope<State, Entry = unknown> extends HandlerContext<Sta
     id: ActorAddress,
     options?: ScopeSendOptions,
   ) => Sends<Kind>;
+  /** The text with this name that pages see while the handler runs, if the kind has `publicProgress`. */
+  readonly progress: (name: string) => Progress;
 }
 
 /** Its changes are committed when the handler returns, and dropped if it throws. */

@@ -1,0 +1,106 @@
+// Sends an authorized event to its actor, and turns the outcome into a response before a proxy would give up on it.
+import { askUntil } from '../../client/ask-until.ts';
+import { HEADER, isReply } from '../../messaging/envelope.ts';
+import { keyOf } from '../../messaging/identity.ts';
+import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outcome.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { UncheckedEvent } from './options.ts';
+import type { Services } from './parts.ts';
+import { DEFAULT_WAIT_MS } from './requests.ts';
+import { errorResponse, JsonResponse } from './responses.ts';
+import { publicSnapshot, type Target } from './snapshots.ts';
+
+/** An event can be deferred before its wait starts, so a request ends this long after the wait should have. */
+const GRACE_MS = 2_000;
+/** How long a page's event keeps its connection. Queries wait for this before the page knows them, so it is short. */
+const PAGE_HOLD_MS = { handler: 500, other: 2_000 };
+
+export interface Call {
+  readonly verb: 'send' | 'ask';
+  readonly event: UncheckedEvent;
+  readonly options: { requestId?: string; until?: string[]; withinMs?: number };
+  /** The caller has asked not to wait for the state. */
+  readonly isAsync: boolean;
+}
+
+/** It never rejects. */
+export async function outcomeOf(
+  services: Services,
+  target: Target,
+  call: Call,
+  signal: AbortSignal,
+): Promise<JsonResponse> {
+  try {
+    return await services.counted(() => (call.verb === 'ask' ? ask : send)(services, target, call, signal));
+  } catch (error) {
+    services.logFailure(error);
+    return errorResponse(error, {}, wasFinal(error) && call.options.requestId !== undefined);
+  }
+}
+
+/** The outcome, or a `TIMEOUT` if there is none in time. */
+export async function answerCaller(...args: Parameters<typeof outcomeOf>): Promise<JsonResponse> {
+  const [services, , { options }] = args;
+  const limitMs = Math.max(options.withinMs ?? 0, DEFAULT_WAIT_MS) + GRACE_MS;
+  const outcome = await within(services, limitMs, outcomeOf(...args));
+  return outcome ?? errorResponse(new TroupeError('TIMEOUT', ''));
+}
+
+/** The outcome, or `pending` if the page should repeat the call in its stream. `queries` need no turn. */
+export async function answerPage(...args: Parameters<typeof outcomeOf>): Promise<JsonResponse> {
+  const [services, { definition }, { event }] = args;
+  const { functions } = definition.kind;
+  const holdMs = PAGE_HOLD_MS[functions?.get(event.type) === 'handler' ? 'handler' : 'other'];
+  const outcome = await within(services, holdMs, outcomeOf(...args));
+  if (outcome && (outcome.status > 202 || (outcome.status === 200 && !functions))) return outcome;
+  const queries = [...(functions ?? [])].filter(([, sort]) => sort === 'query').map(([name]) => name);
+  return new JsonResponse({ ...(outcome?.body ?? { pending: true }), queries }, outcome?.status ?? 202);
+}
+
+function within<T>({ clock }: Services, ms: number, work: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(ms, () => resolve(undefined));
+    void work.then(resolve, reject).then(() => timer.cancel());
+  });
+}
+
+async function send({ client }: Services, { id }: Target, { event, options }: Call): Promise<JsonResponse> {
+  const { headers } = await client.raw.ask('send', id, { body: event, options, isMinimal: true });
+  return new JsonResponse({ handled: headers[HEADER.result] !== 'unchanged' });
+}
+
+async function ask(
+  { client, clock, inTime, closed, records, logFailure }: Services,
+  target: Target,
+  { event: body, options, isAsync }: Call,
+  signal: AbortSignal,
+): Promise<JsonResponse> {
+  const wait = { ...options, ...(isAsync && { withinMs: 1 }), signal };
+  const sort = target.definition.kind.functions?.get(body.type);
+  const [isQuery, isCall] = [sort === 'query', sort === 'handler'];
+  let answer: Awaited<ReturnType<typeof askUntil>>;
+  try {
+    answer = options.until
+      ? await askUntil(client.raw.requester, target.id, body, wait, isCall)
+      : await client.raw.ask('ask', target.id, { body, options, isQuery, isCall });
+  } catch (error) {
+    // The caller can continue the wait at another replica, as it can after a 503.
+    if (closed.aborted && hasCode(error, 'TIMEOUT')) throw new TroupeError('TIMEOUT', 'the app is closed');
+    if (isAsync && wasApplied(error)) return new JsonResponse({ applied: true }, 202);
+    if (signal.aborted) return errorResponse(error);
+    throw error;
+  }
+  const { value, headers } = answer;
+  if (isReply(value) && value.isTicket) throw appliedWithoutResult('its first attempt had until');
+  if (isReply(value)) return new JsonResponse({ reply: value.value });
+  try {
+    const revision = Number(headers[HEADER.revision]);
+    const version = await inTime(records().withObject(keyOf(target.id), value as KubeObject, revision));
+    return new JsonResponse({ snapshot: publicSnapshot(target, version, clock.now()) });
+  } catch (error) {
+    // Any other status would say that the event was not applied.
+    logFailure(error);
+    throw appliedWithoutResult('its snapshot could not be read');
+  }
+}

@@ -1,0 +1,69 @@
+// What a handler gets from its app, and the services that its routes share.
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { Client } from '../../client/index.ts';
+import type { Clock, Trace } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Tracing } from '../tracing.ts';
+import type { Settings } from './options.ts';
+import { type RecordSource, Records } from './records.ts';
+import { isPrivate } from './responses.ts';
+
+export interface HandlerParts {
+  readonly client: Client;
+  readonly kinds: readonly ActorDefinition[];
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly tracing?: Tracing;
+  /** Aborted when the process is told to terminate. An open stream would keep its HTTP server from closing. */
+  readonly terminating: AbortSignal;
+  /** The store and the view that the replica uses now. */
+  readonly source: () => RecordSource;
+  /** Resolves when `source` can be called. Errors: `UNAVAILABLE`. */
+  readonly opened?: () => Promise<void>;
+  /** Resolves with `work`. In virtual time, it moves the clock meanwhile. */
+  readonly inTime: <T>(work: Promise<T>) => Promise<T>;
+}
+
+export interface Services extends HandlerParts {
+  readonly settings: Settings;
+  /** Aborted when the app is closed. */
+  readonly closed: AbortSignal;
+  readonly records: () => Records;
+  /** Logs the causes that a response does not show. A wait that ends without its state is not a failure. */
+  readonly logFailure: (error: unknown) => void;
+  /** Counts `work` as a request in progress. Errors: `TOO_MANY_REQUESTS`, `UNAVAILABLE`. */
+  readonly counted: <T>(work: () => Promise<T>) => Promise<T>;
+}
+
+export function servicesOf(parts: HandlerParts, settings: Settings): Services {
+  const closed = parts.client.raw.requester.signal;
+  const recordsByView = new WeakMap<object, Records>();
+  let requests = 0;
+  return {
+    ...parts,
+    settings,
+    closed,
+    records() {
+      const source = parts.source();
+      if (!recordsByView.has(source.view)) recordsByView.set(source.view, new Records(source));
+      return recordsByView.get(source.view)!;
+    },
+    logFailure(error) {
+      const isKnown = error instanceof TroupeError;
+      if (isKnown && (!isPrivate(error.code) || error.details.applied || closed.aborted)) return;
+      parts.trace.log(isKnown ? 'warn' : 'error', 'an HTTP request failed', { message: String(error) });
+    },
+    async counted(work) {
+      if (closed.aborted) throw new TroupeError('UNAVAILABLE', 'the app is closed');
+      if (requests >= settings.limits.requests)
+        throw new TroupeError('TOO_MANY_REQUESTS', `${requests} requests are in progress`);
+      requests += 1;
+      try {
+        if (parts.opened) await parts.opened();
+        return await work();
+      } finally {
+        requests -= 1;
+      }
+    },
+  };
+}

@@ -1,0 +1,169 @@
+// The snapshots and the progress of one actor. The ID of a snapshot is a revision of the store, so any replica can
+// resume the channel. A channel that might miss a change ends instead, and its client resumes it.
+import { keyOf } from '../../messaging/identity.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import type { ProgressUpdate } from '../../schemas/custom/page-protocol.ts';
+import type { ProgressReader, ProgressText } from '../progress/reader.ts';
+import type { Channel, Outlet } from './event-stream.ts';
+import type { Follower, Records } from './records.ts';
+import { publicSnapshot, type Target, uidOf, type Version } from './snapshots.ts';
+
+/** The messages that may wait for a slow reader. Beyond it the oldest are dropped, since each is a whole snapshot. */
+const MAX_QUEUED_BYTES = 64 * 1024;
+/** The changes that may arrive while the first snapshot is read, or while the reader is authorized. */
+const MAX_EARLY = 16;
+
+interface Message {
+  readonly text: string;
+  readonly bytes: number;
+  /** The snapshot without its revision. */
+  readonly content: string;
+}
+
+/** The channels of one actor share each version, so its message is built once. */
+const messages = new WeakMap<Version, Message>();
+
+export interface SnapshotOptions {
+  readonly target: Target;
+  readonly outlet: Outlet;
+  readonly clock: Clock;
+  readonly progress: ProgressReader | undefined;
+  /** Called before the channel shows another actor that has got the same ID. */
+  readonly isAllowed: () => Promise<boolean>;
+  readonly onError: (error: unknown) => void;
+}
+
+export class SnapshotChannel implements Channel, Follower {
+  readonly #options: SnapshotOptions;
+  readonly #queue: Message[] = [];
+  #queuedBytes = 0;
+  #early: Version[] | undefined = [];
+  /** The last version that the reader has, or that is queued. */
+  #version: Version = { revision: -1 };
+  /** The actor that the reader is authorized for. Undefined until there is one. */
+  #uid: string | undefined;
+  #content: string | undefined;
+  /** How much the reader has of each text. Progress is not queued: a slow reader gets the difference. */
+  #lengths: Map<ProgressText, number> | undefined;
+
+  constructor(options: SnapshotOptions) {
+    this.#options = options;
+  }
+
+  /** Starts with the current snapshot, or with the retained ones after a revision. Errors: `UNAVAILABLE`. */
+  async open(records: Records, after: number | undefined): Promise<Channel> {
+    const { target, outlet } = this.#options;
+    const key = keyOf(target.id);
+    const unfollow = records.follow(key, this);
+    if (outlet.signal.aborted) unfollow();
+    else outlet.signal.addEventListener('abort', unfollow);
+    const current = await records.current(key);
+    const mayResume = after !== undefined && after >= records.epoch && after < current.revision;
+    const past = mayResume ? await records.before(key, current, after) : [];
+    const known = [...past, current].find(({ revision }) => revision === after);
+    if (known) [this.#version, this.#content] = [known, this.#messageOf(known).content];
+    const missed = past.filter(({ revision }) => revision > after!);
+    for (const version of [...missed, current]) this.#write(version);
+    this.#continueWith(current);
+    return this;
+  }
+
+  next(version: Version): void {
+    if (this.#early) {
+      if (this.#early.push(version) > MAX_EARLY) this.#early.shift();
+      return;
+    }
+    if (this.#options.outlet.signal.aborted || version.revision <= this.#version.revision) return;
+    this.#uid ??= uidOf(version);
+    try {
+      if (version.record && uidOf(version) !== this.#uid) this.#authorize(version);
+      else this.#write(version);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  end(): void {
+    this.#options.outlet.end();
+  }
+
+  take(): readonly string[] {
+    const snapshot = this.#queue.shift();
+    this.#queuedBytes -= snapshot?.bytes ?? 0;
+    const taken = snapshot ? [snapshot.text] : [];
+    const texts = this.#queue.length === 0 && this.#newProgress();
+    if (!texts) return taken;
+    const update: ProgressUpdate = { texts, hasSnapshot: snapshot && true };
+    // COMPAT(0.4.0): its pages take `data` for a snapshot, unless it is the first line.
+    return [`data: ${JSON.stringify(update)}\nevent: progress\n\n`, ...taken];
+  }
+
+  #newProgress(): ProgressUpdate['texts'] | undefined {
+    const { progress } = this.#options;
+    if (!progress) return undefined;
+    const sent = this.#lengths;
+    const found = progress.textsAt(this.#version.revision, this.#version.record);
+    // A reader that resumes keeps its texts until they are known here.
+    if (!found && !sent) return undefined;
+    const texts = [...(found?.values() ?? [])];
+    if (sent?.size === texts.length && texts.every((one) => sent.get(one) === one.text.length))
+      return undefined;
+    this.#lengths = new Map(texts.map((one) => [one, one.text.length]));
+    return Object.fromEntries(
+      texts.map((one) => {
+        const at = sent?.get(one) ?? 0;
+        return [one.name, { at, text: one.text.slice(at) }];
+      }),
+    );
+  }
+
+  #fail(error: unknown): void {
+    this.#options.onError(error);
+    this.end();
+  }
+
+  #authorize(successor: Version): void {
+    this.#early = [];
+    this.#options.isAllowed().then(
+      (isAllowed) => (isAllowed ? this.#continueWith(successor) : this.end()),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  #continueWith(allowed: Version): void {
+    const versions = [allowed, ...this.#early!];
+    this.#early = undefined;
+    this.#uid = uidOf(allowed);
+    for (const version of versions) this.next(version);
+  }
+
+  /** A commit that changes nothing public sends nothing. */
+  #write(version: Version): void {
+    if (version.revision <= this.#version.revision) return;
+    const message = this.#messageOf(version);
+    if (message.content !== this.#content) this.#enqueue(message);
+    [this.#version, this.#content] = [version, message.content];
+    this.#options.outlet.wake();
+  }
+
+  #messageOf(version: Version): Message {
+    const known = messages.get(version);
+    if (known) return known;
+    const snapshot = publicSnapshot(this.#options.target, version, this.#options.clock.now());
+    const text = `id: ${snapshot.revision}\ndata: ${JSON.stringify(snapshot)}\n\n`;
+    const message = {
+      text,
+      bytes: Buffer.byteLength(text),
+      content: JSON.stringify({ ...snapshot, revision: 0 }),
+    };
+    messages.set(version, message);
+    return message;
+  }
+
+  #enqueue(message: Message): void {
+    this.#queue.push(message);
+    this.#queuedBytes += message.bytes;
+    while (this.#queuedBytes > MAX_QUEUED_BYTES && this.#queue.length > 1)
+      this.#queuedBytes -= this.#queue.shift()!.bytes;
+  }
+}
