@@ -10,6 +10,7 @@ import { setImmediate } from 'node:timers/promises';
 import { assign, createMachine } from 'xstate';
 import { parse } from 'yaml';
 import { startKindHosts } from '../../actors/cluster/definitions/kind-hosts.ts';
+import { Order } from '../../bench/restate/order-machine.ts';
 import { serveOnLoopback } from '../../daemon/gateway/loopback.ts';
 import { defineKind } from '../../index.ts';
 import { defineHandlers } from '../../library/actors/handlers/define-handlers.ts';
@@ -176,11 +177,16 @@ await clock.until(tally.add());
 const handler = await measure(() => tally.add());
 const busyHandler = await measure(() => tally.add(), 0, CALLERS);
 
+await clock.until(startKindHosts({ world: world('s3'), cluster: 'dev', name: 's3', definitions: [Order] }));
+const place = (id: string) =>
+  clock.until(client.actor(Order, id).ask({ type: 'place', counter: 'b', cents: 1 }, { until: 'done' }));
+const saga = await measure((index) => place(`o${index}`), 2_000);
+
 const { count } = (await clock.until(counter.get()))!.status!.context;
 const done = { count, tally: await clock.until(tally.add()), running: running.items.length, delivered };
 await withoutTime(api.close());
 const output = JSON.stringify(
-  { done, event, handler, busyHandler, configMap, pod, patch, watchedPatch },
+  { done, event, handler, busyHandler, saga, configMap, pod, patch, watchedPatch },
   undefined,
   1,
 );

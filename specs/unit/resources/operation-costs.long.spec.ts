@@ -9,6 +9,7 @@ const BUDGETS = {
   event: { calls: 690, writes: 1, writtenBytes: 790, reads: 0, messages: 4, messageBytes: 1_100 },
   handler: { calls: 2_200, writes: 2, writtenBytes: 3_100, reads: 0, messages: 8 },
   busyHandler: { calls: 2_200, writes: 1.05, writtenBytes: 2_300, reads: 0, messages: 6.2 },
+  saga: { calls: 7_500, writes: 5.1, reads: 1.1 },
   configMap: { calls: 985, writes: 1, writtenBytes: 1_130, reads: 0, messages: 0 },
   pod: { calls: 5_200, writes: 3, writtenBytes: 12_700, reads: 0.1, messages: 6.3, messageBytes: 4_700 },
   patch: { calls: 1_900, writes: 1, writtenBytes: 5_100, reads: 0, messages: 0 },
