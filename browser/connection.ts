@@ -128,7 +128,9 @@ class Stream {
 
   join(channel: Channel): Promise<Result> {
     const ask = async (): Promise<Result> => {
-      const response = await request(channel, AbortSignal.timeout(SILENCE_MS), `;join=${this.#address}`);
+      // An event has a time limit of its own.
+      const signal = channel.init.body ? channel.init.signal : AbortSignal.timeout(SILENCE_MS);
+      const response = await request(channel, signal, `;join=${this.#address}`);
       // COMPAT(0.4.0): its replicas answer with a stream for this actor alone.
       if (isStream(response)) {
         response.body!.cancel().catch(() => {});

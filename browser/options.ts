@@ -1,4 +1,4 @@
-// The options of `remoteActor`. Only their names are checked, so that a page loads no validators.
+// The options of `remoteActor` and `remoteLog`. Only their names are checked, so that a page loads no validators.
 
 export interface RemoteActorOptions {
   /** Makes every request, so it can add a token or `credentials`. Default: the global `fetch`. */
@@ -7,6 +7,22 @@ export interface RemoteActorOptions {
 
 /** By option, the value that it takes. */
 export const REMOTE_ACTOR_OPTIONS: Record<keyof RemoteActorOptions, string> = { fetch: 'a function' };
+
+export interface RemoteLogOptions extends RemoteActorOptions {
+  /** Starts with the entries after this position; 0 for the whole log. */
+  readonly after?: number;
+  /** Starts with at most this many of the newest entries. Default: 100, unless `after` is set. */
+  readonly last?: number;
+  /** The entries that the handle holds, besides those of `loadEarlier`. The oldest are dropped. Default: 10,000. */
+  readonly keep?: number;
+}
+
+export const REMOTE_LOG_OPTIONS: Record<keyof RemoteLogOptions, string> = {
+  fetch: 'a function',
+  after: 'a whole number from 0',
+  last: 'a whole number from 0 to 1000',
+  keep: 'a number from 1',
+};
 
 const warned = new Set<string>();
 

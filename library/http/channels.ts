@@ -1,8 +1,10 @@
 // Opens the channels of one handler, within its limits.
+import type { LogQuery } from '../../messaging/actor-log.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { ProgressReader } from '../progress/reader.ts';
 import { type Call, outcomeOf } from './calls.ts';
 import type { Channel, Outlet } from './event-stream.ts';
+import { LogChannel, LogTail } from './log-channel.ts';
 import type { Services } from './parts.ts';
 import { SharedSources } from './shared-sources.ts';
 import { SnapshotChannel } from './snapshot-channel.ts';
@@ -11,11 +13,13 @@ import type { Target } from './snapshots.ts';
 /** What an authorized request wants in a channel. It is JSON, since another replica may have the stream. */
 export type Topic =
   | { readonly type: 'snapshots'; readonly after: number | undefined }
+  | { readonly type: 'log'; readonly query: LogQuery }
   | { readonly type: 'call'; readonly call: Call };
 
 export class Channels {
   readonly #services: Services;
   readonly #progress: SharedSources<ProgressReader>;
+  readonly #tails: SharedSources<LogTail>;
   readonly #followers = new Set<Outlet>();
 
   constructor(services: Services) {
@@ -24,6 +28,7 @@ export class Channels {
     this.#progress = new SharedSources(
       ({ id }, onChange) => new ProgressReader({ ...client.raw.requester, clock }, id, onChange),
     );
+    this.#tails = new SharedSources((target, onChange) => new LogTail(services, target, onChange));
     for (const signal of [services.closed, services.terminating])
       signal.addEventListener('abort', () => {
         for (const outlet of [...this.#followers]) outlet.end();
@@ -41,6 +46,8 @@ export class Channels {
     const { clock, records, counted, inTime, logFailure: onError } = this.#services;
     return counted(() => {
       this.#admit(outlet);
+      if (topic.type === 'log')
+        return new LogChannel(this.#services, target, outlet).open(this.#tails, topic.query);
       const progress = target.definition.publicProgress
         ? this.#progress.use(target, outlet.signal, outlet.wake)
         : undefined;

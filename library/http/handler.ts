@@ -7,6 +7,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { authorizationOf } from './authorization.ts';
 import { answerCaller, answerPage, type Call } from './calls.ts';
 import type { Topic } from './channels.ts';
+import { readPublicLog } from './log-channel.ts';
 import { openApiOf } from './openapi.ts';
 import { type Access, type HandlerOptions, pluralOf, settingsOf } from './options.ts';
 import { type HandlerParts, type Services, servicesOf } from './parts.ts';
@@ -15,6 +16,7 @@ import {
   decodedSegment,
   eventIn,
   lastEventIdIn,
+  logQueryIn,
   pageIn,
   requestIdIn,
   waitIn,
@@ -33,10 +35,12 @@ type DirectHandler = (request: Request, body?: BodyReader) => Promise<AnyRespons
 /** For each handler, the same without web streams for the bodies. */
 export const directHandlers = new WeakMap<Handler, DirectHandler>();
 
-/** The method of each route, by the segment after the actor's ID. */
+/** The method of each route, by the path after the actor's ID. */
 const METHODS = new Map([
   [undefined, 'GET'],
   ['watch', 'GET'],
+  ['log', 'GET'],
+  ['log/watch', 'GET'],
   ['send', 'POST'],
   ['ask', 'POST'],
 ]);
@@ -74,14 +78,17 @@ class Routes {
     const { basePath, kinds, namespace, limits } = this.#services.settings;
     const { pathname, searchParams } = new URL(request.url);
     const path = pathname.startsWith(`${basePath}/`) ? pathname.slice(basePath.length + 1) : '';
-    const [plural, segment, verb, ...more] = path.split('/');
+    const [plural, segment, ...rest] = path.split('/');
+    const verb = rest.length > 0 ? rest.join('/') : undefined;
     const definition = kinds.find((one) => pluralOf(one) === plural);
-    const isRoute = definition && segment && more.length === 0;
+    const isRoute = definition && segment;
     const method = path === 'openapi.json' ? 'GET' : isRoute ? METHODS.get(verb) : undefined;
     if (!method) throw new TroupeError('NOT_FOUND', `no such route; actors are at ${basePath}/<plural>/<id>`);
     if (request.method !== method)
       return errorResponse(new TroupeError('UNSUPPORTED', `the method must be ${method}`), { allow: method });
     if (!isRoute) return this.#describe(request);
+    if (rest[0] === 'log' && !definition.publicLog)
+      throw new TroupeError('NOT_FOUND', `no such route; ${definition.kind.kind} has no publicLog`);
     const actor = { kind: definition.kind.kind, id: decodedSegment(segment) };
     const wait = waitIn(searchParams, verb ?? 'get');
     const event = method === 'POST' ? await eventIn(request, limits.bodyBytes, body) : undefined;
@@ -91,6 +98,11 @@ class Routes {
     const target = { definition, id: resolveActor(definition.kind, { namespace, id: actor.id }) };
     const { counted, inTime } = this.#services;
     if (!verb) return counted(() => inTime(this.#get(target)));
+    if (rest[0] === 'log') {
+      const query = logQueryIn(request, searchParams, verb === 'log' ? 'readLog' : 'followLog');
+      if (verb !== 'log') return this.#stream(request, target, access, { type: 'log', query });
+      return new JsonResponse(await counted(() => readPublicLog(this.#services, target, query)));
+    }
     if (!event)
       return this.#stream(request, target, access, { type: 'snapshots', after: lastEventIdIn(request) });
     const call: Call = {

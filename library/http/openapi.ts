@@ -1,6 +1,7 @@
 // Describes the handler's routes as an OpenAPI 3.1 document, from the kinds' event schemas and statecharts.
 import type * as t from 'io-ts';
 import { type ActorDefinition, statechartOf } from '../../actors/resources/index.ts';
+import { MAX_RANGE_ENTRIES } from '../../messaging/actor-log.ts';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
 import { embeddedJsonSchema, isStandardSchema } from '../../schemas/custom/standard-schema.ts';
 import { type Description, describe } from '../../schemas/describe.ts';
@@ -26,6 +27,26 @@ const parameter = (place: string, name: string, schema: Schema, description: str
   required: place === 'path',
   description,
   schema,
+});
+
+const POSITION = { type: 'integer', minimum: 0 };
+const COUNT = { ...POSITION, maximum: MAX_RANGE_ENTRIES };
+const LOG_START = [
+  parameter('query', 'after', POSITION, 'Only entries after this position'),
+  parameter('query', 'last', COUNT, 'At most this many entries, up to the newest'),
+  parameter('query', 'uid', STRING, 'Fails with 410 unless the actor has this UID'),
+];
+const LOG_END = [
+  parameter('query', 'before', POSITION, 'Only entries before this position'),
+  parameter('query', 'limit', COUNT, 'At most this many entries, from the oldest'),
+];
+const LOG_RANGE = object({
+  uid: STRING,
+  first: POSITION,
+  last: POSITION,
+  from: POSITION,
+  through: POSITION,
+  entries: { type: 'array', items: object({ position: POSITION, value: {} }) },
 });
 
 export function openApiOf(kinds: readonly ActorDefinition[], basePath: string): object {
@@ -62,7 +83,7 @@ function pathsOf(definition: ActorDefinition): object {
     },
   });
   const key = parameter('header', 'Idempotency-Key', STRING, 'A repeated request gets the first outcome');
-  const resume = parameter('header', 'Last-Event-ID', STRING, 'The revision to resume after');
+  const resume = parameter('header', 'Last-Event-ID', STRING, 'The ID of the event to resume after');
   const wait = [
     parameter(
       'query',
@@ -81,6 +102,14 @@ function pathsOf(definition: ActorDefinition): object {
     [`${path}/watch`]: {
       get: operation('watch', 'Follows the snapshot as server-sent events', stream, [resume]),
     },
+    ...(definition.publicLog && {
+      [`${path}/log`]: {
+        get: operation('readLog', 'Reads the log', content(LOG_RANGE), [...LOG_START, ...LOG_END]),
+      },
+      [`${path}/log/watch`]: {
+        get: operation('watchLog', 'Follows the log as server-sent events', stream, [...LOG_START, resume]),
+      },
+    }),
     [`${path}/send`]: {
       post: operation('send', 'Sends an event', content(object({ handled: BOOLEAN })), [key]),
     },

@@ -48,7 +48,7 @@ export interface HandlerLimits {
   readonly bodyBytes: number;
   /** The authorized requests in progress, without open streams. Default 1,000. */
   readonly requests: number;
-  /** The open streams. Default 2,000. */
+  /** The actors and logs that are followed, each once for each follower. Default 2,000. */
   readonly streams: number;
   /** A stream ends after this long, so that its client is authorized again. Default 300,000. */
   readonly streamMs: number;

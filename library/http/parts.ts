@@ -35,9 +35,10 @@ export interface Services extends HandlerParts {
   readonly counted: <T>(work: () => Promise<T>) => Promise<T>;
 }
 
+const recordsByView = new WeakMap<object, Records>();
+
 export function servicesOf(parts: HandlerParts, settings: Settings): Services {
   const closed = parts.client.raw.requester.signal;
-  const recordsByView = new WeakMap<object, Records>();
   let requests = 0;
   return {
     ...parts,

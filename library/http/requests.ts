@@ -1,4 +1,5 @@
 // Parses the body, headers and query of an HTTP request, which are untrusted input.
+import { checkedLogQuery, type LogQuery } from '../../messaging/actor-log.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
 import { PAGE } from '../../schemas/custom/page-protocol.ts';
 import { TAG } from '../../schemas/custom/tagged-values.ts';
@@ -99,6 +100,26 @@ export function lastEventIdIn({ headers }: Request): number | undefined {
   const id = headers.get('last-event-id');
   if (!id) return undefined;
   return /^\d{1,15}$/.test(id) ? Number(id) : refuse('Last-Event-ID', 'must be a revision');
+}
+
+/** `EventSource` repeats its URL when it resumes, so Last-Event-ID replaces the query. */
+export function logQueryIn(
+  { headers }: Request,
+  query: URLSearchParams,
+  method: 'readLog' | 'followLog',
+): LogQuery {
+  const id = method === 'followLog' && headers.get('last-event-id');
+  if (id) {
+    const [, after, uid] =
+      /^(\d{1,15}):([\w-]{0,64})$/.exec(id) ?? refuse('Last-Event-ID', 'must be the ID of a range');
+    return { after: Number(after), uid: uid || undefined };
+  }
+  const given: Record<string, unknown> = { uid: query.get('uid') || undefined };
+  for (const name of ['after', 'before', 'limit', 'last']) {
+    const text = query.get(name);
+    if (text !== null) given[name] = /^\d+$/.test(text) ? Number(text) : text;
+  }
+  return checkedLogQuery(given, method);
 }
 
 /** What a page says in its Accept header. Undefined for any other client. */

@@ -95,6 +95,7 @@ export class Streams {
     const definition = settings.kinds.find(({ kind }) => kind.plural === id.plural);
     if (!topic) stream?.leave(channel);
     if (!topic || !definition || terminating.aborted || !stream?.accepts(channel)) return joined(false);
+    if (topic.type === 'log' && !definition.publicLog) return joined(false);
     try {
       // The request has ended, so for another actor with the ID the page has to make a new one.
       await stream.add(channel, (outlet) =>

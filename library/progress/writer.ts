@@ -25,11 +25,13 @@ const byInvocation = new WeakMap<object, Map<string, Progress>>();
  * earlier run. If the kind has `publicProgress`, a page sees it in `snapshot.progress`. Errors: `BAD_REQUEST`.
  *
  * @example
- * fromPromise(async ({ self, signal }) => {
+ * ```ts
+ * const write = fromPromise(async ({ self }) => {
  *   const answer = progressOf(self, 'answer');
- *   for await (const token of model(signal)) answer.append(token);
+ *   for (const token of ['Hello', ', world']) answer.append(token);
  *   return answer.text;
  * });
+ * ```
  */
 export function progressOf(self: Pick<AnyActorRef, 'sessionId'>, name: string): Progress {
   if (typeof self?.sessionId !== 'string') refuse('progressOf', 'takes the `self` of an invocation');

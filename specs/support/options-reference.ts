@@ -11,7 +11,7 @@ import {
 } from '../../actors/machines/upgrades/rename-invokes.ts';
 import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-states.ts';
 import { KIND_OPTIONS } from '../../actors/resources/index.ts';
-import { REMOTE_ACTOR_OPTIONS } from '../../browser/options.ts';
+import { REMOTE_ACTOR_OPTIONS, REMOTE_LOG_OPTIONS } from '../../browser/options.ts';
 import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
 import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
@@ -68,11 +68,8 @@ const TARGET = ['library/nats-target.ts NatsTarget', 'messaging/nats/settings.ts
 const CODE = ['lab/sim/user-code.ts RunCode', 'lab/sim/user-code.ts UserCode'];
 const SEED = ['lab/sim/run.ts SeedOptions', ...CODE];
 const AGENT = 'actors/node/agent/agent-options.ts AgentOptions';
-const REMOTE = fields(
-  Object.fromEntries(
-    Object.entries(REMOTE_ACTOR_OPTIONS).map(([name, value]) => [name, checkedLater(value)]),
-  ),
-);
+const remote = (options: Record<string, string>) =>
+  fields(Object.fromEntries(Object.entries(options).map(([name, value]) => [name, checkedLater(value)])));
 
 const SECTIONS: readonly Section[] = [
   { title: 'defineKind', table: KIND_OPTIONS, types: KIND },
@@ -134,7 +131,16 @@ const SECTIONS: readonly Section[] = [
     types: ['dashboard/server/cluster-source.ts DashboardOptions'],
   },
   { title: 'until, untilGone, untilComplete', table: UNTIL_OPTIONS, types: ['client/types.ts UntilOptions'] },
-  { title: 'remoteActor', table: REMOTE, types: ['browser/options.ts RemoteActorOptions'] },
+  {
+    title: 'remoteActor',
+    table: remote(REMOTE_ACTOR_OPTIONS),
+    types: ['browser/options.ts RemoteActorOptions'],
+  },
+  {
+    title: 'remoteLog',
+    table: remote(REMOTE_LOG_OPTIONS),
+    types: ['browser/options.ts RemoteLogOptions', 'browser/options.ts RemoteActorOptions'],
+  },
   {
     title: 'startCluster',
     table: CLUSTER_OPTIONS,

@@ -134,6 +134,8 @@ interface DurableFields {
   readonly publicContext?: (state: object) => unknown;
   /** @internal */
   readonly publicProgress?: boolean;
+  /** @internal */
+  readonly publicLog?: (entry: unknown) => unknown;
   /** @internal Set for a kind from `defineHandlers`. */
   readonly handlers?: HandlersDefinition;
   /** @internal The `log` option of a user's kind. */

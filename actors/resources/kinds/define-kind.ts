@@ -97,8 +97,9 @@ export function defineKind<
   Replies = unknown,
   Public extends object = Record<never, never>,
   Entry = unknown,
+  PublicEntry = unknown,
 >(
-  options: UserKindOptions<Spec, M, Event, Status, Replies, Public, Entry>,
+  options: UserKindOptions<Spec, M, Event, Status, Replies, Public, Entry, PublicEntry>,
 ): ActorDefinition &
   TypedKind<
     UserObject<Spec, M, Status> & WithSpecInput<Spec> & WithLog<Plain<Entry>>,
@@ -108,6 +109,8 @@ export function defineKind<
   > & {
     /** For the types of `remoteActor` only. It has no value. */
     readonly '~public'?: PublicTypes<StateValueFrom<M>, Plain<Public>, TagsFrom<M>>;
+    /** For the types of `remoteLog` only. It has no value. */
+    readonly '~publicLog'?: { readonly type: Plain<PublicEntry> };
   };
 export function defineKind(options: KindOptions<AnyStateMachine> | Options): ActorDefinition {
   const { schema, events, effects, ...rest } = isBuiltIn(options)

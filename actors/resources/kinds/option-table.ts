@@ -91,6 +91,7 @@ export const KIND_OPTIONS = fields<Options>({
   effects: byName(tolerated(callback)),
   status: when(Boolean, callback),
   publicContext: callback,
+  publicLog: ofType('function'),
   publicProgress: ofType('boolean'),
   selectableFields: nullable(arrayOf(string, 'an array of strings')),
   expireAfter: nullable(orEmptyArray(fields({ idle: perActor, final: perActor }))),

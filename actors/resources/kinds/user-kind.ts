@@ -68,6 +68,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   const effects = Object.entries((options.effects ?? {}) as Record<string, UserEffect>).map(
     ([name, run]) => [name, wrapUserEffect(name, run, owns, resultDecoderFor(options, rules))] as const,
   );
+  if (options.publicLog && !options.log) throw refuse('publicLog needs the option log');
   const crd = crdFor(options, scalePathsOf(options.scale, refuse));
   const prepared = prepareMachine(
     kind,
@@ -99,6 +100,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout, rules),
     publicContext: options.publicContext as ActorDefinition['publicContext'],
+    publicLog: options.publicLog,
     publicProgress: options.publicProgress,
     handlers,
     log: options.log,

@@ -124,6 +124,7 @@ export interface UserKindOptions<
   Replies = unknown,
   Public extends object = object,
   Entry = unknown,
+  PublicEntry = unknown,
 > extends InvocationOptions {
   /** The name of the kind, such as `Booking`. */
   readonly kind: string;
@@ -180,6 +181,8 @@ export interface UserKindOptions<
   readonly replies?: Replies & NoInfer<UserReplies<Spec, M, Event>>;
   /** Gives each actor a log, which the machine changes with the actions of this result of `defineLog`. */
   readonly log?: Log<Entry>;
+  /** What callers of `app.handler()` see of an entry, or undefined to hide it. Default: the log is private. */
+  readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /** How long an actor remembers the `requestId` of a call, with its reply. Default: two minutes. */
   readonly requestIds?: RequestIdOptions;
   /** The release whose behaviour the kind gets where 0.3.0 and 0.4.0 differ. Default: `'0.4'`. */

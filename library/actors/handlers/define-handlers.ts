@@ -83,6 +83,7 @@ export const HANDLERS_OPTIONS = fields<HandlersOptions<object, object>>({
   queries: mapOf(ofType('function')),
   inputs: mapOf(must('a Standard Schema', isStandardSchema)),
   log: KIND_OPTIONS.fields.log,
+  publicLog: KIND_OPTIONS.fields.publicLog,
   retry: checkedLater('the options of withRetry'),
   publicState: ofType('function'),
   ...(Object.fromEntries(SHARED.map((name) => [name, KIND_OPTIONS.fields[name]])) as Record<Shared, Rule>),
@@ -97,6 +98,7 @@ export interface HandlersOptions<
   Queries = None,
   Inputs = None,
   Entry = unknown,
+  PublicEntry = unknown,
 > extends KindOptions {
   /** The state of a new actor. A top-level field that a later release adds is also given to existing actors. */
   readonly state: State;
@@ -112,6 +114,8 @@ export interface HandlersOptions<
   readonly inputs?: Inputs;
   /** Gives each actor a log, which handlers get as `log`. */
   readonly log?: Log<Entry>;
+  /** What callers of `app.handler()` see of an entry, or undefined to hide it. Default: the log is private. */
+  readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /** Repeats a handler that throws, as `withRetry` does. Default: one attempt, without a timeout. */
   readonly retry?: RetryPolicy;
   /** How long a call's `requestId` prevents a second run, and returns the first outcome. Default: two minutes. */
@@ -148,6 +152,7 @@ export type HandlersKind<
   Public = object,
   Queries = None,
   Entry = unknown,
+  PublicEntry = unknown,
 > = ActorDefinition &
   Callable<Handlers, Queries> &
   TypedKind<
@@ -158,6 +163,8 @@ export type HandlersKind<
   > & {
     /** For the types of `remoteActor` only. It has no value. */
     readonly '~public'?: PublicTypes<Phase, Plain<Public>, never>;
+    /** For the types of `remoteLog` only. It has no value. */
+    readonly '~publicLog'?: { readonly type: Plain<PublicEntry> };
     /**
      * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
      * `details.name` and whose own fields are in `details.fields`; and those of `ask` with `until`.
@@ -184,9 +191,17 @@ export function defineHandlers<
   Queries extends object = None,
   Inputs extends Schemas = None,
   Entry = unknown,
+  PublicEntry = unknown,
 >(
-  options: HandlersOptions<State, Handlers, Public, Queries, Inputs, Entry>,
-): HandlersKind<State, WithInputs<Handlers, Inputs>, Public, WithInputs<Queries, Inputs>, Entry> {
+  options: HandlersOptions<State, Handlers, Public, Queries, Inputs, Entry, PublicEntry>,
+): HandlersKind<
+  State,
+  WithInputs<Handlers, Inputs>,
+  Public,
+  WithInputs<Queries, Inputs>,
+  Entry,
+  PublicEntry
+> {
   checkOptions(options);
   const { state, handlers, queries = {}, inputs, retry, publicState, ...kindOptions } = options;
   const byName = <Value>(make: (name: string) => Value) =>

@@ -1,0 +1,121 @@
+// A handle on the log of an actor behind `app.handler()`. It holds consecutive entries up to the newest.
+import type { PublicLogRange } from '../schemas/custom/page-protocol.ts';
+import { type Endpoint, endpointOf, JSON_TYPE } from './connection.ts';
+import { asRemoteError, backOff, check, isTransient, RemoteError } from './errors.ts';
+import { REMOTE_LOG_OPTIONS, type RemoteLogOptions, warnOfUnknown } from './options.ts';
+import type { RemoteKind } from './snapshot.ts';
+import { type Observer, subscriptions } from './subscriptions.ts';
+
+type EntryOf<Kind> = Kind extends { readonly '~publicLog'?: { readonly type: infer Entry } }
+  ? Entry
+  : unknown;
+
+export interface RemoteLogSnapshot<Kind extends RemoteKind = RemoteKind> {
+  /** With `error`, the server has refused the stream. */
+  readonly status: 'loading' | 'active' | 'error';
+  /** Oldest first. */
+  readonly entries: readonly { readonly position: number; readonly value: EntryOf<Kind> }[];
+  /** Whether the log has entries before these. */
+  readonly hasEarlier: boolean;
+  /** False while the stream is down, when newer entries may exist. */
+  readonly connected: boolean;
+  readonly error?: Error | undefined;
+}
+
+export interface RemoteLog<Kind extends RemoteKind = RemoteKind> {
+  getSnapshot(): RemoteLogSnapshot<Kind>;
+  /** The log is followed while it has a subscriber. */
+  subscribe(observer: Observer<RemoteLogSnapshot<Kind>> | ((snapshot: RemoteLogSnapshot<Kind>) => void)): {
+    unsubscribe(): void;
+  };
+  /** Adds up to `count` earlier entries to the snapshot (default 100, at most 1,000). Errors: {@link RemoteError}. */
+  loadEarlier(count?: number): Promise<void>;
+}
+
+const DEFAULT_COUNT = 100;
+/** During the rolling update that makes a log public, some replicas answer 404. */
+const MAX_FAILURES = 7;
+const READ_MS = 35_000;
+
+/**
+ * `url` is that of the actor, as for `remoteActor`. Its kind needs `publicLog`.
+ *
+ * @example
+ * const messages = remoteLog<typeof Room>('/actors/rooms/lobby', { last: 50 });
+ * const entries = useSelector(messages, (snapshot) => snapshot.entries);
+ */
+export function remoteLog<Kind extends RemoteKind = RemoteKind>(
+  url: string,
+  options: RemoteLogOptions = {},
+): RemoteLog<Kind> {
+  warnOfUnknown('remoteLog', options, Object.keys(REMOTE_LOG_OPTIONS));
+  const endpoint = endpointOf(url, options);
+  let { after, last = after === undefined ? DEFAULT_COUNT : undefined, keep = 10_000 } = options;
+  if (!(keep >= 1)) throw new RemoteError(0, { code: 'BAD_REQUEST', message: 'keep must be at least 1' });
+  let held: PublicLogRange | undefined;
+  const { publish, getSnapshot, subscribe } = subscriptions(endpoint, {
+    request: () => [
+      `/log/watch?${queryOf(held ? { after: held.through, uid: held.uid } : { after, last })}`,
+      {},
+    ],
+    receive({ event, data }) {
+      if (!event) held = appended(held, JSON.parse(data!), keep);
+      return !event;
+    },
+    recovers({ status }, failures) {
+      // The actor was deleted, or restored from a backup.
+      if (status === 410) [held, after] = [undefined, after && 0];
+      return (status === 404 || status === 410) && failures < MAX_FAILURES;
+    },
+    snapshot: (connected, error): RemoteLogSnapshot<Kind> => ({
+      status: error ? 'error' : held ? 'active' : 'loading',
+      entries: (held?.entries ?? []) as RemoteLogSnapshot<Kind>['entries'],
+      hasEarlier: held !== undefined && held.from > held.first,
+      connected,
+      error,
+    }),
+  });
+  const loadEarlier = async (count = DEFAULT_COUNT): Promise<void> => {
+    if (!held || held.from <= held.first) return;
+    const { from: before, uid } = held;
+    // New entries must not push out the oldest meanwhile, or the range would not fit.
+    if (count > 0) keep += count;
+    const { from, first, entries } = await read(endpoint, queryOf({ before, last: count, uid }));
+    if (held?.from !== before || held.uid !== uid) return;
+    held = { ...held, from, first, entries: [...entries, ...held.entries] };
+    publish(getSnapshot().connected, getSnapshot().error);
+  };
+  return { getSnapshot, subscribe, loadEarlier };
+}
+
+function queryOf(fields: object): URLSearchParams {
+  return new URLSearchParams(Object.entries(fields).filter(([, value]) => value !== undefined));
+}
+
+/** Drops the entries that the actor has trimmed, and the oldest beyond `keep`. */
+function appended(held: PublicLogRange | undefined, range: PublicLogRange, keep: number): PublicLogRange {
+  const earlier = held?.uid === range.uid ? held : undefined;
+  const all = [...(earlier?.entries ?? []), ...range.entries].filter(
+    ({ position }) => position >= range.first,
+  );
+  const entries = all.slice(-keep);
+  return {
+    ...range,
+    entries,
+    from: entries.length < all.length ? entries[0]!.position : (earlier ?? range).from,
+  };
+}
+
+async function read(endpoint: Endpoint, query: URLSearchParams): Promise<PublicLogRange> {
+  // Not retry(): the browser's bundle has no Clock.
+  for (let failures = 0; ; await backOff(failures++)) {
+    try {
+      const response = await endpoint.fetch(`/log?${query}`, { signal: AbortSignal.timeout(READ_MS) });
+      await check(response, JSON_TYPE);
+      return (await response.json()) as PublicLogRange;
+    } catch (thrown) {
+      const error = asRemoteError(thrown);
+      if (failures >= MAX_FAILURES || !(isTransient(error) || [404, 500].includes(error.status))) throw error;
+    }
+  }
+}

@@ -1,0 +1,127 @@
+// Reads and follows the public entries of an actor's log. The followers of an actor share one tail. One that has fallen
+// behind it reads the store from its own position, so at most one range waits for a slow reader.
+import { followLog } from '../../client/follow-log.ts';
+import type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
+import { ABORTED } from '../../messaging/shared-abort.ts';
+import type { PublicLogRange } from '../../schemas/custom/page-protocol.ts';
+import { plainJson } from '../../schemas/custom/tagged-values.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { Channel, Outlet } from './event-stream.ts';
+import type { Services } from './parts.ts';
+import type { SharedSources } from './shared-sources.ts';
+import type { Target } from './snapshots.ts';
+
+const NO_LOG: LogRange = { uid: '', first: 1, last: 0, entries: [] };
+
+/** An actor that does not exist has an empty log. Errors: `GONE`, `UNAVAILABLE`, and what `publicLog` throws. */
+export async function readPublicLog(
+  { client }: Services,
+  target: Target,
+  query: LogQuery,
+): Promise<PublicLogRange> {
+  const range = await client.raw.ask('readlog', target.id, { body: query }).then(
+    ({ value }) => value as LogRange,
+    (error: unknown) => (hasCode(error, 'NOT_FOUND') ? NO_LOG : Promise.reject(error)),
+  );
+  return publicRange(target, range, query.before);
+}
+
+function publicRange(
+  { definition }: Target,
+  range: LogRange,
+  before = Number.POSITIVE_INFINITY,
+): PublicLogRange {
+  const { uid, first, last } = range;
+  const through = range.entries.at(-1)?.position ?? Math.max(0, Math.min(last, before - 1));
+  const entries = range.entries
+    .map(({ position, value }) => ({ position, value: plainJson(definition.publicLog!(value)) }))
+    .filter(({ value }) => value !== undefined);
+  return { uid, first, last, from: range.entries[0]?.position ?? through + 1, through, entries };
+}
+
+function messageOf(range: PublicLogRange): string {
+  return `id: ${range.through}:${range.uid}\ndata: ${JSON.stringify(range)}\n\n`;
+}
+
+export class LogTail {
+  newest: { readonly range: PublicLogRange; readonly message: string } | undefined;
+  hasEnded = false;
+  readonly #closed = new AbortController();
+
+  constructor({ client, logFailure }: Services, target: Target, onChange: () => void) {
+    const follow = async () => {
+      const start = { last: 0, signal: this.#closed.signal };
+      for await (const stored of followLog(client.raw.requester, target.id, start)) {
+        const range = publicRange(target, stored);
+        this.newest = { range, message: messageOf(range) };
+        onChange();
+      }
+    };
+    void follow()
+      .catch(logFailure)
+      .then(() => {
+        this.hasEnded = true;
+        onChange();
+      });
+  }
+
+  close(): void {
+    this.#closed.abort(ABORTED);
+  }
+}
+
+export class LogChannel implements Channel {
+  readonly #services: Services;
+  readonly #target: Target;
+  readonly #outlet: Outlet;
+  #tail!: LogTail;
+  /** Of the last range that the reader has, or that waits for it. */
+  #position = { uid: '', through: 0, last: 0 };
+  #waiting: string[] = [];
+  #isReading = false;
+
+  constructor(services: Services, target: Target, outlet: Outlet) {
+    this.#services = services;
+    this.#target = target;
+    this.#outlet = outlet;
+  }
+
+  /** Errors: those of `readPublicLog`; `GONE` for a position beyond the end. */
+  async open(tails: SharedSources<LogTail>, query: LogQuery): Promise<Channel> {
+    const { signal, wake, end } = this.#outlet;
+    await this.#read(query);
+    this.#tail = tails.use(this.#target, signal, () => (this.#tail.hasEnded ? end() : wake()));
+    return this;
+  }
+
+  take(): readonly string[] {
+    if (this.#waiting.length === 0 && !this.#isReading && !this.#outlet.signal.aborted) this.#advance();
+    return this.#waiting.splice(0);
+  }
+
+  #advance(): void {
+    const { uid, through, last } = this.#position;
+    const { range, message } = this.#tail.newest ?? {};
+    // The reader is not authorized for another actor with the ID.
+    if (uid && range && range.uid !== uid) this.#outlet.end();
+    else if (uid && range?.from === through + 1 && range.through > through) this.#hold(range, message!);
+    else if (through < Math.max(last, range?.last ?? 0))
+      this.#read({ after: through, uid: uid || range!.uid }).then(this.#outlet.wake, (error: unknown) => {
+        this.#services.logFailure(error);
+        this.#outlet.end();
+      });
+  }
+
+  async #read(query: LogQuery): Promise<void> {
+    this.#isReading = true;
+    const range = await readPublicLog(this.#services, this.#target, query);
+    if (range.last < (query.after ?? 0)) throw new TroupeError('GONE', `the log ends at ${range.last}`);
+    this.#isReading = false;
+    this.#hold(range, messageOf(range));
+  }
+
+  #hold({ uid, through, last }: PublicLogRange, message: string): void {
+    this.#position = { uid, through, last };
+    this.#waiting = [message];
+  }
+}
