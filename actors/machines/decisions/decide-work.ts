@@ -37,16 +37,22 @@ function failed(
 }
 
 /** A later attempt follows a timer or a crash, so only the record can connect it with its caller. */
-export function withTraces(decision: Commit, turn: DurableTurn): Commit {
-  const { record } = decision;
+export function withTraces(given: Commit, turn: DurableTurn): Commit {
+  if (!turn.host.world.tracer) return given;
+  const { record, effects } = given;
+  const parent = traceOfStep(turn, record);
+  const named = turn.definition.stepper.charts.effects;
+  const decision = {
+    ...given,
+    effects: effects.map((one) => (named.has(one.type) ? { ...one, traceparent: parent } : one)),
+  };
   const { machine } = record.actor;
-  if (!turn.host.world.tracer || !machine?.actors) return decision;
+  if (!machine?.actors) return decision;
   const before = turn.before?.actor;
   const traces = Object.entries(before?.traces ?? {}).filter(([ref]) => {
     const child = machine.actors![Number(ref)];
     return child && !child.status;
   });
-  const parent = traceOfStep(turn, record);
   for (const ref of invocationsOf(machine)) {
     const work = workRefOf(machine, ref);
     if (parent && !before?.machine?.actors?.[work]) traces.push([String(work), parent]);

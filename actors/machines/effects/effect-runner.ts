@@ -52,7 +52,7 @@ export class EffectRunner {
       return;
     }
     const end = actor.begin();
-    const span = actor.span && effectSpan(host.world, actor.id, effect.type, actor.span);
+    const span = host.world.tracer && this.spanOf(effect, stored);
     const signal = this.hooks?.signalOf(effect);
     const scope = this.scope(stored, span?.traceparent, signal, effect);
     const origin = { type: 'result', uid: stored.record.object.metadata.uid, signal } as const;
@@ -61,6 +61,13 @@ export class EffectRunner {
     const call = () => perform(effect.params, scope);
     const start = this.hooks ? () => this.runAsUsers(span, signal, call) : call;
     return this.run(effect, origin, span, start, signalOfResult).finally(end);
+  }
+
+  /** A user's effect that is resumed continues the trace of the last commit. */
+  private spanOf({ type, traceparent }: Effect, { record }: LoadedRecord): Span | undefined {
+    const { actor, host, hooks } = this;
+    const parent = hooks ? (traceparent ?? record.actor.traceparent) : actor.span?.traceparent;
+    return parent ? effectSpan(host.world, actor.id, type, { parent, keepsUnsampled: !!hooks }) : undefined;
   }
 
   /** A move would abort an entry effect, so it waits for one whose state is active. */

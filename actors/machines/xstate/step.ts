@@ -25,6 +25,8 @@ export interface Effect extends ActorEffect {
   readonly state?: string;
   /** For an entry effect: its place in that state, which is the same when it is resumed (slots.ts). */
   readonly slot?: string;
+  /** @internal For an effect of a user's kind: the parent of its span. */
+  readonly traceparent?: string;
   /** Marks the exit of a state that has entry effects. */
   readonly exits?: string;
 }

@@ -5,6 +5,7 @@ import {
   isTraceparent,
   type Span,
   type SpanAttributes,
+  type SpanOptions,
   type Tracer,
 } from '../../../messaging/telemetry/tracer.ts';
 import type { ActorMessage } from '../message.ts';
@@ -30,9 +31,14 @@ export function messageSpan(
   });
 }
 
-export function effectSpan({ tracer }: World, id: ActorId, effect: string, parent: Span): Span | undefined {
+export function effectSpan(
+  { tracer }: World,
+  id: ActorId,
+  effect: string,
+  options: Omit<SpanOptions, 'attributes'>,
+): Span | undefined {
   const attributes = objectAttributes(id);
-  return tracer?.start(`${id.plural} effect ${effect}`, { parent: parent.traceparent, attributes });
+  return tracer?.start(`${id.plural} effect ${effect}`, { ...options, attributes });
 }
 
 export function commitAttributes(record: ActorRecord | undefined, revision: number): SpanAttributes {

@@ -119,7 +119,7 @@ test('the trace follows a machine through asks, a promise and an effect', async 
     states: {
       one: ask('step', 'two'),
       two: ask('step', 'three'),
-      three: { invoke: { src: fromPromise(() => query('step')), onDone: 'four' } },
+      three: { entry: 'mail', invoke: { src: fromPromise(() => query('step')), onDone: 'four' } },
       four: { entry: 'mail' },
     },
   });
@@ -128,7 +128,7 @@ test('the trace follows a machine through asks, a promise and an effect', async 
   await using app = await start(Order);
   await inSpan('request', () => app.actor(Order, 'o').send({ type: 'start' } as never));
   await app.advance('1s');
-  expect(pathsTo('step')).toEqual(Array(4).fill(expect.stringMatching(/^request > /)));
+  expect(pathsTo('step')).toEqual(Array(5).fill(expect.stringMatching(/^request > /)));
 });
 
 test.each(['01', '00'])('an HTTP request passes on its trace, and the sampling flag %s', async (flags) => {
