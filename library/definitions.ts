@@ -84,7 +84,13 @@ export function defineActor(definition: kernel.ActorDefinition): kernel.ActorDef
   return kernel.defineActor(definition);
 }
 
-/** Defines a kind whose objects are actors that run an xstate machine. */
+/**
+ * Defines a kind whose objects are actors that run an xstate machine.
+ *
+ * @example
+ * const machine = createMachine({ initial: 'held', states: { held: { on: { pay: 'paid' } }, paid: {} } });
+ * const Booking = defineKind({ kind: 'Booking', machine, expireAfter: { idle: '24h' } });
+ */
 export const defineKind = ((options: SchemaOptions) => {
   if (options?.schema?.plural !== undefined)
     checkDefinition(tolerated(SCHEMA_KIND_OPTIONS), options, options.schema.kind);

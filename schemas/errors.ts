@@ -153,7 +153,16 @@ export interface Status {
   readonly code?: number;
 }
 
-/** An operating error, with a code from {@link ERRORS} and a message for the user. */
+/**
+ * An operating error, with a code from {@link ERRORS} and a message for the user.
+ *
+ * @example
+ * try {
+ *   await app.actor(Booking, 'b1').ask({ type: 'pay' });
+ * } catch (error) {
+ *   if (!(error instanceof TroupeError) || error.code !== 'CONFLICT') throw error;
+ * }
+ */
 export class TroupeError extends Error {
   override readonly name: string = 'TroupeError';
   readonly code: ErrorCode;

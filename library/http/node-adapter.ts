@@ -14,7 +14,8 @@ type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly b
  * Returns a listener for a server of `node:http` or `node:http2`, or a middleware for Express.
  *
  * @example
- * createServer(toNodeListener(app.handler({ authorize }))).listen(3000);
+ * const handler = app.handler({ authorize: (request, { id }) => userOf(request) === id });
+ * server.on('request', toNodeListener(handler));
  */
 export function toNodeListener(
   handler: Handler,

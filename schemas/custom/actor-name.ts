@@ -20,7 +20,12 @@ export function escapeId(id: string): string {
   });
 }
 
-/** The ID of the actor with this object. For an ID too long for a name, its start followed by `~~` and its digest. */
+/**
+ * The ID of the actor with this object. For an ID too long for a name, its start followed by `~~` and its digest.
+ *
+ * @example
+ * const ids = (await app.resource(Booking).list()).items.map((object) => idOf(object));
+ */
 export function idOf({ metadata }: { readonly metadata: { readonly name: string } }): string {
   if (!metadata.name.includes('~')) return metadata.name;
   const [start = '', digest] = metadata.name.split(SHORTENED);

@@ -27,6 +27,7 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['README.md', ['70'], 1],
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
   ['docs/guides/handlers.md', ['shipped 1200'], 1],
+  ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
   [
     'docs/guides/services.md',
@@ -45,6 +46,37 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
+async function compile(include: string[], options: object = {}): Promise<void> {
+  const paths = {
+    troupe: [join(ROOT, 'dist/types/index.d.ts')],
+    'troupe/actors': [join(ROOT, 'dist/types/library/actors/index.d.ts')],
+  };
+  const compilerOptions = { paths, types: ['node'], ...options };
+  const tsconfig = { extends: join(ROOT, 'tsconfig.json'), compilerOptions, include };
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
+  await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
+}
+
+test("the examples of the actors' reference and guides compile", async () => {
+  const messages = programsOf('docs/guides/actor-messages.md').slice(0, 2).join('');
+  const given = `${messages}
+    const types = {} as { events: { type: 'pay' } };
+    const machine = setup({ types }).createMachine({ initial: 'held', states: { held: {}, paid: {} } });
+    const kinds = { Wallet, Booking: defineKind({ kind: 'Booking', machine }) };
+    declare global {
+      const Wallet: typeof kinds.Wallet, Booking: typeof kinds.Booking;
+      const app: import('troupe/actors').App, server: import('node:http').Server;
+      function userOf(request: Request): string | undefined;
+    }`;
+  writeFileSync(join(folder, 'given.mts'), given);
+  for (const page of ['reference/actors', 'guides/machines', 'guides/production', 'guides/history']) {
+    const programs = programsOf(`docs/${page}.md`);
+    expect(programs).not.toEqual([]);
+    for (const [index, text] of programs.entries()) writeFileSync(fileOf(page, `-${index}.mts`), text);
+  }
+  await compile(['*.mts'], { noUnusedLocals: false });
+}, 180_000);
+
 test('all programs compile', async () => {
   for (const [document] of DOCUMENTS) {
     const programs = programsOf(document);
@@ -53,19 +85,7 @@ test('all programs compile', async () => {
     );
     for (const [index, text] of programs.entries()) writeFileSync(fileOf(document, `-${index}.ts`), text);
   }
-  const tsconfig = {
-    extends: join(ROOT, 'tsconfig.json'),
-    compilerOptions: {
-      paths: {
-        troupe: [join(ROOT, 'dist/types/index.d.ts')],
-        'troupe/actors': [join(ROOT, 'dist/types/library/actors/index.d.ts')],
-      },
-      types: ['node'],
-    },
-    include: ['*.ts'],
-  };
-  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
-  await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
+  await compile(['*.ts']);
 }, 180_000);
 
 // The later programs of the embedding guide run in embedded-api.spec.ts.

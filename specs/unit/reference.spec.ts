@@ -2,6 +2,7 @@
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { actorsReference } from '../support/actors-reference.ts';
 import { cliReference } from '../support/cli-reference.ts';
 import { optionsReference } from '../support/options-reference.ts';
 import { apiReference, type Pages } from '../support/reference.ts';
@@ -33,6 +34,7 @@ test('the generated reference matches the code', async () => {
   const pages = {
     ...apiReference(),
     ...cli,
+    'actors.md': actorsReference(),
     'options.md': optionsReference(),
     'statecharts.md': statecharts(),
   };
