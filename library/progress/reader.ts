@@ -51,7 +51,7 @@ export class ProgressReader {
       if (one.uid !== record?.object.metadata.uid || !running.includes(one.ref)) {
         // A piece can arrive before the commit that started its invocation.
         if (one.edition[0] < revision) this.#texts.delete(key);
-      } else if (one.ref >= (found.get(one.name)?.ref ?? one.ref)) found.set(one.name, one);
+      } else if (one.edition[0] >= (found.get(one.name)?.edition[0] ?? 0)) found.set(one.name, one);
     }
     return this.#isComplete || found.size > 0 || running.length === 0 ? found : undefined;
   }

@@ -3,10 +3,12 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startNatsServer } from 'troupe';
-import { defineKind, renameStates, serve } from 'troupe/actors';
+import { defineHandlers, defineKind, defineLog, renameStates, serve } from 'troupe/actors';
+import { remoteActor, remoteLog } from 'troupe/browser';
 import { createMachine } from 'xstate';
 import { startRealCluster } from '../support/real-cluster.ts';
 import { answer, Cart, call, snapshotsIn } from '../unit/http/cart.ts';
+import { eventually, follow, siteOf, unfollowAll } from '../unit/http/site.ts';
 
 let directory: string;
 
@@ -55,13 +57,35 @@ test('an idle actor of the former release is shown as the running release define
   }
 });
 
-test('a service with a limited credential serves events, snapshots and streams', async () => {
+test('a service with a limited credential serves events, snapshots, streams, progress and logs', async () => {
+  let finish = () => {};
+  const Note = defineHandlers({
+    kind: 'Note',
+    state: {},
+    log: defineLog<string>(),
+    publicLog: (text) => text,
+    publicProgress: true,
+    handlers: {
+      async write({ progress, log }) {
+        progress('text').append('draft');
+        await new Promise<void>((resolve) => (finish = resolve));
+        log.append('final');
+      },
+    },
+  });
   const cluster = await startRealCluster({ runtime: 'simulated' });
   try {
-    const grant = ['--kind', 'carts.actors.troupe.dev', '--nats', join(directory, 'carts')];
+    const grant = [
+      '--kind',
+      'carts.actors.troupe.dev',
+      '--kind',
+      'notes.actors.troupe.dev',
+      '--nats',
+      join(directory, 'carts'),
+    ];
     const contextFile = (await cluster.troupe('credential', 'create', 'carts', ...grant)).stdout.trim();
     const { server: servers, creds, ca } = JSON.parse(readFileSync(contextFile, 'utf8'));
-    await using app = await serve({ nats: { servers, creds, ca }, cluster: 'spec', kinds: [Cart] });
+    await using app = await serve({ nats: { servers, creds, ca }, cluster: 'spec', kinds: [Cart, Note] });
     const handler = app.handler({ authorize: () => true, limits: { streamMs: 11_000 } });
     const stream = snapshotsIn(await call(handler, 'carts/a/watch'));
     const [, { snapshot }] = await answer(handler, 'carts/a/ask', { type: 'add', cents: 2 });
@@ -75,7 +99,16 @@ test('a service with a limited credential serves events, snapshots and streams',
     expect(await resumed.text()).toBe(
       `id: ${seen[2].revision}\ndata: ${JSON.stringify(seen[2])}\n\n:\nretry: 500\n\n`,
     );
+    const site = siteOf(app.handler({ authorize: () => true }), app.handler({ authorize: () => true }));
+    const [url, options] = [`${site.url}/notes/a`, { fetch: site.fetch }];
+    await app.actor(Note, 'a').send({ type: 'write' });
+    const [snapshots, logs] = [follow(remoteActor(url, options)), follow(remoteLog(url, options))];
+    await eventually(() => expect(snapshots.at(-1)?.progress).toEqual({ text: 'draft' }));
+    finish();
+    await eventually(() => expect(logs.at(-1)?.entries).toEqual([{ position: 1, value: 'final' }]));
+    expect(site).toMatchObject({ requests: 2, open: 1 });
   } finally {
+    unfollowAll();
     expect(await cluster.remove()).toEqual([]);
   }
 }, 120_000);

@@ -1,7 +1,9 @@
 // The handler behind real sockets, under `node:http`, Express and Hono, mounted as docs/guides/http.md shows.
 import { once } from 'node:events';
 import { createServer, type RequestListener, type Server } from 'node:http';
+import * as http2 from 'node:http2';
 import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
 import { getRequestListener } from '@hono/node-server';
 import express from 'express';
 import { Hono } from 'hono';
@@ -30,8 +32,8 @@ beforeAll(async () => {
   app = await serve({ kinds: [Cart] });
 });
 afterEach(() => {
-  server.close();
-  server.closeAllConnections();
+  server?.close();
+  server?.closeAllConnections();
 });
 afterAll(() => app.close());
 
@@ -75,4 +77,37 @@ test.each(Object.keys(SERVERS))('%s serves events, streams and refusals', async 
   await stream.cancel();
   const policy = { clock: systemClock(), delayMs: 20, withinMs: 60_000 };
   expect(await poll(policy, undefined, async () => (await fetch(`${url}/watch`, { headers })).ok)).toBe(true);
+});
+
+test('over HTTP/2, authorize sees the host, and a closed stream is released', async () => {
+  const warning = jest.spyOn(process, 'emitWarning');
+  const authorize = ({ url, headers }: Request) =>
+    new URL(url).host === 'shop.test' && headers.get('host') === 'shop.test';
+  const own = http2.createServer(toNodeListener(app.handler({ authorize, limits: { streams: 1 } })));
+  await once(own.listen(0, '127.0.0.1'), 'listening');
+  const session = http2.connect(`http://127.0.0.1:${(own.address() as AddressInfo).port}`);
+  const request = async (path: string, body?: string) => {
+    const headers = {
+      ':authority': 'shop.test',
+      ':path': `/actors/carts/h2/${path}`,
+      'content-type': 'application/json',
+    };
+    const stream = session.request({ ...headers, ':method': body ? 'POST' : 'GET' });
+    if (body) stream.end(body);
+    return { stream, status: (await once(stream, 'response'))[0][':status'] };
+  };
+  try {
+    const { stream } = await request('watch');
+    expect(`${await once(stream, 'data')}`).toContain('"cents":0');
+    expect(await json((await request('send', '{"type":"pay"}')).stream)).toEqual({ handled: true });
+    expect((await request('watch')).status).toBe(429);
+    stream.close(http2.constants.NGHTTP2_CANCEL);
+    const policy = { clock: systemClock(), delayMs: 20, withinMs: 10_000 };
+    expect(await poll(policy, undefined, async () => (await request('watch')).status === 200)).toBe(true);
+    expect((await request('send', 'x'.repeat(70_000))).status).toBe(413);
+    expect(warning).not.toHaveBeenCalled();
+  } finally {
+    session.destroy();
+    own.close();
+  }
 });

@@ -1,10 +1,25 @@
 // The limits of `app.handler()`, at small sizes.
-import { type App, serve } from 'troupe/actors';
+import { type App, defer, defineKind, serve } from 'troupe/actors';
+import { createMachine } from 'xstate';
 import { Cart, call, ORIGIN } from './cart.ts';
+
+const Gate = defineKind({
+  kind: 'Gate',
+  machine: createMachine({
+    initial: 'new',
+    states: {
+      new: { on: { close: 'closed' } },
+      closed: { on: { enter: { actions: defer() } }, after: { 40000: 'open' } },
+      open: { on: { enter: 'entered' } },
+      entered: { after: { 19000: 'left' } },
+      left: {},
+    },
+  }),
+});
 
 let app: App;
 beforeAll(async () => {
-  app = await serve({ kinds: [Cart], time: 'virtual' });
+  app = await serve({ kinds: [Cart, Gate], time: 'virtual' });
 });
 afterAll(() => app.close());
 
@@ -33,3 +48,17 @@ test('requests and streams beyond their limits get 429, until others end', async
   left.abort();
   expect((await call(small, 'carts/l/watch')).status).toBe(200);
 });
+
+test.each([
+  ['', 504],
+  ['&withinMs=60000', 200],
+])(
+  'a request whose event was deferred is silent for 59 s only if it asks for that (%j)',
+  async (query, status) => {
+    const handler = app.handler({ authorize: () => true });
+    await call(handler, `gates/${status}/send`, { type: 'close' });
+    expect((await call(handler, `gates/${status}/ask?until=left${query}`, { type: 'enter' })).status).toBe(
+      status,
+    );
+  },
+);
