@@ -10,6 +10,7 @@ import {
   ACK_DELAY_MS,
   type ActorHandle,
   type ActorRecord,
+  actorMovedError,
   decodeRecord,
   isPending,
   type OutboxMessage,
@@ -23,17 +24,20 @@ import { storeDeadLetter } from '../failures/dead-letters.ts';
 import { storeFailedCall } from '../failures/failed-calls.ts';
 import { isDeferral } from '../record/stored-deferred.ts';
 import { outboxOf } from '../record/stored-machine.ts';
-import { callOf, laneOf } from '../record/stored-outbox.ts';
+import { callId, callOf, laneOf } from '../record/stored-outbox.ts';
 import { CallCycles, type Waiting } from './call-cycles.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import { isOverload, RetryLine } from './retry-line.ts';
 import { isRunActive } from './runs.ts';
+import { SendWindow } from './send-window.ts';
 import { isThrownByHandler, type Receipt, Transport } from './transport.ts';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** After each run of this many failures, a lane logs a warning and checks that its destination exists. */
 const CHECK_AFTER_FAILURES = 6;
+/** The lanes of a fan-out fail together, and share a warning. */
+const WARNING_INTERVAL_MS = 5_000;
 /** The actor is stuck when a message has failed for this long. A deploy of its receiver takes less. */
 const BLOCKED_AFTER_MS = 5 * 60_000;
 
@@ -68,6 +72,9 @@ export class Outbox {
   private outbox: StoredOutbox | undefined;
   private record: ActorRecord | undefined;
   private cycles: CallCycles | undefined;
+  /** By the kind of the receivers, so that a service that is down delays no other. */
+  private windows: Map<string, SendWindow> | undefined;
+  private warnedAt = Number.NEGATIVE_INFINITY;
   private uid = '';
   private revision = 0;
 
@@ -87,6 +94,7 @@ export class Outbox {
     this.revision = revision;
     for (const run of this.runs.keys()) if (!record || !isRunActive(record, run)) this.runs.delete(run);
     this.heads.clear();
+    if (!this.outbox?.messages) this.windows = undefined;
     if (!isPending(this.outbox)) return;
     const { messages = [], unreleased = {}, isDeleted } = this.outbox!;
     for (const message of messages) {
@@ -108,7 +116,10 @@ export class Outbox {
   }
 
   call(uid: string, call: NewCall): Promise<unknown> {
-    return this.writer.call(uid, call);
+    // The step that starts an `askActor` has normally stored its call.
+    const head = uid === this.uid ? this.heads.get(call.message.to) : undefined;
+    const queued = head && callOf(head);
+    return this.writer.call(uid, call, queued !== undefined && callId(queued) === callId(call.message.call));
   }
 
   openCycles(): CallCycles {
@@ -169,12 +180,14 @@ export class Outbox {
     const { clock, trace } = this.host.world;
     if (lane.failures++ === 0) lane.failingSince = clock.monotonic();
     const { message } = asTroupeError(error);
-    if (lane.failures === CHECK_AFTER_FAILURES)
+    if (lane.failures === CHECK_AFTER_FAILURES && clock.monotonic() - this.warnedAt >= WARNING_INTERVAL_MS) {
+      this.warnedAt = clock.monotonic();
       trace.log('warn', 'cannot deliver from the outbox; retrying', {
         key: this.actor.key,
         to: lane.name,
         message,
       });
+    }
     const head = this.head(lane);
     if (head && isCheckDue(lane) && clock.monotonic() - lane.failingSince! >= BLOCKED_AFTER_MS)
       this.onBlocked(head.sequence, `cannot deliver to ${'to' in head ? head.to : head.subject}: ${message}`);
@@ -197,12 +210,8 @@ export class Outbox {
     const { acks, view } = this.host;
     const { epoch } = view;
     const { sequence } = message;
-    const missing = isCheckDue(lane) && (await this.transport.missingDestination(message));
-    // A server can map a subject to another, so the configuration of a stream alone does not prove a failure.
-    const receipt = await this.send(lane, message, uid, refuseIfBusy).catch((error: unknown): Receipt => {
-      if (!missing) throw error;
-      return { isHeld: false, refusal: missing };
-    });
+    const attempt = () => this.attempt(lane, message, uid, refuseIfBusy);
+    const receipt = await (this.windowOf(message)?.run(attempt) ?? attempt());
     const { refusal, response } = receipt;
     const isAsked = 'to' in message && message.wants === 'reply' && isReply(response);
     const result = refusal ? { refusal } : isAsked ? { value: response.value } : undefined;
@@ -213,6 +222,31 @@ export class Outbox {
     // The update also ends if the activation closes, so only a later record without the message proves its commit.
     if (mayLoseAck && this.revision > queuedAt && this.head(lane)?.sequence !== sequence)
       acks.add({ from: this.actor.key, to: lane.name, ack: [senderOf(uid), sequence, this.revision], epoch });
+  }
+
+  /** A call has none, since its receiver can hold it for long. */
+  private windowOf(message: OutboxMessage): SendWindow | undefined {
+    if (!('to' in message) || message.call) return undefined;
+    const { plural } = idOfKey(message.to);
+    this.windows ??= new Map();
+    if (!this.windows.has(plural)) this.windows.set(plural, new SendWindow(this.host.world.clock));
+    return this.windows.get(plural);
+  }
+
+  private async attempt(
+    lane: Lane,
+    message: OutboxMessage,
+    uid: string,
+    refuseIfBusy?: string,
+  ): Promise<Receipt> {
+    // The outbox can change while the message waits for its window.
+    if (this.actor.closed || uid !== this.uid || !this.head(lane)) throw actorMovedError(this.actor.key);
+    const missing = isCheckDue(lane) && (await this.transport.missingDestination(message));
+    // A server can map a subject to another, so the configuration of a stream alone does not prove a failure.
+    return this.send(lane, message, uid, refuseIfBusy).catch((error: unknown): Receipt => {
+      if (!missing) throw error;
+      return { isHeld: false, refusal: missing };
+    });
   }
 
   private async send(

@@ -79,8 +79,10 @@ export class ProgressWriter {
    * Adds a message to the outbox unless the call was made before, and resolves to the receiver's response. It waits
    * while the outbox is full. Errors: the receiver's refusal; `UNAVAILABLE` if the actor moves to another host.
    */
-  call(uid: string, call: NewCall): Promise<unknown> {
+  call(uid: string, call: NewCall, isQueued: boolean): Promise<unknown> {
     return new Promise((resolve) => {
+      if (isQueued && !this.isWriting && !this.actor.closed)
+        return this.onVerdict({ ...call, uid, resolve }, 'stored');
       this.unstored.push({ ...call, uid, resolve });
       void this.write();
     });
