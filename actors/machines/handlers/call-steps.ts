@@ -87,12 +87,12 @@ function returned({ id, context, machine }: State, { [REPORT]: report }: ReportE
   if (report?.type !== 'done' || machine?.children?.[HANDLER] !== report.from) return undefined;
   const { state, output, sends, changes } = report.value as Returned;
   if (sends?.length || !machine.actors?.[report.from]?.isInvocation) return undefined;
-  const { sequence, causes, timers } = machine;
+  const { sequence, causes, timers, lastReport } = machine;
   return {
     id,
     value: IDLE,
     context: { ...context, ...stored({ state, ended: { output }, running: undefined }, 'context') },
-    machine: { unset: ['running'], sequence, causes, timers, lastReport: report.id } satisfies StoredMachine,
+    machine: { unset: ['running'], sequence, causes, timers, lastReport } satisfies StoredMachine,
     effects: changes ? [{ type: LOG, params: { type: LOG, changes } }] : [],
     microsteps: [RETURNED, IDLE],
     settled: true,

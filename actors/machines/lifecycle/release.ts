@@ -3,7 +3,6 @@
 
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
-import { sameJson } from '../../../schemas/json.ts';
 import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { outboxOf, type State } from '../record/stored-machine.ts';
@@ -60,17 +59,23 @@ export function isOutdated(record: ActorRecord, { release }: DurableDefinition):
   return actor.quarantine?.event !== 'object.delete' && !outboxOf(record)?.isDeleted;
 }
 
-/** By machine, the declarations of the state value that was stored last. Most events leave it as it is. */
-const lastDeclared = new WeakMap<Charts, { readonly value: unknown; readonly declared: string[] }>();
+/** By machine and state value. Parallel regions multiply the values, so a full cache starts again. */
+const declaredByValue = new WeakMap<Charts, Map<string, string[]>>();
+const MAX_CACHED_VALUES = 256;
 
 function declaredIn(charts: Charts, state: State): string[] {
   const { value, machine } = state;
-  if (machine?.actors || machine?.status) return declarationsOf(activeMachines(charts, state));
-  const last = lastDeclared.get(charts);
-  if (last && sameJson(last.value, value)) return last.declared;
-  const declared = declarationsOf(activeMachines(charts, state));
-  lastDeclared.set(charts, { value, declared });
-  return declared;
+  // Of the children, only machines declare anything.
+  const hasMachines =
+    machine?.actors && Object.values(machine.actors).some((child) => child.value !== undefined);
+  if (hasMachines || machine?.status) return declarationsOf(activeMachines(charts, state));
+  const cache = declaredByValue.get(charts) ?? new Map<string, string[]>();
+  const key = JSON.stringify(value);
+  if (!cache.has(key)) {
+    if (cache.size >= MAX_CACHED_VALUES) cache.clear();
+    declaredByValue.set(charts, cache.set(key, declarationsOf(activeMachines(charts, state))));
+  }
+  return cache.get(key)!;
 }
 
 function declarationsOf(machines: readonly ActiveMachine[]): string[] {

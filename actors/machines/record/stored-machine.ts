@@ -25,7 +25,9 @@ const NONE: readonly Ref[] = [];
 /** The promises, callbacks and observables that must be running for this state. */
 export function invocationsOf(machine: StoredMachine | undefined): readonly Ref[] {
   if (!machine?.actors) return NONE;
-  return Object.entries(machine.actors).flatMap(([ref, child]) => (child.isInvocation ? Number(ref) : []));
+  const refs: Ref[] = [];
+  for (const ref in machine.actors) if (machine.actors[ref]!.isInvocation) refs.push(Number(ref));
+  return refs;
 }
 
 /** The type of the event that a deadline sends. */

@@ -46,7 +46,9 @@ export class MachineStepper implements MachineSteps {
     const system = new System(this.options, undefined, nowMs);
     system.createNames = origin && (() => new StepNames(this.charts, origin, undefined, undefined, nowMs));
     system.start(input, id);
-    return { ...this.finish(system, undefined, true), changed: true };
+    const step = { ...this.finish(system, undefined, true), changed: true };
+    if (this.mayKeep(system, step)) this.live.keep(step, system);
+    return step;
   }
 
   step(state: State, event: ReportEvent, nowMs?: number, origin?: StepOrigin): Step {
@@ -86,10 +88,13 @@ export class MachineStepper implements MachineSteps {
     // A repeated result finds its invocation ended. That of `askActor` has no queue, and must not hide a queue's ID.
     if (report?.type === 'done') return { ...step, changed };
     if (report) return { ...step, changed, machine: { ...step.machine, lastReport: report.id } };
-    // A context that includes the object is put together for each step, so its system could not be found again.
-    if (system.mayReopen && !step.done && !this.options.hasObject && isPlainObject(step.context))
-      this.live.keep(changed ? step : state, system);
+    if (this.mayKeep(system, step)) this.live.keep(changed ? step : state, system);
     return changed ? step : { ...step, changed };
+  }
+
+  /** A context that includes the object is put together for each step, so its system could not be found again. */
+  private mayKeep(system: System, { done, context }: Step): boolean {
+    return system.mayReopen && !done && !this.options.hasObject && isPlainObject(context);
   }
 
   /** A step in which `change` modifies the actors directly, in place of an event. */
