@@ -6,9 +6,10 @@ import { serve, toNodeListener } from '../library/actors/index.ts';
 import { Cart } from './cart-machine.ts';
 import { Tally } from './restate/counter-handlers.ts';
 import { Counter } from './restate/counter-machine.ts';
+import { Chat, Page } from './restate/large-machines.ts';
 import { Order } from './restate/order-machine.ts';
 
-const KINDS = { Cart, Counter, Order, Tally };
+const KINDS = { Cart, Chat, Counter, Order, Page, Tally };
 
 export interface ReplicaOptions {
   readonly name: string;

@@ -14,6 +14,10 @@ type SideName = Setup | 'restate';
 interface Load {
   readonly name: string;
   readonly unit: 'events/s' | 'sagas/s';
+  /** Default: plain counters. */
+  readonly actors?: 'pages' | 'chats';
+  /** All rounds continue on the actors of the warm-up, so there is no cold figure. */
+  readonly isCumulative?: true;
   readonly counters: number;
   readonly inFlight: number;
   /** Operations on each side before the warm rounds, in addition to the earlier loads. */
@@ -28,6 +32,16 @@ const LOADS: readonly Load[] = [
   { ...BASE, name: 'counter-hot', counters: 1, setups: ['serve', 'handlers'] },
   { ...BASE, name: 'counter-sequential', counters: 1, inFlight: 1 },
   { ...BASE, name: 'saga', unit: 'sagas/s', warmUp: 1_500 },
+  { ...BASE, name: 'state-20kb', actors: 'pages', warmUp: 1_000 },
+  {
+    ...BASE,
+    name: 'long-chat',
+    actors: 'chats',
+    isCumulative: true,
+    counters: 4,
+    inFlight: 4,
+    warmUp: 12_000,
+  },
 ];
 
 const sidesOf = ({ setups }: Load): SideName[] => [...setups, 'restate'];
@@ -60,7 +74,7 @@ async function compareWarm(): Promise<void> {
 
 /** Each figure is the first round of new processes. */
 async function compareCold(): Promise<void> {
-  for (const load of LOADS) {
+  for (const load of LOADS.filter(({ isCumulative }) => !isCumulative)) {
     const rates: number[] = [];
     for (const name of sidesOf(load)) {
       await using side = await start(name);
@@ -86,7 +100,12 @@ async function perSecond(
   round: number,
   { ms = Infinity, operations = Infinity },
 ): Promise<number> {
+  const actors = load.actors ? side[load.actors] : side;
+  const nameOf = (index: number) => `${load.name}-${load.isCumulative ? 0 : round}-${index % load.counters}`;
   const acknowledged = new Map<string, number>();
+  if (load.isCumulative && round > 0)
+    for (let index = 0; index < load.counters; index += 1)
+      acknowledged.set(nameOf(index), await actors.count(nameOf(index)));
   const order = async (counter: string, cents: number): Promise<void> => {
     const receipt = await side.order(`${counter}-${cents}`, { counter, cents });
     if (receipt !== (await charge(cents))) throw new Error(`an order of ${cents} has the receipt ${receipt}`);
@@ -95,15 +114,15 @@ async function perSecond(
   let sent = 0;
   const caller = async (): Promise<void> => {
     while (sent < operations && performance.now() - since < ms) {
-      const name = `${load.name}-${round}-${sent++ % load.counters}`;
-      await (load.unit === 'sagas/s' ? order(name, sent) : side.add(name));
+      const name = nameOf(sent++);
+      await (load.unit === 'sagas/s' ? order(name, sent) : actors.add(name));
       acknowledged.set(name, (acknowledged.get(name) ?? 0) + 1);
     }
   };
   await Promise.all(Array.from({ length: load.inFlight }, caller));
   const rate = (sent * 1_000) / (performance.now() - since);
   const check = async ([name, expected]: [string, number]): Promise<void> => {
-    const count = await side.count(name);
+    const count = await actors.count(name);
     if (count !== expected) throw new Error(`${name} counted ${count} of ${expected}`);
   };
   await Promise.all([...acknowledged].map(check));

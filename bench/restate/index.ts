@@ -1,4 +1,4 @@
-// `versus-restate`: the same counters and saga against Troupe and against Restate, which is the baseline. Restate sends
+// `versus-restate`: the same actors and loads against Troupe and against Restate, which is the baseline. Restate sends
 // telemetry and looks for updates, so both sides run in a network namespace that has only loopback.
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';

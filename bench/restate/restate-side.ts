@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { untilAccepted } from '../versus/side.ts';
 import { post } from './post.ts';
-import type { Side } from './side.ts';
+import { CHAT_MESSAGE, type Counters, type Side } from './side.ts';
 
 /** The network namespace is new, so every port is free. */
 const [INGRESS_PORT, ADMIN_PORT, SERVICE_PORT] = [8080, 9070, 9080];
@@ -40,14 +40,18 @@ export async function startRestate({ server, node, directory }: RestatePrograms)
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
   };
   process.once('exit', stop);
-  const call = (name: string, handler: string) => post(agent, INGRESS_PORT, `/Counter/${name}/${handler}`);
+  const counters = (object: string, body?: object): Counters => ({
+    add: (name) => post(agent, INGRESS_PORT, `/${object}/${name}/add`, body),
+    count: async (name) => Number(await post(agent, INGRESS_PORT, `/${object}/${name}/count`)),
+  });
   await untilAccepted(() =>
     post(agent, ADMIN_PORT, '/deployments', { uri: `http://127.0.0.1:${SERVICE_PORT}` }),
   );
-  await untilAccepted(() => call('ready', 'count'));
+  await untilAccepted(() => counters('Counter').count('ready'));
   return {
-    add: (name) => call(name, 'add'),
-    count: async (name) => Number(await call(name, 'count')),
+    ...counters('Counter'),
+    pages: counters('Page'),
+    chats: counters('Chat', { text: CHAT_MESSAGE }),
     order: async (name, request) =>
       JSON.parse(await post(agent, INGRESS_PORT, `/Order/${name}/place`, request)),
     async [Symbol.asyncDispose]() {
