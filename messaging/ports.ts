@@ -162,6 +162,10 @@ export interface Entry {
   readonly operation: 'put' | 'delete';
   /** The user given to {@link Bucket.delete}. Watches may omit it. */
   readonly deletedBy?: string;
+  /** @internal The `terms` of the write. A watch with values may omit them. */
+  readonly terms?: string;
+  /** @internal Only with `headersOnly`: the size of the value. */
+  readonly sizeBytes?: number;
   /** Milliseconds since the epoch, by the store's clock. */
   readonly createdAt: number;
   /** @internal In some watches, for a compare-and-set: the key's previous revision, or 0 if it had none. */
@@ -186,6 +190,8 @@ export interface WatchOptions {
   readonly fromRevision?: number;
   /** @internal Called when the watch continues in a stream that may have been replaced, or have lost its end. */
   readonly onInterrupted?: () => void;
+  /** @internal Entries have `replaced` and no values, and a `fromRevision` that is no longer retained is no error. */
+  readonly headersOnly?: boolean;
   readonly signal?: AbortSignal;
 }
 
@@ -228,6 +234,8 @@ export interface BucketUsage {
   readonly freeBytes: number | undefined;
   /** False if the bucket's settings prevent overwriting removed values on disk. */
   readonly canErase: boolean;
+  /** @internal The number of watches that the bucket or its account allows, if that is limited. */
+  readonly maxWatches?: number;
 }
 
 /**
@@ -244,16 +252,17 @@ export interface Bucket {
   getRevision(key: string, revision: number): Promise<Entry | undefined>;
   /**
    * Compare-and-set: writes if the key's newest revision is `expected`, and returns the new revision. With 0, the key
-   * must be absent or deleted. With `NO_ENTRY` (buckets.ts), it must not have a delete marker either.
+   * must be absent or deleted. With `NO_ENTRY` (buckets.ts), it must not have a delete marker either. `terms` is
+   * printable ASCII for Troupe's index, which a bucket may store beside the value.
    */
-  update(key: string, value: Uint8Array, expected: number): Promise<number>;
+  update(key: string, value: Uint8Array, expected: number, terms?: string): Promise<number>;
   /** Writes unconditionally. Only for keys with a single writer, such as a heartbeat. */
   put(key: string, value: Uint8Array): Promise<number>;
   /**
    * Compare and delete; leaves a marker that watchers see. Returns the marker's revision. The marker carries `value`:
    * printable ASCII, of at most `MAX_MARKER_BYTES` (buckets.ts).
    */
-  delete(key: string, expected: number, user?: string, value?: Uint8Array): Promise<number>;
+  delete(key: string, expected: number, user?: string, value?: Uint8Array, terms?: string): Promise<number>;
   /** The retained entries of one key, oldest first, including deletions. */
   history(key: string, fromRevision?: number): Promise<Entry[]>;
   /** @internal The oldest retained entry that matches a filter, starting at a revision. */

@@ -228,11 +228,11 @@ export class SimProcess {
       name: bucket.name,
       get: (key, options) => this.settleWhenRunning(bucket.get(key, options)),
       getRevision: (key, revision) => this.settleWhenRunning(bucket.getRevision(key, revision)),
-      update: async (key, value, expected) =>
-        acknowledged(key, expected, await this.settleWhenRunning(bucket.update(key, value, expected))),
+      update: async (key, value, expected, terms) =>
+        acknowledged(key, expected, await this.settleWhenRunning(bucket.update(key, value, expected, terms))),
       put: (key, value) => this.settleWhenRunning(bucket.put(key, value)),
-      delete: async (key, expected, user, value) =>
-        acknowledged(key, expected, await this.settleWhenRunning(bucket.delete(key, expected, user, value))),
+      delete: async (key, expected, ...rest) =>
+        acknowledged(key, expected, await this.settleWhenRunning(bucket.delete(key, expected, ...rest))),
       history: (...args) => this.settleWhenRunning(bucket.history(...args)),
       next: bucket.next && ((...args) => this.settleWhenRunning(bucket.next!(...args))),
       trim: (key, revision, options) => this.settleWhenRunning(bucket.trim(key, revision, options)),

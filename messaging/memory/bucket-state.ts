@@ -4,6 +4,8 @@ import { type BucketSettings, canTrim, NO_ENTRY, staleRevision } from '../bucket
 import type { BucketUsage, Entry } from '../ports.ts';
 import { matchesAny, SubjectTree, subjectMatches } from './subject-tree.ts';
 
+const EMPTY = new Uint8Array(0);
+
 /** A live watch. It is notified of each new entry, and when the bucket is closed. */
 export interface Observer {
   onEntry(entry: Entry): void;
@@ -55,6 +57,14 @@ export class BucketState {
     return undefined;
   }
 
+  /** @internal The entry as a watch with `headersOnly` yields it. */
+  headerOf(entry: Entry): Entry {
+    const { key, revision, operation, createdAt, terms } = entry;
+    const sizeBytes = operation === 'put' ? entry.value.length : 0;
+    const replaced = this.replaced.get(entry) ?? 0;
+    return { key, value: EMPTY, revision, operation, createdAt, terms, sizeBytes, replaced };
+  }
+
   /** The oldest retained revision, or the last revision plus one if the bucket is empty. */
   firstRevision(nowMs: number): number {
     this.#expire(nowMs);
@@ -77,6 +87,7 @@ export class BucketState {
     operation: Entry['operation'],
     nowMs: number,
     deletedBy?: string,
+    terms?: string,
   ): number {
     this.lastRevision += 1;
     const revision = this.lastRevision;
@@ -87,6 +98,7 @@ export class BucketState {
       operation,
       createdAt: nowMs,
       ...(deletedBy && { deletedBy }),
+      ...(terms && { terms }),
     };
     this.#byRevision.set(revision, entry);
     const entriesOfKey = this.#byKey.get(key);

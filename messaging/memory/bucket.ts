@@ -16,6 +16,7 @@ interface Write extends KeyedWrite {
   readonly operation: Entry['operation'];
   readonly expected?: number;
   readonly deletedBy?: string;
+  readonly terms?: string;
 }
 
 export class MemoryBucket implements Bucket {
@@ -92,9 +93,9 @@ export class MemoryBucket implements Bucket {
     return this.#read('', (state) => state.createdAt);
   }
 
-  async update(key: string, value: Uint8Array, expected: number): Promise<number> {
+  async update(key: string, value: Uint8Array, expected: number, terms?: string): Promise<number> {
     this.#checkWrite(key, value);
-    return this.#write({ key, value, operation: 'put', expected });
+    return this.#write({ key, value, operation: 'put', expected, terms });
   }
 
   async put(key: string, value: Uint8Array): Promise<number> {
@@ -107,10 +108,11 @@ export class MemoryBucket implements Bucket {
     expected: number,
     user?: string,
     value: Uint8Array = new Uint8Array(0),
+    terms?: string,
   ): Promise<number> {
     checkKey(key);
     checkMarker(key, value);
-    return this.#write({ key, value, operation: 'delete', expected, deletedBy: user });
+    return this.#write({ key, value, operation: 'delete', expected, deletedBy: user, terms });
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
@@ -196,8 +198,8 @@ export class MemoryBucket implements Bucket {
     const nowMs = this.#network.clock.now();
     for (const { key, expected } of writes) if (expected !== undefined) state.compare(key, expected, nowMs);
     let revision = 0;
-    for (const { key, value, operation, deletedBy } of writes)
-      revision = state.append(key, value, operation, nowMs, deletedBy);
+    for (const { key, value, operation, deletedBy, terms } of writes)
+      revision = state.append(key, value, operation, nowMs, deletedBy, terms);
     return revision;
   }
 

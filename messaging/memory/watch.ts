@@ -135,6 +135,7 @@ class Watch implements Observer {
       const clock = crashAwareClock(client, network.clock);
       await new Promise<void>((resolve) => clock.after(fate.delayMs, resolve));
     }
+    if (this.#input.options.headersOnly) return this.#state.headerOf(entry);
     const copy = { ...entry, value: entry.value.slice() };
     return this.#input.options.filters ? { ...copy, replaced: this.#state.replaced.get(entry) ?? 0 } : copy;
   }
@@ -193,8 +194,8 @@ class Watch implements Observer {
       this.#queue = [...before, ...state.since(this.#startRevision + 1, this.#filters, nowMs)];
       return;
     }
-    const from = this.#cursor + 1;
     const first = state.firstRevision(nowMs);
+    const from = Math.max(this.#cursor + 1, this.#input.options.headersOnly ? first : 0);
     if (from > state.lastRevision + 1 || (from < first && from <= state.lastRevision)) {
       throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer retained`);
     }

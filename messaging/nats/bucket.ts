@@ -31,6 +31,7 @@ import {
   type StreamApi,
   type StreamConfig,
   type StreamInfo,
+  TERMS_HEADER,
 } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
@@ -155,14 +156,14 @@ export class NatsBucket implements Bucket {
     return Date.parse(info.created);
   }
 
-  async update(key: string, value: Uint8Array, expected: number): Promise<number> {
+  async update(key: string, value: Uint8Array, expected: number, terms?: string): Promise<number> {
     checkKey(key);
     try {
-      return await this.#write(key, value, expectedRevisionHeader(expected));
+      return await this.#write(key, value, writeHeaders(expected, terms));
     } catch (error) {
       if (expected !== 0 || !isJetStreamError(error, JS_ERROR.wrongLastSequence))
         throw this.#writeError(error, key, expected);
-      return this.#updateDeleted(key, value);
+      return this.#updateDeleted(key, value, terms);
     }
   }
 
@@ -175,17 +176,17 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  async delete(key: string, expected: number, user?: string, value: Uint8Array = EMPTY): Promise<number> {
+  async delete(key: string, expected: number, user?: string, value: Uint8Array = EMPTY, terms?: string): Promise<number> {
     checkKey(key);
     checkMarker(key, value);
     if (expected === 0) {
       const newest = await this.get(key).catch(notSent);
       if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
-      return this.delete(key, newest?.revision ?? NO_ENTRY, user, value);
+      return this.delete(key, newest?.revision ?? NO_ENTRY, user, value, terms);
     }
     const headers = {
       ...DELETION,
-      ...expectedRevisionHeader(expected),
+      ...writeHeaders(expected, terms),
       ...(user && { 'Troupe-Deleted-By': toToken(user) }),
       ...(value.length > 0 && { [MARKER_HEADER]: Buffer.from(value).toString('latin1') }),
     };
@@ -258,11 +259,11 @@ export class NatsBucket implements Bucket {
   }
 
   /** Handles a key that exists although none was expected. The write proceeds if the newest entry is a deletion. */
-  async #updateDeleted(key: string, value: Uint8Array): Promise<number> {
+  async #updateDeleted(key: string, value: Uint8Array, terms: string | undefined): Promise<number> {
     const newest = await this.get(key).catch(notSent);
     if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
     try {
-      return await this.#write(key, value, expectedRevisionHeader(newest?.revision ?? NO_ENTRY));
+      return await this.#write(key, value, writeHeaders(newest?.revision ?? NO_ENTRY, terms));
     } catch (error) {
       throw this.#writeError(error, key, 0);
     }
@@ -337,8 +338,9 @@ export class NatsBucket implements Bucket {
 }
 
 /** JetStream uses an expected sequence of 0 for {@link NO_ENTRY}. */
-function expectedRevisionHeader(revision: number): Headers {
-  return { [EXPECTED_HEADER]: String(revision === NO_ENTRY ? 0 : revision) };
+function writeHeaders(revision: number, terms: string | undefined): Headers {
+  const expected = String(revision === NO_ENTRY ? 0 : revision);
+  return terms ? { [EXPECTED_HEADER]: expected, [TERMS_HEADER]: terms } : { [EXPECTED_HEADER]: expected };
 }
 
 /** If a read times out before the write is sent, the write is certainly not stored. */

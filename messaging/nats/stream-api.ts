@@ -69,6 +69,7 @@ export interface AccountInfo {
   readonly limits: {
     readonly max_storage: number;
     readonly max_memory?: number;
+    readonly max_consumers?: number;
     readonly storage_max_stream_bytes?: number;
     readonly memory_max_stream_bytes?: number;
   };
@@ -227,6 +228,7 @@ export class StreamApi {
 }
 
 export const EXPECTED_HEADER = 'Nats-Expected-Last-Subject-Sequence';
+export const TERMS_HEADER = 'Troupe-Terms';
 /** Carries the value of a delete marker. */
 export const MARKER_HEADER = 'Troupe-Marker';
 const MARKER = new RegExp(`^${MARKER_HEADER}: *(.*)`, 'm');
@@ -235,6 +237,7 @@ export function entryOf(prefix: string, stored: StoredMessage): Entry {
   const headers = stored.hdrs ? Buffer.from(stored.hdrs, 'base64').toString('latin1') : '';
   const operation = isDeletion(headers) ? 'delete' : 'put';
   const user = operation === 'delete' && /^Troupe-Deleted-By: *(\S+)/m.exec(headers)?.[1];
+  const terms = /^Troupe-Terms: *(.+)/m.exec(headers)?.[1];
   const value =
     operation === 'put'
       ? Buffer.from(stored.data ?? '', 'base64')
@@ -246,6 +249,7 @@ export function entryOf(prefix: string, stored: StoredMessage): Entry {
     operation,
     createdAt: Date.parse(stored.time),
     ...(user && { deletedBy: fromToken(user) }),
+    ...(terms && { terms }),
   };
 }
 

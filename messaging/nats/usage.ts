@@ -7,6 +7,8 @@ export function usageOf({ config, state }: StreamInfo, account: AccountInfo | un
   if (Number(config.max_bytes) > 0) free.push(Number(config.max_bytes) - state.bytes);
   const inAccount = freeInAccount(config, account);
   if (inAccount !== undefined) free.push(inAccount);
+  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
+  const watches = [config.max_consumers, tier?.limits.max_consumers].map(Number).filter((max) => max > 0);
   return {
     entries: state.messages,
     keys: state.num_subjects ?? 0,
@@ -14,6 +16,7 @@ export function usageOf({ config, state }: StreamInfo, account: AccountInfo | un
     firstRevision: Math.max(1, state.first_seq),
     freeBytes: free.length > 0 ? Math.max(0, Math.min(...free)) : undefined,
     canErase: config.deny_delete !== true,
+    ...(watches.length > 0 && { maxWatches: Math.min(...watches) }),
   };
 }
 

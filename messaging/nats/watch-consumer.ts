@@ -16,7 +16,7 @@ import type { Entry, Timer, WatchEvent } from '../ports.ts';
 import { featuresOf } from './features.ts';
 import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
 import { RemovalList } from './removal-list.ts';
-import { EXPECTED_HEADER, MARKER_HEADER } from './stream-api.ts';
+import { EXPECTED_HEADER, MARKER_HEADER, TERMS_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
 import { controlStatusOf, fromWire } from './wire.ts';
@@ -199,6 +199,7 @@ export class WatchConsumer {
     return {
       name: this.#consumer,
       ...start,
+      ...(this.#input.options.headersOnly && { headers_only: true }),
       ack_policy: 'none',
       replay_policy: 'instant',
       ...(filter ? { filter_subject: filter } : { filter_subjects: this.#subjects }),
@@ -274,12 +275,20 @@ export class WatchConsumer {
     const headers = data.length === 0 ? fromWire(message) : undefined;
     const kind = headers?.['KV-Operation'];
     const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.['Nats-Marker-Reason'] !== undefined;
+    const key = message.subject.slice(this.#input.prefix.length);
+    const operation = deleted ? 'delete' : 'put';
+    if (headers && this.#input.options.headersOnly) {
+      const { [TERMS_HEADER]: terms, [EXPECTED_HEADER]: expected } = headers;
+      const sizeBytes = Number(headers['Nats-Msg-Size']) || 0;
+      const replaced = expected ? Number(expected) : undefined;
+      return { key, value: EMPTY, revision, operation, createdAt, terms, sizeBytes, replaced };
+    }
     const entry: Entry = {
-      key: message.subject.slice(this.#input.prefix.length),
+      key,
       // Copied, because the payload is a view of a larger buffer that it would keep alive.
       value: new Uint8Array(deleted ? Buffer.from(headers![MARKER_HEADER] ?? '') : data),
       revision,
-      operation: deleted ? 'delete' : 'put',
+      operation,
       createdAt,
     };
     const replaced = this.#input.options.filters && (headers ?? fromWire(message))[EXPECTED_HEADER];

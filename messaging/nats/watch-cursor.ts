@@ -43,7 +43,7 @@ export class WatchCursor {
     }
     if (!this.#isCurrent && this.#input.options.fromRevision === undefined)
       return { fromRevision: undefined };
-    const from = this.#cursor + 1;
+    const from = Math.max(this.#cursor + 1, this.#input.options.headersOnly ? first : 0);
     if (from > last + 1 || (from < first && from <= last)) {
       throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer retained`);
     }

@@ -104,6 +104,22 @@ describe.each(WORLDS)('bucket watch in %s', (_name, open) => {
     expect(replaced).toEqual([0, 1, 3, 4]);
   });
 
+  test('with `headersOnly`, yields the terms and sizes of what is retained', async () => {
+    await bucket.update('a', text('1'), 0);
+    await bucket.update('a', text('22'), 1, '[1, "x"]');
+    await bucket.delete('a', 2, 'user', text('marker'), '[2]');
+    await bucket.update('a', text('333'), 0, '[3]');
+    await bucket.trim('a', 1);
+    const found = [];
+    for await (const event of bucket.watch({ headersOnly: true, fromRevision: 1 })) {
+      if (event.type === 'current') break;
+      const { operation, value, sizeBytes, replaced, terms } = event.entry;
+      found.push([operation, value.length, sizeBytes, replaced, terms].join(' '));
+    }
+    expect(found).toEqual(['put 0 2 1 [1, "x"]', 'delete 0 0 2 [2]', 'put 0 3 3 [3]']);
+    expect((await bucket.get('a'))?.terms).toBe('[3]');
+  });
+
   test('resumes at a revision, deletions included', async () => {
     await fill(3, (index) => `k${index}`);
     await bucket.delete('k0', 1);

@@ -33,7 +33,7 @@ function delegateTo(bucket: Bucket): Bucket {
     name: bucket.name,
     get: (key) => bucket.get(key),
     getRevision: (key, revision) => bucket.getRevision(key, revision),
-    update: (key, value, expected) => bucket.update(key, value, expected),
+    update: (...args) => bucket.update(...args),
     put: (key, value) => bucket.put(key, value),
     delete: (...args) => bucket.delete(...args),
     history: (key) => bucket.history(key),
