@@ -22,6 +22,7 @@ import {
   checkedRetention,
   type Retention,
   saveFactSetting,
+  Waker,
 } from '../runtime/index.ts';
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
 import { DeadLetter } from './dead-letters/actor.ts';
@@ -112,6 +113,7 @@ async function startKinds(
     throw error;
   });
   stopped.addEventListener('abort', kinds.crash);
+  new Waker(kernel, kinds.hosts).start();
   serveHostMetrics([kernel, ...kinds.hosts]);
   return {
     kernel,

@@ -53,7 +53,7 @@ import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
 import { IDLE, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
-import { outboxOf, wantedInvocations } from './record/stored-machine.ts';
+import { needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
 import { heldVersion } from './releases/rollback.ts';
@@ -84,10 +84,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
     effectsToResume: (record) => stepper.resume(layout.stateOf(record)).effects,
     dueBefore: (message, actor) => eventsDueBefore(message, { actor, definition, host }),
-    needsActivation: (record) =>
-      wantedInvocations(record).length > 0 ||
-      record?.actor.stuck !== undefined ||
-      mustResumeAfterPause(record, definition),
+    needsActivation: (record) => needsActivation(record) || mustResumeAfterPause(record, definition),
     groupCommit: {
       accepts: mayJoinGroup,
       startsWith: handlers && (({ origin }) => origin.type === 'report'),

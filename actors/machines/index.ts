@@ -78,6 +78,7 @@ export {
   digestIfIdle,
   type MachineRecord,
   messageOf,
+  needsActivation,
   outboxOf,
   resultOf,
   type State,

@@ -12,6 +12,7 @@ import type { SharedRule } from './definition/observation.ts';
 import { bucketEventSink, EventRecorder } from './events/event-recorder.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './host-buckets.ts';
 import type { HostOptions } from './host-options.ts';
+import { indexRules } from './index-rules.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
@@ -49,6 +50,7 @@ export class Host extends Runtime implements MachineHost {
       shardGroup: options.hostedKind,
       secretPlural: SECRET_PLURAL,
       digestIfIdle,
+      indexRules,
     });
     const { name, limits, view, bucket } = this;
     const { clock, trace } = this.world;

@@ -55,6 +55,7 @@ export { preferredHost } from './sharding/owners.ts';
 export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
+export { Waker } from './sharding/waker.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
@@ -64,6 +65,7 @@ export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
 export { hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
+export { type IndexRules, wakeTerms } from './store/index-terms.ts';
 export {
   type CommittedLog,
   committedLog,

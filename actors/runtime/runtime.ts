@@ -27,6 +27,8 @@ import { ShardOwnership } from './sharding/shard-ownership.ts';
 import { Shards } from './sharding/shards.ts';
 import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
 import { type HostViewOptions, hostView, observeStoredVersions } from './store/host-view.ts';
+import { IndexReader } from './store/index-reader.ts';
+import { type IndexRules, WAKE_RULES } from './store/index-terms.ts';
 import { ObjectBucket } from './store/object-bucket.ts';
 import type { ManagedBucket } from './store/reserve.ts';
 import { manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
@@ -45,6 +47,8 @@ export interface RuntimeOptions extends HostViewOptions, Omit<StoreSpaceOptions,
   readonly shardGroup?: string;
   /** A running view in the same process, to share instead of starting another. */
   readonly view?: View;
+  /** @internal */
+  readonly indexRules?: (view: View) => IndexRules;
 }
 
 export class Runtime implements ActivationHost, DeadlinesHost {
@@ -59,6 +63,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly bucket: ManagedBucket;
   /** Undefined if another host reads and writes the store for this one. */
   readonly objects: ObjectBucket | undefined;
+  /** @internal */
+  readonly index: IndexReader;
   readonly router: Router;
   readonly requester: ActorRequester;
   readonly acks: AckQueue;
@@ -104,6 +110,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const { subjects, view, stopped } = this;
     this.bucket = manageSpace(options.objects, { ...options, view, stopped });
     this.objects = options.objects instanceof ObjectBucket ? options.objects : undefined;
+    this.index = new IndexReader(this.bucket, options.indexRules?.(view) ?? WAKE_RULES, clock);
     const newId = () => this.nextId();
     const hasShardGroup = (plural: string) => this.hasShardGroup(plural);
     const local: LocalState = {

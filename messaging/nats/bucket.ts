@@ -176,7 +176,13 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  async delete(key: string, expected: number, user?: string, value: Uint8Array = EMPTY, terms?: string): Promise<number> {
+  async delete(
+    key: string,
+    expected: number,
+    user?: string,
+    value: Uint8Array = EMPTY,
+    terms?: string,
+  ): Promise<number> {
     checkKey(key);
     checkMarker(key, value);
     if (expected === 0) {

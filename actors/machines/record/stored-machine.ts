@@ -108,6 +108,11 @@ export function wantedInvocations(record: ActorRecord | undefined): readonly Ref
   return invocationsOf(quarantine || outboxOf(record)?.isDeleted ? undefined : machine);
 }
 
+/** True if a user's actor must be in memory. */
+export function needsActivation(record: ActorRecord | undefined): boolean {
+  return wantedInvocations(record).length > 0 || record?.actor.stuck !== undefined;
+}
+
 /**
  * The digest of the release that stored a user's actor, if that has nothing to do until its next message or deadline.
  * No host then has to read it, not even to collect garbage. A malformed record is not idle, so it stays in the view.

@@ -5,6 +5,7 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Behavior } from '../behavior.ts';
 import type { FactPublisher } from '../facts/facts.ts';
 import type { ActorLimits, RuntimeLimits } from '../limits.ts';
+import type { IndexReader } from '../store/index-reader.ts';
 import type { View } from '../store/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
@@ -22,7 +23,9 @@ export interface ActivationHost {
   readonly limits: RuntimeLimits;
   readonly view: View;
   readonly bucket: Bucket;
-  readonly deadlines: Pick<Deadlines, 'backlog' | 'set'>;
+  /** @internal */
+  readonly index: IndexReader;
+  readonly deadlines: Pick<Deadlines, 'backlog' | 'set' | 'revisionOf'>;
   readonly facts: FactPublisher;
   /** Undefined while the host does not record messages. */
   readonly messageLog: MessageLog | undefined;

@@ -2,7 +2,7 @@
 // compare-and-set and invalidates it. The cache can be stale; only the next compare-and-set confirms it.
 
 import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
-import type { ActorId } from '../../../messaging/identity.ts';
+import { type ActorId, isCustomPlural } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import type { ActorHandle, Decider } from '../behavior.ts';
@@ -17,6 +17,7 @@ import {
 } from '../ledger/outcomes.ts';
 import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
 import { throwNoLeader } from '../store/freshness.ts';
+import { encodeTerms, type Indexed, indexedOf } from '../store/index-terms.ts';
 import {
   type ActorRecord,
   decodeRecord,
@@ -64,6 +65,8 @@ export class CachedRecord {
   private newest = 0;
   /** The version of the stored record. Only a rollback overwrites it with an older version. */
   private storedVersion = 1;
+  /** The terms of the stored record. Undefined if its kind is not indexed. */
+  private indexed: Indexed | undefined;
   /** Set when another host may have served the actor. Leases cannot rule that out, since the store can lose them. */
   isInDoubt = false;
   /** The outcomes of recent requests to this key, kept even while it has no object. */
@@ -101,8 +104,10 @@ export class CachedRecord {
   }
 
   private async read(): Promise<void> {
-    const entry = await this.host.bucket.get(this.key);
+    let entry = await this.host.bucket.get(this.key);
+    if (this.mayLoseWork(entry)) entry = await this.host.bucket.get(this.key, { confirmed: true });
     const stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
+    this.indexed = this.indexedOf(stored);
     const record = stored && upgradeRecord(stored, this.codec, this.key);
     this.storedVersion = stored ? versionOf(stored) : 1;
     this.set(record, entry?.revision ?? 0);
@@ -112,6 +117,13 @@ export class CachedRecord {
     // A former leader that has not yet noticed the election can return a stale value.
     this.observeRevision(this.host.view.get(this.key)?.revision ?? 0);
     this.loaded = true;
+  }
+
+  /** True if the read may be from a former leader, and would drop timers or work that no view brings back. */
+  private mayLoseWork(entry: Entry | undefined): boolean {
+    if (!isCustomPlural(this.id.plural)) return false;
+    const timersAt = this.host.deadlines.revisionOf(this.key);
+    return entry ? entry.revision < timersAt : Math.max(timersAt, this.revision, this.newest) > 0;
   }
 
   /**
@@ -129,6 +141,7 @@ export class CachedRecord {
     if (this.host.hasSeen(this.key)) return false;
     this.loaded = true;
     this.set(undefined, 0);
+    this.indexed = this.indexedOf(undefined);
     this.outcomes = this.compactedOutcomes();
     return true;
   }
@@ -195,8 +208,8 @@ export class CachedRecord {
       value = encodeRecord(stored);
     }
     host.view.expect(key, value, stored, codec.isModifiedInPlace);
-    const revision = await this.write(value, (expected) => {
-      const write = host.bucket.update(key, value, expected);
+    const revision = await this.write(stored, value, (expected, terms) => {
+      const write = host.bucket.update(key, value, expected, terms);
       host.deadlines.backlog.track(write);
       return write;
     });
@@ -217,8 +230,8 @@ export class CachedRecord {
       );
       value = encodeTombstone({ applied, outcomes });
     }
-    const revision = await this.write(value, (expected) =>
-      this.host.bucket.delete(this.key, expected, user, value),
+    const revision = await this.write(undefined, value, (expected, terms) =>
+      this.host.bucket.delete(this.key, expected, user, value, terms),
     );
     this.outcomes = outcomesAtRevision(outcomes, revision);
     return revision;
@@ -229,18 +242,31 @@ export class CachedRecord {
     return current ? Object.assign({}, table, { current }) : table;
   }
 
-  private write(value: Uint8Array, send: (expected: number) => Promise<number>): Promise<number> {
+  private indexedOf(record: ActorRecord | undefined): Indexed | undefined {
+    const { plural } = this.id;
+    return isCustomPlural(plural) ? indexedOf(this.host.index.rules, plural, record) : undefined;
+  }
+
+  private async write(
+    record: ActorRecord | undefined,
+    value: Uint8Array,
+    send: (expected: number, terms: string | undefined) => Promise<number>,
+  ): Promise<number> {
     const { host, key, revision: base } = this;
     const isOwner = () => host.owns(this.id);
-    return commit({
+    const indexed = this.indexedOf(record);
+    const terms = encodeTerms(indexed, this.indexed);
+    const revision = await commit({
       bucket: host.bucket,
       key,
       value,
       base,
       attempts: host.limits.commitAttempts,
-      send,
+      send: (expected) => send(expected, terms),
       isOwner,
     });
+    this.indexed = indexed;
+    return revision;
   }
 
   /** Runs a synchronous function that may {@link stage} decisions, and then restores the cache. */

@@ -35,6 +35,7 @@ export class ShardOwnership {
   private readonly loading = new Set<string>();
   private readonly acquiredRevisions = new Map<number, number>();
   private readonly idleUpgrades: IdleUpgrades;
+  private shardListener: ((shards: ReadonlySet<number>) => void) | undefined;
 
   constructor(options: ShardOwnershipOptions) {
     this.options = options;
@@ -53,6 +54,12 @@ export class ShardOwnership {
   /** The view's revision when this host acquired the actor's shard. */
   acquiredAt(id: ActorId): number {
     return this.acquiredRevisions.get(shardOf(id, this.options.limits.shards)) ?? 0;
+  }
+
+  /** @internal Calls `listener` with this host's shards, and then with those whose actors must be found again. */
+  onShards(listener: (shards: ReadonlySet<number>) => void): void {
+    this.shardListener = listener;
+    listener(new Set(this.mailboxes.keys()));
   }
 
   begin(shard: number, finished: boolean): void {
@@ -140,6 +147,28 @@ export class ShardOwnership {
     catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }, answer));
   }
 
+  /** @internal Sets the deadlines of a record that was just read, and resumes its work. False if that failed. */
+  async resumeStored(id: ActorId, record: ActorRecord | undefined, revision: number): Promise<boolean> {
+    const { catalog, deadlines, limits, nextId } = this.options;
+    const key = keyOf(id);
+    const activation = catalog.find(key);
+    if (activation?.current && activation.current.revision >= revision) return true;
+    if (record && !activation) deadlines.reset(key, record, revision);
+    const isUnfinished =
+      record &&
+      !record.actor.settled &&
+      !record.actor.quarantine &&
+      !this.wasDrained(shardOf(id, limits.shards));
+    if (!activation && !isUnfinished && !catalog.behavior(id.plural)?.needsActivation?.(record)) return true;
+    return new Promise((resolve) => {
+      const answer: ActorMessage['answer'] = (reply) =>
+        resolve(reply.ok ? (catalog.find(key)?.cache.revision ?? 0) >= revision : !reply.error.retry);
+      const woken = catalog.activate(id);
+      woken.observeRevision(revision);
+      woken.deliver(hostMessage(nextId(), { type: WAKE }, answer));
+    });
+  }
+
   /** Scans the view once for the actors of newly acquired shards: indexes deadlines and activates unsettled actors. */
   private scanAcquired(): void {
     const { view, catalog, deadlines, limits, signal, hasLease, shardGroup } = this.options;
@@ -167,6 +196,7 @@ export class ShardOwnership {
       if (acquired.has(shardOf(id, limits.shards)) && hasLease(id) && !view.get(key))
         deadlines.setWaiting(key, waiting);
     }
+    this.shardListener?.(acquired);
     this.wake(unsettled);
     this.idleUpgrades.add(acquired);
   }

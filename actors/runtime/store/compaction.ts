@@ -12,9 +12,12 @@ import type { Bucket, Clock, Entry, Store, World } from '../../../messaging/port
 import { hasCode } from '../../../schemas/errors.ts';
 import { type Outcomes, outcomesAtRevision } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
+import { headersAfter, untilCurrent } from './bucket-reads.ts';
 import { advanceMark, readMark } from './compaction-mark.ts';
+import { EarlierHistory } from './earlier-history.ts';
 import { expireMarks } from './expired-marks.ts';
-import { HistoryIndex, type LogWrite, type ObsoleteEntry } from './history-index.ts';
+import { HistoryIndex, logWrite, type ObsoleteEntry } from './history-index.ts';
+import type { Checkpoint, CompactionCursor } from './index-checkpoint.ts';
 import { ackInTombstone } from './lost-acks.ts';
 import { decodeTombstone, encodeTombstone } from './record.ts';
 import { DEFAULT_RETENTION, type Retention } from './retention.ts';
@@ -24,8 +27,8 @@ const BATCH_ENTRIES = 1_000;
 const PARALLEL_KEYS = 16;
 /** A watch reads tombstones more cheaply than requests, if they are this many and at most this far apart on average. */
 const DENSE_TOMBSTONES = { count: 64, revisions: 32 };
-/** Writes buffered between passes. Any more are read from the store. */
-const MAX_RECENT = 100_000;
+/** The old entries that a store may have beyond its known history, such as the padding of the reserve. */
+const UNTRACKED_ENTRIES = 32;
 /** The fraction of the quota that history may use, after subtracting current objects and other streams. */
 const QUOTA_SHARE = 0.25;
 const QUOTA_CHECK_MS = 10_000;
@@ -50,7 +53,13 @@ export class Compaction {
   private readonly store: Store;
   private readonly limits: RuntimeLimits;
   private readonly stopping = new AbortController();
-  private readonly recent: LogWrite[] = [];
+  private earlier: EarlierHistory | undefined;
+  /** True until the old secret values from before the checkpoint are found. */
+  private lacksSecrets: boolean;
+  /** True if it continues from a cursor, and has not yet compared that with the store. */
+  private isUnverified: boolean;
+  /** The newest write whose obsolete entry it has removed, of the values and of the tombstones. */
+  private readonly removed = { values: 0, tombstones: 0 };
   private recentBytes = 0;
   private quota = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
   private readonly recording = { isRunning: false, entries: 0, atMs: Number.NEGATIVE_INFINITY };
@@ -59,12 +68,18 @@ export class Compaction {
     bucket: Bucket,
     { world: { clock, store }, limits, secretPlural }: CompactionOptions,
     secretsOnly: boolean,
+    checkpoint?: Checkpoint,
   ) {
     this.bucket = bucket;
     this.clock = clock;
     this.store = store;
     this.limits = limits;
-    this.index = new HistoryIndex(`${secretPlural}.`, secretsOnly);
+    const cursor = secretsOnly ? undefined : checkpoint?.compaction;
+    const start = (secretsOnly ? checkpoint?.revision : cursor?.readTo) ?? 0;
+    this.index = new HistoryIndex(`${secretPlural}.`, secretsOnly, start);
+    this.lacksSecrets = start > 0;
+    this.isUnverified = cursor !== undefined;
+    if (cursor && cursor.after < start) this.earlier = new EarlierHistory(cursor, this.index.secretPrefix);
   }
 
   get hasQuota(): boolean {
@@ -75,26 +90,74 @@ export class Compaction {
     this.stopping.abort();
   }
 
-  /** Returns true if writes fill the quota so fast that the next pass should start now. */
-  observe(write: LogWrite): boolean {
-    if (this.recent.length < MAX_RECENT) this.recent.push(write);
-    this.recentBytes += write.sizeBytes ?? 0;
+  /** Takes each header in order. Returns true if writes fill the quota so fast that the next pass should start now. */
+  observe(entry: Entry, isLive: boolean): boolean {
+    this.index.add(logWrite(entry, this.clock, isLive));
+    this.recentBytes += entry.sizeBytes ?? entry.value.length;
     return this.recentBytes > this.quota.bytes / 4;
+  }
+
+  /** Where the next compactor continues. Undefined without a retention policy. */
+  cursor(): CompactionCursor | undefined {
+    const { clock, index } = this;
+    if (index.secretsOnly) return undefined;
+    const { revision: readTo, history, tombstones, unrecorded } = index;
+    const rest = this.earlier?.rest;
+    const before = ([oldest]: readonly ObsoleteEntry[]) => (oldest ? oldest.obsoletedBy - 1 : readTo);
+    const valuesAfter = Math.min(before(history), rest?.after ?? readTo);
+    const ageMs = history[0] ? clock.monotonic() - history[0].sinceMs : 0;
+    return {
+      after: Math.min(valuesAfter, before(tombstones), before(unrecorded)),
+      readTo,
+      removedTo: Math.max(valuesAfter, rest?.removedTo ?? 0),
+      entries: history.length + (rest?.entries ?? 0),
+      bytes: this.historyBytes,
+      since: Math.ceil(Math.min(clock.now() - ageMs, rest?.since ?? Number.POSITIVE_INFINITY)),
+    };
+  }
+
+  /** True if a compactor that continued from `cursor` would repeat work. */
+  hasPassed(cursor: CompactionCursor | undefined): boolean {
+    if (!cursor) return !this.index.secretsOnly;
+    return this.removed.values > cursor.removedTo + 1 || this.removed.tombstones > cursor.after + 1;
+  }
+
+  /**
+   * True if the store has more old entries than the cursor accounts for, as after a crash that undid removals. Only
+   * a compaction from the start of the log finds them. It checks once.
+   */
+  async hasUntrackedHistory(): Promise<boolean> {
+    const { bucket, index } = this;
+    if (!this.isUnverified) return false;
+    const { entries, keys } = await bucket.usage();
+    const unread = (await bucket.lastRevision()) - index.revision;
+    this.isUnverified = false;
+    return entries - keys > this.cursor()!.entries + index.urgent.length + unread + UNTRACKED_ENTRIES;
+  }
+
+  private get historyBytes(): number {
+    return this.index.historyBytes + (this.earlier?.rest.bytes ?? 0);
   }
 
   /**
    * Indexes the log up to `revision` and removes one batch from each queue. Resolves to true if more may be due. The
-   * `urgent` queue has the entries that are removed regardless of retention.
+   * `urgent` queue has the entries that are removed regardless of retention. Tombstones after `tombstoneLimit` stay.
    */
-  async pass(revision: number, retention: Retention | undefined): Promise<boolean> {
+  async pass(
+    revision: number,
+    retention: Retention | undefined,
+    tombstoneLimit = Number.POSITIVE_INFINITY,
+  ): Promise<boolean> {
     const { index, limits } = this;
     this.recentBytes = 0;
-    for (const write of this.recent.splice(0)) if (write.revision === index.revision + 1) index.add(write);
-    if (index.revision < revision) await this.scan();
+    if (this.lacksSecrets) await this.findSecrets();
+    if (index.revision < revision) await this.scan(index);
     const urgent = this.olderThan(index.urgent, limits.secretHistoryMs);
     if (urgent.length > 0) await this.trimEach(urgent);
     index.urgent.splice(0, urgent.length);
-    const removed = retention ? (await this.removeValues(retention)) + (await this.removeTombstones()) : 0;
+    const removed = retention
+      ? (await this.removeValues(retention)) + (await this.removeTombstones(tombstoneLimit))
+      : 0;
     return urgent.length + removed > 0;
   }
 
@@ -118,19 +181,34 @@ export class Compaction {
     }
   }
 
-  private async scan(): Promise<void> {
-    const { bucket, clock, index } = this;
-    const fromRevision = Math.max(index.revision + 1, (await bucket.usage()).firstRevision);
+  private async scan(index: HistoryIndex): Promise<void> {
     const filter = index.secretsOnly ? `${index.secretPrefix}>` : undefined;
-    for await (const event of bucket.watch({ fromRevision, filter, signal: this.stopping.signal })) {
-      if (event.type === 'current') {
-        index.revision = Math.max(index.revision, event.revision);
-        return;
-      }
-      const { key, revision, operation, value, createdAt } = event.entry;
-      const atMs = clock.monotonic() - Math.max(0, clock.now() - createdAt);
-      index.add({ key, revision, atMs, sizeBytes: operation === 'put' ? value.length : undefined });
-    }
+    const headers = headersAfter(this.bucket, index.revision, { filter, signal: this.stopping.signal });
+    const revision = await untilCurrent(headers, (entry) => index.add(logWrite(entry, this.clock)));
+    index.revision = Math.max(index.revision, revision);
+  }
+
+  private async findSecrets(): Promise<void> {
+    const secrets = new HistoryIndex(this.index.secretPrefix, true);
+    await this.scan(secrets);
+    for (const entry of secrets.urgent) this.index.urgent.push(entry);
+    this.index.urgent.sort((left, right) => left.obsoletedBy - right.obsoletedBy);
+    this.lacksSecrets = false;
+  }
+
+  /** Resolves to false if no earlier history is due. */
+  private async readEarlier(earlier: EarlierHistory, isOver: boolean, maxAgeMs: number): Promise<boolean> {
+    const { bucket, clock } = this;
+    const { after, removedTo, since } = earlier.rest;
+    if (!isOver && after >= removedTo && clock.now() - since <= maxAgeMs) return false;
+    await earlier.readPage({ bucket, clock, signal: this.stopping.signal }, (page) => {
+      const tombstones = page.filter(({ obsoletedBy }) => obsoletedBy <= removedTo).length;
+      this.index.prepend(page);
+      this.index.compacted(tombstones);
+      if (!bucket.recordRemovals) this.index.recorded(tombstones, clock.monotonic());
+      if (earlier.rest.after >= earlier.rest.readTo) this.earlier = undefined;
+    });
+    return true;
   }
 
   private async removeValues(retention: Retention): Promise<number> {
@@ -138,9 +216,14 @@ export class Compaction {
     const { bucket, clock, index } = this;
     const quotaBytes = await this.quotaBytes();
     const budget = Math.min(maxBytes, quotaBytes);
-    const isOver = index.historyBytes > budget;
+    const isOver = this.historyBytes > budget;
+    const { earlier } = this;
+    const isNext = ({ obsoletedBy }: ObsoleteEntry) => !earlier || obsoletedBy <= earlier.rest.after;
+    if (earlier && !(index.history[0] && isNext(index.history[0])))
+      return Number(await this.readEarlier(earlier, isOver, maxAgeMs));
     if (!isOver && !this.isOverdue(index.history, maxAgeMs)) return 0;
-    const batch = index.expired(clock.monotonic() - maxAgeMs, isOver ? budget * 0.75 : budget, BATCH_ENTRIES);
+    const keepBytes = (isOver ? budget * 0.75 : budget) - (earlier?.rest.bytes ?? 0);
+    const batch = index.expired(clock.monotonic() - maxAgeMs, keepBytes, BATCH_ENTRIES).filter(isNext);
     const values = batch.filter(({ obsoletedBy, revision }) => obsoletedBy !== revision);
     const last = batch.at(-1)!;
     const compactedAt = Math.ceil(clock.now() - (clock.monotonic() - last.sinceMs));
@@ -148,21 +231,25 @@ export class Compaction {
     try {
       await advanceMark(bucket, mark);
     } catch (error) {
-      if (!isStoreFull(error) && index.historyBytes <= quotaBytes) throw error;
+      if (!isStoreFull(error) && this.historyBytes <= quotaBytes) throw error;
       // An account that is over its quota rejects the mark too. Views stay correct, since no tombstone is removed here.
       await this.remove(values);
       await advanceMark(bucket, mark);
     }
     await this.remove(values);
     index.compacted(batch.length);
+    this.removed.values = last.obsoletedBy;
     if (!bucket.recordRemovals) index.recorded(index.unrecorded.length, clock.monotonic());
     return batch.length;
   }
 
-  private async removeTombstones(): Promise<number> {
+  private async removeTombstones(limit: number): Promise<number> {
     const { tombstones } = this.index;
     if (!this.isOverdue(tombstones, this.limits.tombstoneGraceMs)) return 0;
-    const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs);
+    const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs).filter(
+      ({ revision }) => revision <= limit,
+    );
+    if (batch.length === 0) return 0;
     await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
     const unneeded = new Set(batch);
     const custom = batch.filter(({ key }) => isCustomPlural(pluralOf(key)));
@@ -174,6 +261,7 @@ export class Compaction {
     });
     await this.remove([...unneeded]);
     for (const entry of unneeded) this.index.tombstoneRemoved(entry);
+    this.removed.tombstones = batch.at(-1)!.revision;
     return tombstones.splice(0, batch.length).length;
   }
 
@@ -212,8 +300,9 @@ export class Compaction {
   private async quotaBytes(): Promise<number> {
     const atMs = this.clock.monotonic();
     if (atMs - this.quota.atMs >= QUOTA_CHECK_MS) {
-      const { freeBytes = Number.POSITIVE_INFINITY } = await this.bucket.usage();
-      this.quota = { bytes: (freeBytes + this.index.historyBytes) * QUOTA_SHARE, atMs };
+      const { freeBytes = Number.POSITIVE_INFINITY, sizeBytes, entries } = await this.bucket.usage();
+      this.index.meanBytes = sizeBytes / Math.max(1, entries);
+      this.quota = { bytes: (freeBytes + this.historyBytes) * QUOTA_SHARE, atMs };
     }
     return this.quota.bytes;
   }

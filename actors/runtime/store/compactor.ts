@@ -1,10 +1,13 @@
-// Runs compaction on the host that holds the cluster record's shard, and stores that host's retention policy.
+// Runs compaction and the indexer on the host that holds the cluster record's shard, and stores its retention policy.
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
+import { readCheckpoint } from './index-checkpoint.ts';
+import type { IndexReader } from './index-reader.ts';
+import { Indexer } from './indexer.ts';
 import { LogSweep } from './log-removal.ts';
 import { PAGES, removeExpiredPages } from './request-pages.ts';
 import type { ManagedBucket } from './reserve.ts';
@@ -20,6 +23,7 @@ interface CompactorHost extends CompactionOptions {
   readonly cluster: string;
   readonly view: View;
   readonly bucket: ManagedBucket;
+  readonly index: IndexReader;
   hasLease(id: ActorId): boolean;
   owns(id: ActorId): boolean;
 }
@@ -31,6 +35,10 @@ export class Compactor {
   private unsaved: Retention | undefined;
   private compaction: Compaction | undefined;
   private readonly logSweep: LogSweep;
+  private indexer: Indexer | undefined;
+  private resets = 0;
+  /** Set if the next compaction must read the whole log. */
+  private ignoresCursor = false;
   private pause = new AbortController();
   private isStopped = false;
   private pagesCheckedAt = Number.NEGATIVE_INFINITY;
@@ -41,13 +49,7 @@ export class Compactor {
     this.unsaved = retention;
     this.logSweep = new LogSweep(host);
     this.subscriptions = [
-      view.onChange(({ key, revision, now }) => {
-        // While the view resynchronises, its changes are not entries of the log.
-        if (!view.isSynced || !this.compaction) return;
-        const write = { key, revision, sizeBytes: now?.sizeBytes, atMs: world.clock.monotonic() };
-        if (this.compaction.observe(write)) this.pause.abort();
-      }),
-      // A server that crashed may have lost writes or removals, so the index is rebuilt.
+      // A server that crashed may have lost writes or removals, so work continues from what it has stored.
       world.bus.onStatus(() => this.reset()),
       view.onEpoch(() => this.reset()),
     ];
@@ -63,6 +65,9 @@ export class Compactor {
   }
 
   private reset(): void {
+    this.resets += 1;
+    this.indexer?.stop();
+    this.indexer = undefined;
     this.compaction?.stop();
     this.compaction = undefined;
   }
@@ -96,6 +101,22 @@ export class Compactor {
     }
   }
 
+  private async begin(secretsOnly: boolean): Promise<void> {
+    const { world, bucket, index } = this.host;
+    this.reset();
+    const { resets } = this;
+    const stored = await readCheckpoint(bucket);
+    const lastRevision = await bucket.lastRevision();
+    if (resets !== this.resets) return;
+    const checkpoint = this.ignoresCursor ? undefined : stored.checkpoint;
+    const compaction = new Compaction(bucket, this.host, secretsOnly, checkpoint);
+    const onCompactionDue = () => this.pause.abort();
+    const start = { stored, lastRevision, compaction, onCompactionDue };
+    this.indexer = new Indexer({ world, bucket, rules: index.rules, ...start });
+    this.compaction = compaction;
+    this.ignoresCursor = false;
+  }
+
   private async pass(): Promise<boolean> {
     const { bucket, cluster, view } = this.host;
     const id = clusterId(cluster);
@@ -105,10 +126,15 @@ export class Compactor {
     const stored = retentionIn(view.get(keyOf(id))?.record);
     const retention = this.unsaved ? { ...stored, ...this.unsaved } : stored;
     const secretsOnly = retention === undefined;
-    if (this.compaction?.index.secretsOnly !== secretsOnly) this.reset();
-    this.compaction ??= new Compaction(bucket, this.host, secretsOnly);
-    const { compaction } = this;
-    const hasMore = await compaction.pass(view.revision, retention);
+    if (this.compaction?.index.secretsOnly !== secretsOnly || this.indexer?.isStopped || this.ignoresCursor)
+      await this.begin(secretsOnly);
+    const { compaction, indexer } = this;
+    indexer?.check();
+    if (!compaction || !(indexer?.isCurrent || indexer?.isStalled)) return false;
+    this.ignoresCursor = await compaction.hasUntrackedHistory();
+    if (this.ignoresCursor) return true;
+    const readTo = indexer.isStalled ? await bucket.lastRevision() : 0;
+    const hasMore = await compaction.pass(readTo, retention, indexer.tombstoneLimit);
     const { clock, trace } = this.host.world;
     compaction.recordRemovals().catch((error: unknown) => {
       if (compaction === this.compaction)

@@ -1,6 +1,6 @@
 // The epoch of the object store. A new one begins when the store is restored or is found to have gone back, and all its
 // revisions are above those of earlier epochs. It is stored in the cluster record. Pure.
-import type { Bucket } from '../../../messaging/ports.ts';
+import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { RecordOf } from './record.ts';
 
@@ -32,6 +32,11 @@ export function epochIn(cluster: RecordOf<'clusters'> | undefined): Epoch {
 
 export function withEpoch(cluster: RecordOf<'clusters'>, epoch: Epoch): RecordOf<'clusters'> {
   return { ...cluster, object: { ...cluster.object, spec: { ...cluster.object.spec, epoch } } };
+}
+
+export function withOffset(entry: Entry, offset: number): Entry {
+  const { revision, replaced } = entry;
+  return { ...entry, revision: revision + offset, ...(replaced ? { replaced: replaced + offset } : {}) };
 }
 
 /** `highest` is the highest revision that is known to have been issued. */

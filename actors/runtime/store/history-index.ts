@@ -1,8 +1,9 @@
 // The compactor's index of removable entries, in the order in which they became obsolete. It holds no values.
 import { REMOVALS_PREFIX } from '../../../messaging/buckets.ts';
-import type { ObsoleteRevision } from '../../../messaging/ports.ts';
+import type { Clock, Entry, ObsoleteRevision } from '../../../messaging/ports.ts';
 import { MARK_KEY } from './compaction-mark.ts';
-import { CurrentValues } from './current-values.ts';
+import { type CurrentValue, CurrentValues } from './current-values.ts';
+import { CHECKPOINT_KEY } from './index-checkpoint.ts';
 import { RESERVE_KEY } from './reserve.ts';
 
 export interface LogWrite {
@@ -12,6 +13,15 @@ export interface LogWrite {
   readonly sizeBytes: number | undefined;
   /** Monotonic time. */
   readonly atMs: number;
+  /** See {@link Entry.replaced}. */
+  readonly replaced: number | undefined;
+}
+
+/** From an entry without its value. The age of a write that `isLive` does not depend on the store's clock. */
+export function logWrite(entry: Entry, clock: Clock, isLive = false): LogWrite {
+  const { key, revision, operation, createdAt, replaced, sizeBytes = entry.value.length } = entry;
+  const atMs = clock.monotonic() - (isLive ? 0 : Math.max(0, clock.now() - createdAt));
+  return { key, revision, atMs, replaced, sizeBytes: operation === 'put' ? sizeBytes : undefined };
 }
 
 export interface ObsoleteEntry extends ObsoleteRevision {
@@ -24,11 +34,13 @@ const OVERHEAD_BYTES = 120;
 
 export class HistoryIndex {
   /** Every write up to this revision is indexed. */
-  revision = 0;
+  revision: number;
+  /** The assumed size of a value that was written before the start. */
+  meanBytes = 0;
   /** Entries that wait for the retention policy. */
   readonly history: ObsoleteEntry[] = [];
   historyBytes = 0;
-  /** Old secret values, compaction marks and removal lists, which are removed regardless of the retention policy. */
+  /** Old secret values, marks, checkpoints and removal lists, which are removed regardless of the retention. */
   readonly urgent: ObsoleteEntry[] = [];
   /** Tombstones whose values are removed, but could come back in a crash. */
   readonly unrecorded: ObsoleteEntry[] = [];
@@ -36,12 +48,15 @@ export class HistoryIndex {
   readonly tombstones: ObsoleteEntry[] = [];
   readonly secretPrefix: string;
   readonly secretsOnly: boolean;
+  private readonly start: number;
   private readonly current = new CurrentValues();
   /** The revision of each stored tombstone that is the newest entry of its key. */
   private readonly deleted = new Map<string, number>();
 
-  /** The keys of secret values start with `secretPrefix`. */
-  constructor(secretPrefix: string, secretsOnly: boolean) {
+  /** The keys of secret values start with `secretPrefix`. The writes up to `start` are left out. */
+  constructor(secretPrefix: string, secretsOnly: boolean, start = 0) {
+    this.start = start;
+    this.revision = start;
     this.secretPrefix = secretPrefix;
     this.secretsOnly = secretsOnly;
   }
@@ -57,7 +72,8 @@ export class HistoryIndex {
     if (key === RESERVE_KEY || (this.secretsOnly && !this.isSecret(key))) return;
     const sizeBytes = (write.sizeBytes ?? 0) + key.length + OVERHEAD_BYTES;
     const isDeletion = write.sizeBytes === undefined;
-    const value = this.current.replace(key, { revision, sizeBytes }, isDeletion);
+    const value =
+      this.current.replace(key, { revision, sizeBytes }, isDeletion) ?? this.earlierValue(write, sizeBytes);
     const deletedAt = this.deleted.get(key);
     const before = deletedAt === undefined ? value : { revision: deletedAt, sizeBytes: 0 };
     this.deleted.delete(key);
@@ -70,13 +86,19 @@ export class HistoryIndex {
         obsoletedBy: revision,
         sinceMs: atMs,
       };
-      if (this.isSecret(key) || key === MARK_KEY || key.startsWith(REMOVALS_PREFIX))
+      if (this.isSecret(key) || key === MARK_KEY || key === CHECKPOINT_KEY || key.startsWith(REMOVALS_PREFIX))
         this.urgent.push(obsolete);
       else this.retain(obsolete);
     }
     if (!isDeletion || this.secretsOnly) return;
     if (!this.isSecret(key)) this.deleted.set(key, revision);
     this.retain({ key, revision, sizeBytes, obsoletedBy: revision, sinceMs: atMs });
+  }
+
+  /** Adds history that is older than all that it has. */
+  prepend(entries: readonly ObsoleteEntry[]): void {
+    this.history.unshift(...entries);
+    for (const { sizeBytes } of entries) this.historyBytes += sizeBytes;
   }
 
   /** The oldest history: every entry that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */
@@ -107,6 +129,12 @@ export class HistoryIndex {
 
   tombstoneRemoved({ key, revision }: ObsoleteEntry): void {
     if (this.deleted.get(key) === revision) this.deleted.delete(key);
+  }
+
+  /** The value from before the start that a write has replaced, if it may have. */
+  private earlierValue({ revision, replaced }: LogWrite, sizeBytes: number): CurrentValue | undefined {
+    if (this.start === 0 || replaced === 0) return undefined;
+    return { revision: replaced ?? revision - 1, sizeBytes: Math.max(sizeBytes, Math.round(this.meanBytes)) };
   }
 
   private retain(entry: ObsoleteEntry): void {

@@ -21,7 +21,7 @@ import { updateWithRetry } from '../../../messaging/retry.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { readMark } from './compaction-mark.ts';
-import { EPOCH_GAP, epochIn, FIRST_EPOCH, nextEpoch, withEpoch } from './epoch.ts';
+import { EPOCH_GAP, epochIn, FIRST_EPOCH, nextEpoch, withEpoch, withOffset } from './epoch.ts';
 import { readPlainRecord, writePlainRecord } from './plain-records.ts';
 import { decodeRecord, type RecordOf } from './record.ts';
 import { clusterId } from './retention.ts';
@@ -187,16 +187,16 @@ export class ObjectBucket implements Bucket {
     await this.raw.trim(key, this.sequenceOf(revision), options);
   }
 
-  update(key: string, value: Uint8Array, expected: number): Promise<number> {
-    return this.write(key, expected, (sequence) => this.raw.update(key, value, sequence));
+  update(key: string, value: Uint8Array, expected: number, terms?: string): Promise<number> {
+    return this.write(key, expected, (sequence) => this.raw.update(key, value, sequence, terms));
   }
 
   put(key: string, value: Uint8Array): Promise<number> {
     return this.write(key, 0, () => this.raw.put(key, value));
   }
 
-  delete(key: string, expected: number, user?: string, value?: Uint8Array): Promise<number> {
-    return this.write(key, expected, (sequence) => this.raw.delete(key, sequence, user, value));
+  delete(key: string, expected: number, user?: string, value?: Uint8Array, terms?: string): Promise<number> {
+    return this.write(key, expected, (sequence) => this.raw.delete(key, sequence, user, value, terms));
   }
 
   async *watch({ fromRevision: from, signal, ...rest }: WatchOptions = {}): AsyncGenerator<WatchEvent> {
@@ -295,7 +295,7 @@ export class ObjectBucket implements Bucket {
   private lifted(stored: Entry): Entry {
     const { offset, revision } = this.epoch;
     const entry = offset === 0 ? stored : withOffset(stored, offset);
-    const isCluster = entry.key === this.clusterKey && entry.operation === 'put';
+    const isCluster = entry.key === this.clusterKey && entry.operation === 'put' && entry.value.length > 0;
     if (isCluster && epochIn(decodeRecord(entry.value, entry.key)).revision > revision) this.doubt();
     this.observe(entry);
     return entry;
@@ -401,11 +401,6 @@ export class ObjectBucket implements Bucket {
     this.isEmptyReported = true;
     return error;
   }
-}
-
-function withOffset(entry: Entry, offset: number): Entry {
-  const { revision, replaced } = entry;
-  return { ...entry, revision: revision + offset, ...(replaced && { replaced: replaced + offset }) };
 }
 
 function wentBackTo(revision: number, newest: KnownWrite): string {

@@ -63,6 +63,7 @@ class StoreSpace {
       getRevision: (...args) => raw.getRevision(...args),
       history: (...args) => raw.history(...args),
       trim: (...args) => raw.trim(...args),
+      next: raw.next?.bind(raw),
       trimAll: raw.trimAll?.bind(raw),
       recordRemovals:
         raw.recordRemovals &&

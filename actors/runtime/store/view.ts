@@ -14,6 +14,7 @@ import type { LogEvent } from './compacted-log.ts';
 import { epochIn } from './epoch.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
+import { isIndexEntry } from './index-entries.ts';
 import { isLogKey } from './log-pages.ts';
 import { RecentCache } from './recent.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
@@ -276,7 +277,8 @@ export class View {
     this.received += 1;
     if (before && revision <= before.revision) return;
     this.latest = Math.max(this.latest, revision);
-    const now = entry.operation === 'put' ? this.readChange(plural, entry) : undefined;
+    const isObject = entry.operation === 'put' && !isIndexEntry(key) && !isLogKey(key);
+    const now = isObject ? this.readChange(plural, entry) : undefined;
     if (now?.idleTag && now.idleTag === before?.idleTag && this.synced) {
       this.applyQuiet(plural, now, before);
       return;
@@ -291,11 +293,9 @@ export class View {
       this.remove(before, revision - 1);
       before = undefined;
     }
-    const isLog = isLogKey(key);
-    if (now && !isLog) this.put(now);
+    if (now) this.put(now);
     else this.drop(key);
-    if (isLog) this.listeners.notify({ key, revision, now, before, isQuiet: true }, 'logpages');
-    else if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, now, before });
+    if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, now, before });
     if (this.synced) this.waiters.wakeUpTo(this.latest);
   }
 

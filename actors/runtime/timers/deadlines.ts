@@ -56,6 +56,10 @@ export class Deadlines {
     this.timers.set(key, deadlines, revision, storedAt);
   }
 
+  revisionOf(key: string): number {
+    return this.timers.revisionOf(key);
+  }
+
   stop(): void {
     this.timers.stop();
   }

@@ -89,6 +89,11 @@ export class Timers {
     this.pruneAtSize = Math.max(MIN_PRUNE_SIZE, 2 * live.length);
   }
 
+  /** The revision whose deadlines are indexed, or 0. */
+  revisionOf(key: string): number {
+    return this.deadlinesByKey.get(key)?.revision ?? 0;
+  }
+
   forget(key: string): void {
     this.deadlinesByKey.delete(key);
     this.failures.delete(key);

@@ -47,6 +47,8 @@ export interface Round extends Clients {
   readonly random: Random;
   readonly service: Service;
   readonly members: number;
+  /** False while the last release runs. */
+  readonly isIndexed: boolean;
 }
 
 interface Data {
@@ -355,6 +357,23 @@ export const DATA: Record<string, Data> = {
   },
 
   // The last to be written, so that one timer comes due during the operation.
+  // The distant timer cannot be awaited, so the index must be able to find it.
+  'the index': {
+    async write() {},
+    async compare({ cluster, isIndexed }) {
+      if (!isIndexed) return;
+      const read = async (key: string) =>
+        (await cluster.streams.getMessage(STORE, { last_by_subj: `$KV.troupe_dev.${key}` }))!.json<any>();
+      await eventually(async () => {
+        const { deadlines } = (await read('alarms_actors_troupe_dev.default.distant')).actor;
+        const entry = await read('index-wake._.alarms_actors_troupe_dev=2Fdefault=2Fdistant');
+        expect([entry.object.spec.at]).toEqual(Object.values(deadlines));
+        const { epoch } = (await read('clusters._.dev')).object.spec;
+        expect((await read('indexes._.checkpoint')).object.status.epoch).toBe(epoch?.revision ?? 0);
+      });
+    },
+  },
+
   timers: {
     async write(round) {
       const { service, model } = round;

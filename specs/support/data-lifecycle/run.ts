@@ -2,7 +2,7 @@
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import { DATA, emptyModel } from './data.ts';
-import { eventually, type Site, STORE } from './site.ts';
+import { eventually, type Site, STORE, TODAY } from './site.ts';
 
 /** History is kept for 30 s, and a tombstone for another 150 s. */
 const COMPACTED_MS = 360_000;
@@ -29,7 +29,15 @@ export class Run {
     await site.startService();
     await using clients = await site.connect();
     const members = site.machines.length;
-    const round = { ...clients, model, random, members, service: site.service!, number: ++this.#rounds };
+    const round = {
+      ...clients,
+      model,
+      random,
+      members,
+      isIndexed: site.checkout === TODAY,
+      service: site.service!,
+      number: ++this.#rounds,
+    };
     const differences: string[] = [];
     const compare = (name: string) =>
       DATA[name]!.compare(round).catch(({ message }) => differences.push(`${name}: ${message}`));

@@ -101,3 +101,87 @@ test('a slow store is not reported as short of space', async () => {
   expect(await bucket.get('reserves._.deletions')).toBeDefined();
   expect(world.lines.filter(({ message }) => message === 'history compaction failed')).toEqual([]);
 });
+
+describe('a compactor that takes over', () => {
+  const value = (bytes: number) =>
+    Buffer.from(
+      JSON.stringify({ object: { metadata: {} }, actor: { settled: true, text: 'x'.repeat(bytes) } }),
+    );
+
+  /** The first compactor stops after 200 keys were written twice, and one of them deleted. */
+  async function handedOver(retention: Retention, options?: HostOptions) {
+    const world = new RuntimeWorld();
+    const { clock } = world;
+    const host = await world.host('h1', options);
+    const { bucket } = host;
+    let compactor = new Compactor(host, retention);
+    const writeAll = async () => {
+      for (let at = 0; at < 200; at += 1) await bucket.put(`notes_spec.default.n${at}`, value(3_000));
+    };
+    for (const _ of [1, 2]) await writeAll();
+    await bucket.delete('notes_spec.default.n0', (await bucket.get('notes_spec.default.n0'))!.revision);
+    await clock.advance(5_000);
+    const restart = async () => {
+      let reads = 0;
+      compactor.stop();
+      world.network.faults.onWatch = (_client, name) => {
+        if (name === bucket.name) reads += 1;
+        return 'ok';
+      };
+      compactor = new Compactor(host, undefined);
+      await clock.advance(5_000);
+      world.network.faults = {};
+      return reads;
+    };
+    const oldEntries = () => bucket.usage().then(({ entries, keys }) => entries - keys);
+    return { world, clock, bucket, writeAll, restart, oldEntries };
+  }
+
+  test('reads no history until it is due, and then removes its values and tombstones', async () => {
+    const { clock, bucket, restart, oldEntries } = await handedOver({ maxAgeMs: MINUTE });
+    expect(await restart()).toBeLessThan(5);
+    await bucket.put('notes_spec.default.n1', value(1));
+    await clock.advance(40_000);
+    // One is of the cluster record.
+    expect(await oldEntries()).toBe(203);
+    await clock.advance(40_000);
+    expect(await oldEntries()).toBe(0);
+    expect(await bucket.history('notes_spec.default.n0')).toHaveLength(1);
+    await restart();
+    await clock.advance(4 * MINUTE);
+    expect(await bucket.history('notes_spec.default.n0')).toEqual([]);
+    expect(await restart()).toBeLessThan(10);
+  });
+
+  test('counts the earlier history against the byte limit, and removes it first', async () => {
+    const { clock, bucket, writeAll, restart, oldEntries } = await handedOver({ maxBytes: 2 ** 20 });
+    await restart();
+    await writeAll();
+    await clock.advance(10_000);
+    expect((await oldEntries()) * 3_000).toBeLessThan(2 ** 20);
+    expect(await bucket.history('notes_spec.default.n1')).toHaveLength(2);
+    expect(await bucket.history('notes_spec.default.n199')).toHaveLength(3);
+  });
+
+  test('finds old values whose removal was lost', async () => {
+    const { clock, bucket, restart, oldEntries } = await handedOver({ maxAgeMs: MINUTE });
+    const lost = jest.spyOn(bucket, 'trim').mockResolvedValue();
+    await clock.advance(80_000);
+    lost.mockRestore();
+    expect(await oldEntries()).toBeGreaterThan(200);
+    await restart();
+    await clock.advance(5_000);
+    expect(await oldEntries()).toBe(0);
+  });
+
+  test('erases an old secret value from before the checkpoint', async () => {
+    const options = { secretPlural: 'counters', limits: { secretHistoryMs: 7_000 } };
+    const { world, clock, bucket, writeAll, restart } = await handedOver({ maxAgeMs: 60 * MINUTE }, options);
+    for (const _ of [1, 2]) await world.send('add');
+    await writeAll();
+    await clock.advance(5_000);
+    expect(await bucket.history('counters.default.c')).toHaveLength(2);
+    await restart();
+    expect(await bucket.history('counters.default.c')).toHaveLength(1);
+  });
+});

@@ -1,0 +1,159 @@
+// Finds actors by a term. The result may have too many, so the caller checks each record.
+//
+// It reads the checkpoint, then the entries, and then the headers after that checkpoint. An entry that is missing at
+// the second step has a write at the third, provided that no tombstone after the checkpoint was removed meanwhile.
+import type { Clock, Entry } from '../../../messaging/ports.ts';
+import { followEntries, headersAfter, readEntries, untilCurrent } from './bucket-reads.ts';
+import { readMark } from './compaction-mark.ts';
+import type { EpochBucket } from './epoch.ts';
+import { readCheckpoint } from './index-checkpoint.ts';
+import { decodeEntry, entryFilter, entryKey, type IndexEntry, parseEntryKey } from './index-entries.ts';
+import { decodeTerms, type IndexRules, isIndexed, type TermsHeader } from './index-terms.ts';
+import { pluralOf } from './view-entry.ts';
+
+/** A key that is written faster than the log is read leaves a gap in every round. */
+const MAX_ROUNDS = 4;
+
+export interface Found<T> {
+  /** By actor key. */
+  readonly keys: Map<string, T>;
+  /** The log was read up to this revision, which is not below any write that preceded the call. */
+  readonly revision: number;
+}
+
+export interface Unindexed {
+  /** Of the last write to the actor or to its entry. */
+  readonly revision: number;
+  /** Of the actor's last commit, if that is known. */
+  readonly header: TermsHeader | undefined;
+}
+
+export interface LookUpOptions {
+  /** Finds only this kind. Required for a term that depends on the kind's schema. */
+  readonly plural?: string;
+  readonly signal?: AbortSignal;
+}
+
+/** Errors of all methods: those of the store. */
+export class IndexReader {
+  readonly rules: IndexRules;
+  private readonly bucket: EpochBucket;
+  private readonly clock: Clock;
+
+  constructor(bucket: EpochBucket, rules: IndexRules, clock: Clock) {
+    this.clock = clock;
+    this.bucket = bucket;
+    this.rules = rules;
+  }
+
+  /** 0 without a usable checkpoint. Reads are then still complete, but take the headers of the whole log. */
+  async checkpoint(plural?: string): Promise<number> {
+    const { checkpoint } = await readCheckpoint(this.bucket);
+    if (plural && checkpoint?.schemas[plural] !== this.rules.schemas()[plural]) return 0;
+    return checkpoint?.revision ?? 0;
+  }
+
+  async isBuilt(plural?: string): Promise<boolean> {
+    return (await this.checkpoint(plural)) > 0;
+  }
+
+  /** The actors that may have the term, each with the revision of its entry, or with 0. */
+  async lookUp(term: string, options: LookUpOptions = {}): Promise<Found<number>> {
+    const { plural, signal } = options;
+    const after = await this.checkpoint(plural);
+    const keys = new Map<string, number>();
+    if (after > 0) {
+      await untilCurrent(readEntries(this.bucket, { filter: entryFilter(term), signal }), (entry) => {
+        const key = parseEntryKey(entry.key)?.actorKey;
+        if (key && entry.operation === 'delete') keys.delete(key);
+        else if (key && isOfKind(key, plural)) keys.set(key, entry.revision);
+      });
+    }
+    const { keys: recent, revision } = await this.unindexed(term, after, options);
+    for (const key of recent.keys()) keys.set(key, 0);
+    return { keys, revision };
+  }
+
+  /** The actors that may have the term without an entry, given the checkpoint `after`. */
+  async unindexed(term: string, after: number, options: LookUpOptions = {}): Promise<Found<Unindexed>> {
+    const { plural } = options;
+    const schema = plural && (this.rules.schemas()[plural] ?? '');
+    const keys = new Map<string, Unindexed>();
+    const revision = await this.readAfter(after, options, ({ key, revision, operation, terms }) => {
+      const ofEntry = after > 0 ? parseEntryKey(key) : undefined;
+      if (ofEntry?.term === term && isOfKind(ofEntry.actorKey, plural))
+        keys.set(ofEntry.actorKey, { revision, header: keys.get(ofEntry.actorKey)?.header });
+      if (!isOfKind(key, plural)) return;
+      const header = decodeTerms(terms);
+      const isKnown = header && (!plural || header.schema === schema);
+      if (operation === 'delete' || (isKnown && !Object.hasOwn(header.terms, term))) keys.delete(key);
+      else keys.set(key, { revision, header: isKnown ? header : undefined });
+    });
+    const isCompacted = after > 0 && (await readMark(this.bucket)).tombstoneRevision > after;
+    return isCompacted ? this.unindexed(term, 0, options) : { keys, revision };
+  }
+
+  /** The existing actors of a kind that were written after the checkpoint. */
+  async recent(
+    plural: string,
+    signal?: AbortSignal,
+  ): Promise<Found<{ readonly revision: number; readonly shape?: string }>> {
+    const keys = new Map<string, { revision: number; shape?: string }>();
+    const revision = await this.readAfter(await this.checkpoint(), { plural, signal }, (entry) => {
+      if (entry.operation === 'delete') keys.delete(entry.key);
+      else if (isOfKind(entry.key, plural))
+        keys.set(entry.key, { revision: entry.revision, shape: decodeTerms(entry.terms)?.shape });
+    });
+    return { keys, revision };
+  }
+
+  /** Reports the entries of a term, and then each change, until `signal` is aborted. A deleted one is undefined. */
+  async follow(
+    term: string,
+    signal: AbortSignal,
+    listener: (actorKey: string, entry: IndexEntry | undefined) => void,
+  ): Promise<void> {
+    const { bucket } = this;
+    const filter = entryFilter(term);
+    const report = (entry: Entry) => {
+      const key = parseEntryKey(entry.key)?.actorKey;
+      if (key && isIndexed(key)) listener(key, decodeEntry(entry));
+    };
+    // nats-server 2.9 can skip writes made while it creates the consumer of a snapshot.
+    const after = await bucket.lastRevision();
+    await untilCurrent(readEntries(bucket, { filter, signal }), report);
+    for await (const event of followEntries(bucket, this.clock, { filter, after, signal }))
+      if (event.type === 'entry') report(event.entry);
+  }
+
+  /** Deletes an outdated entry. The indexer writes it again if the actor has the term. Never rejects. */
+  async discard(term: string, actorKey: string, entryRevision: number): Promise<void> {
+    if (entryRevision > 0) await this.bucket.delete(entryKey(term, actorKey), entryRevision).catch(() => {});
+  }
+
+  /** A write that was removed during the read has a later one, so a gap is followed by another round. */
+  private async readAfter(
+    after: number,
+    { plural, signal }: LookUpOptions,
+    onEntry: (entry: Entry) => void,
+  ): Promise<number> {
+    const { bucket } = this;
+    let revision = after;
+    for (let round = 0; round < MAX_ROUNDS; round += 1) {
+      const [from, last] = [revision, await bucket.lastRevision()];
+      if (last <= from) break;
+      const filter = from === 0 && plural ? `${plural}.>` : undefined;
+      let count = 0;
+      revision = await untilCurrent(headersAfter(bucket, from, { filter, signal }), (entry) => {
+        count += 1;
+        onEntry(entry);
+      });
+      if (revision >= last && count >= revision - from) break;
+    }
+    return revision;
+  }
+}
+
+function isOfKind(key: string, plural: string | undefined): boolean {
+  return (!plural || pluralOf(key) === plural) && isIndexed(key);
+}
