@@ -12,6 +12,13 @@ test('the guide shows the sandbox example', () => {
   );
 });
 
+test('the guide shows the sender of the fan-out example, which system/fan-out.spec.ts runs', () => {
+  const example = readFileSync('examples/kinds/fan-out.ts', 'utf8');
+  expect(readFileSync('docs/guides/actor-messages.md', 'utf8')).toContain(
+    example.slice(example.indexOf('export const Post')),
+  );
+});
+
 test('a sandbox replaces a deleted or failed pod, and takes no pod from a client', async () => {
   await using cluster = await startCluster({
     definitions: [Sandbox],

@@ -183,6 +183,23 @@ test('deleted actors that have messages for each other are both removed', async 
   expect([before.length, (await uids()).filter((uid) => before.includes(uid))]).toEqual([2, []]);
 });
 
+test('at most 64 events to a kind are in flight, and one that does not answer delays no other', async () => {
+  const { world, run, api, sender } = await started();
+  const asked = new Set<string>();
+  world.network.faults = {
+    onMessage: (_from, _to, subject) =>
+      /\.mail\.\w+\.ledgers_/.test(subject) && asked.add(subject) ? 'drop' : 'deliver',
+  };
+  await run(
+    Promise.all(Array.from({ length: 80 }, (_, at) => sender.send({ ...relay(add(1)), to: `l${at}` }))),
+  );
+  await run(sender.send({ ...relay({ type: 'later' } as never), to: 'b', kind: 'relays.actors.troupe.dev' }));
+  expect([asked.size, (await run(api.list('relays'))).items.length]).toEqual([64, 2]);
+  world.network.faults = {};
+  await world.clock.advance(20_000);
+  expect((await run(api.list('ledgers'))).items).toHaveLength(80);
+});
+
 test('a full outbox refuses the event, and accepts it again when it has drained', async () => {
   const { world, run, serve, ledgers, sender } = await started();
   await run(ledgers.stop());
