@@ -60,7 +60,8 @@ export async function runChannel(
   const { base } = endpoint;
   // Not retry(): the browser's bundle has no Clock.
   for (let joins = 0; ; await backOff(0)) {
-    while (!shared.has(base) && opening.has(base)) await opening.get(base);
+    const until = Date.now() + OPENING_MS;
+    while (!shared.has(base) && opening.has(base) && Date.now() < until) await opening.get(base);
     if (init.signal.aborted) return undefined;
     const channel = { id: `${++lastId}`, endpoint, path, init, onMessage };
     const mayJoin = joins++ < MAX_JOINS;
