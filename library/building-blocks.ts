@@ -57,6 +57,7 @@ export const HOST_OPTIONS = fields<host.StartHostOptions>({
   nodeEpoch: hidden,
   observeRequest: hidden,
   omitsWaiting: hidden,
+  followedKinds: hidden,
   extraPlugin: hidden,
   builtInKinds: hidden,
 });

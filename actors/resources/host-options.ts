@@ -43,6 +43,8 @@ export interface HostOptions {
   readonly hostedKind?: string;
   /** The kinds of which the view must have every object, however many there are. */
   readonly keptKinds?: readonly string[];
+  /** @internal The kinds that the view follows, besides those. Default: all. */
+  readonly followedKinds?: readonly string[];
   /** @internal True if no service reads this host's view, which can then omit the actors that wait for a deadline. */
   readonly omitsWaiting?: boolean;
   /** A running view in the same process, to share instead of starting another. */

@@ -56,14 +56,16 @@ export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
 export { Waker } from './sharding/waker.ts';
+export { OUTSIDE_WRITE } from './sharding/unseen-writes.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
 export { Compactor } from './store/compactor.ts';
 export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
+export type { Follower } from './store/followers.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
-export { hostView } from './store/host-view.ts';
+export { allowsSelection, hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
 export { type IndexRules, wakeTerms } from './store/index-terms.ts';
 export {

@@ -26,10 +26,12 @@ import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
 import { ShardOwnership } from './sharding/shard-ownership.ts';
 import { Shards } from './sharding/shards.ts';
 import { hostNameTakenError, untilNameIsFree } from './sharding/unique-name.ts';
+import { OUTSIDE_WRITE, UnseenWrites } from './sharding/unseen-writes.ts';
 import { type HostViewOptions, hostView, observeStoredVersions } from './store/host-view.ts';
 import { IndexReader } from './store/index-reader.ts';
 import { type IndexRules, WAKE_RULES } from './store/index-terms.ts';
 import { ObjectBucket } from './store/object-bucket.ts';
+import type { ActorRecord } from './store/record.ts';
 import type { ManagedBucket } from './store/reserve.ts';
 import { manageSpace, type StoreSpaceOptions } from './store/store-space.ts';
 import { type ReadableVersions, StoredVersions } from './store/versions.ts';
@@ -75,6 +77,12 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   /** @internal */
   readonly departures: Departures;
   readonly releases: MixedReleases;
+  /** @internal */
+  readonly unseenWrites = new UnseenWrites(this);
+  /** @internal Each gets the records of this host's actors that the view does not show, possibly out of order. */
+  readonly storedListeners = new Set<ActivationHost['observeStored']>();
+  /** @internal Called for each heartbeat of a host that expects every view to follow every kind. */
+  onPeerWithFeed: (() => void) | undefined;
   messageLog: MessageLog | undefined;
   protected readonly hosts: HostMembership;
   /** Without it, messages from nodes are not served. */
@@ -133,6 +141,10 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       bus,
       subjects,
       reads: () => this.reads,
+      ...(view.isSelective && {
+        stored: () => this.versions.all,
+        onPeerStored: this.onPeerStored.bind(this),
+      }),
       holds: () => this.shards.all,
       release: () => this.releases.announcement,
       since: () => this.leases.since,
@@ -180,7 +192,12 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       subjects: this.subjects,
       newId: () => this.nextId(),
       rules: () => this.nodeAuthorizer,
-      deliver: (id, message) => this.catalog.activate(id).deliver(message),
+      deliver: (id, message) => {
+        const { type, cause } = message.event;
+        if (cause === OUTSIDE_WRITE.cause && type === OUTSIDE_WRITE.type && !this.view.follows(id.plural))
+          void this.unseenWrites.check(id).then(() => message.answer({ ok: true, value: {} }));
+        else this.catalog.activate(id).deliver(message);
+      },
     });
   }
 
@@ -221,6 +238,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     await Promise.all([loaded, untilNameIsFree({ ...world, subjects, host, limits })]);
     this.onViewLoaded();
     if (shardGroup) answerPings(world.bus, subjects, shardGroup, stopped);
+    if (shardGroup && !view.follows(shardGroup)) void this.unseenWrites.keepCheckingPaused();
     this.hosts.start();
     await (this.newerRecords.check()?.then(() => this.leases.start()) ?? this.leases.start());
     if (!shardGroup && this.leases.highestSeen > view.revision) await this.checkLeasedRevision();
@@ -420,6 +438,27 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     const message = { event, id: this.nextId(), answer: () => {}, ...fields };
     if (this.hasLease(id)) this.catalog.activate(id).deliver(message);
     else message.answer({ ok: false, error: actorMovedError(keyOf(id)) });
+  }
+
+  /** All hosts must know the same stored versions, or they would not agree on who can own a shard. */
+  private onPeerStored(stored: ReadableVersions | undefined): void {
+    const { shardGroup } = this;
+    if (!stored) this.onPeerWithFeed?.();
+    else if (shardGroup && this.versions.raise(shardGroup, Number(stored[shardGroup]) || 1))
+      this.shards.scheduleBalance();
+  }
+
+  /** @internal */
+  observeStored(key: string, record: ActorRecord | undefined, revision: number): void {
+    const { shardGroup } = this;
+    if (record && shardGroup && this.versions.observe(shardGroup, record)) this.shards.scheduleBalance();
+    for (const listener of this.storedListeners) listener(key, record, revision);
+  }
+
+  /** @internal For a change that the view does not show. */
+  observeChange(change: Change): void {
+    this.observeStored(change.key, change.now?.record, change.revision);
+    this.onViewChange(change);
   }
 
   /** Passes a change on to the activation and the deadline index, since another host may have written it. */

@@ -68,6 +68,6 @@ async function sourceOf(options: ReplicaOptions): Promise<RecordSource> {
   const bucket = await objectBucket(options, { create: false });
   return {
     bucket,
-    view: hostView(bucket, { world, limits: KERNEL_LIMITS, digestIfIdle, omitsWaiting: true }),
+    view: hostView(bucket, { world, cluster, limits: KERNEL_LIMITS, digestIfIdle, omitsWaiting: true }),
   };
 }

@@ -1,14 +1,12 @@
-// Reads and follows the records of actors, through the store and the view that this replica already has. A stream
-// therefore costs no subscription in NATS, and does not load an idle actor.
+// Reads and follows the records of actors through the store, so a stream does not load an idle actor.
 import {
-  type Change,
+  type Follower,
   objectRevisionOf,
   recordIn,
   throwNoLeader,
   type View,
 } from '../../actors/runtime/index.ts';
 import type { Bucket, Entry } from '../../messaging/ports.ts';
-import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { uidOf, type Version } from './snapshots.ts';
 
@@ -17,22 +15,15 @@ export interface RecordSource {
   readonly bucket: Bucket;
 }
 
-export interface Follower {
-  next(version: Version): void;
-  /** Changes may have been missed, so the follower must start again. */
-  end(): void;
-}
+export type { Follower };
 
 const versionOf = (entry: Entry): Version => ({ revision: entry.revision, record: recordIn(entry) });
 
 export class Records {
   readonly #source: RecordSource;
-  readonly #followers = new Map<string, Set<Follower>>();
-  #listeners: (() => void)[] = [];
 
   constructor(source: RecordSource) {
     this.#source = source;
-    source.view.stopped.addEventListener('abort', () => this.#endAll());
   }
 
   /** Sees every write that was acknowledged before the call. Errors: `UNAVAILABLE`. */
@@ -78,40 +69,19 @@ export class Records {
 
   /** Passes on each later change of the key. Returns the function that stops. Errors: `UNAVAILABLE`. */
   follow(key: string, follower: Follower): () => void {
-    const { view } = this.#source;
-    if (!view.isSynced || view.stopped.aborted)
-      throw new TroupeError('UNAVAILABLE', 'the replica is not following the store');
-    if (this.#followers.size === 0)
-      this.#listeners = [view.onChange((change) => this.#changed(change)), view.onGap(() => this.#endAll())];
-    const followers = this.#followers.get(key) ?? new Set();
-    this.#followers.set(key, followers.add(follower));
-    return () => {
-      if (!followers.delete(follower) || followers.size > 0) return;
-      this.#followers.delete(key);
-      if (this.#followers.size === 0) for (const stop of this.#listeners) stop();
-    };
+    return this.#source.view.followers.follow(key, follower);
   }
 
   async #at(key: string, revision: number): Promise<Version | undefined> {
     const { bucket, view } = this.#source;
     const seen = view.get(key);
-    if (seen?.revision === revision) return { revision, record: seen.record };
+    const record = seen?.revision === revision ? seen.record : view.recent.recordAt(key, revision);
+    if (record) return { revision, record };
     const entry = await bucket.getRevision(key, revision).catch(throwNoLeader);
     return entry && versionOf(entry);
   }
 
   async #history(key: string, from?: number): Promise<Version[]> {
     return (await this.#source.bucket.history(key, from).catch(throwNoLeader)).map(versionOf);
-  }
-
-  #endAll(): void {
-    for (const followers of [...this.#followers.values()]) for (const one of [...followers]) one.end();
-  }
-
-  #changed({ key, revision, now }: Change): void {
-    const followers = this.#followers.get(key);
-    if (!followers) return;
-    const version = { revision, record: now?.record };
-    for (const follower of [...followers]) follower.next(version);
   }
 }

@@ -91,7 +91,12 @@ export class NatsBucket implements Bucket {
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
     if (options?.confirmed && (this.#quorum.isReplicated || this.#hasGrown)) await this.lastRevision();
-    const entry = await this.#newest(key);
+    let entry = await this.#newest(key);
+    if (options?.confirmed && this.#quorum.hasAbsentReplica) {
+      // A former leader that has just come back can reply first, until it hears from its successor.
+      const again = await this.#newest(key);
+      if ((again?.revision ?? 0) > (entry?.revision ?? 0)) entry = again;
+    }
     if (!entry || !(await this.#removalList()).has(entry)) return entry;
     // The cached list may be from before the stream was restored, and would then name a current value.
     this.#input.removals!.expire();

@@ -9,6 +9,8 @@ import type { StreamApi, StreamInfo } from './stream-api.ts';
 
 /** Allows for coarse timestamps. Well below the shortest election timeout. */
 const TOLERANCE_MS = 100;
+/** Above the interval of Raft's heartbeats. */
+const ABSENT_MS = 1_500;
 const NANOS_PER_MS = 1_000_000;
 
 export interface QuorumOptions {
@@ -20,6 +22,8 @@ export interface QuorumOptions {
 }
 
 export class Quorum {
+  /** True if a replica was out of contact at the last round. It may be a former leader that still answers reads. */
+  hasAbsentReplica = false;
   readonly #options: QuorumOptions;
   #replicas: number;
   #running: Promise<unknown> | undefined;
@@ -62,6 +66,9 @@ export class Quorum {
     if (hasBarrier) await api.barrier(stream, canDelete);
     const info = await api.info(stream);
     this.#replicas = info.config.num_replicas;
+    this.hasAbsentReplica = (info.cluster?.replicas ?? []).some(({ active = 0, current }) =>
+      active > 0 ? active > ABSENT_MS * NANOS_PER_MS : !current,
+    );
     if (!this.isReplicated) return info.state.last_seq;
     if (!hasBarrier) return this.#confirm();
     if (hasQuorumContact(info, clock.monotonic() - startedAt + TOLERANCE_MS)) return info.state.last_seq;

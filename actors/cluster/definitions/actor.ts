@@ -1,6 +1,7 @@
 // The CustomResourceDefinition kind. Deleting a definition deletes its objects first.
 
 import * as t from 'io-ts';
+import { idOfKey } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
@@ -17,7 +18,7 @@ import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';
 import { defineKind, deleteObject, summarize, writeObjects } from '../../resources/index.ts';
-import { hasHost, objectBucket, type View, type ViewEntry } from '../../runtime/index.ts';
+import { hasHost, OUTSIDE_WRITE, objectBucket, type View, type ViewEntry } from '../../runtime/index.ts';
 import { definitionMachine } from './machine.ts';
 
 const namesSummary = summarize(({ record }: ViewEntry<Definition>) => {
@@ -92,19 +93,24 @@ function checkNamesFree({ metadata, spec }: Definition, view: View): void {
 
 /** Resolves to true when no object is left. With `force`, the objects' finalizers and cleanup are skipped. */
 async function deleteObjects(force: boolean, scope: EffectScope): Promise<boolean> {
-  const { view, world, cluster, object } = scope;
+  const { world, cluster, object } = scope;
   const plural = storagePlural(object.metadata.name);
   const bucket = await objectBucket({ world, cluster });
+  const view = await scope.view.ofKind(plural);
   await view.reach(await bucket.lastRevision());
   await view.idle.load(plural);
   const entries = [...view.all(plural)];
   // If no process hosts a user's kind, no actor can run its cleanup. Deleting the records uninstalls the kind.
   const isHosted = Boolean(object.metadata.annotations?.[HOSTED]);
-  if (force || (isHosted && !(await hasHost(world.bus, subjectsOf(cluster), plural)))) {
-    for (const { key, revision } of entries) await view.reach(await bucket.delete(key, revision));
+  const isRunning = isHosted && (await hasHost(world.bus, subjectsOf(cluster), plural));
+  if (force || (isHosted && !isRunning)) {
+    for (const { key, revision } of entries) {
+      await view.reach(await bucket.delete(key, revision));
+      if (isRunning && scope.view.isSelective) await scope.ask(idOfKey(key), OUTSIDE_WRITE).catch(() => {});
+    }
   } else {
     const live = entries.filter(({ record }) => record.object.metadata.deletionTimestamp === undefined);
-    await writeObjects({ writes: live.map(deleteObject) }, scope);
+    await writeObjects({ writes: live.map(deleteObject) }, { ...scope, view });
   }
   return view.count(plural) === 0 && view.idle.isWhole(plural);
 }

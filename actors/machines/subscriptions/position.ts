@@ -114,8 +114,9 @@ export class Position {
    * because the store has read the stream and has never gone back.
    */
   private async newestMark(): Promise<Place | undefined> {
-    const { view } = this.host;
     const { kind, key } = this.source;
+    const view = await this.host.view.ofKind(kind.plural);
+    await view.idle.loadIfSmall(kind.plural);
     if (this.epoch === 0 && !view.idle.isWhole(kind.plural)) return undefined;
     const stopKeeping = view.idle.keep(kind.plural);
     try {

@@ -52,7 +52,7 @@ export class ReadHandler {
     const bucket = this.bucketOf(id.plural);
     const key = keyOf(id);
     const revision = Number(options.resourceVersion ?? 0);
-    if (allowsStale(options)) {
+    if (allowsStale(options) && (id.plural === 'events' || this.host.view.follows(id.plural))) {
       const { view, headers } = await this.viewFor(id.plural, 0, true);
       const seen = view.get(key);
       if (seen) return { value: presentRecord(seen.record, seen.revision), headers };
@@ -116,13 +116,16 @@ export class ReadHandler {
     const exact = isExact ? version : position?.revision;
     const minRevision = exact ?? version;
     // Later pages use the snapshot of the first page, regardless of newer writes.
-    const started = position?.revision === undefined ? undefined : await this.startedView(kind.plural);
+    const started = position?.revision === undefined ? undefined : await this.startedView(kind.plural, exact);
     const { view, headers } =
       started?.isSynced && started.revision >= minRevision
         ? { view: started, headers: undefined }
-        : await this.viewFor(kind.plural, minRevision, !position && allowsStale(options));
+        : await this.viewFor(kind.plural, minRevision, !position && allowsStale(options), exact);
     if (view.revision < minRevision)
       throw revisionTooLargeError(position ? 'GONE' : 'TIMEOUT', minRevision, view);
+    if (!view.idle.isWhole(kind.plural) && !position && !selectedKey(kind, criteria))
+      await view.idle.loadIfSmall(kind.plural);
+    const source = { bucket: this.host.bucket, world: this.host.world, view };
     const turn = startPage();
     if (turn) await turn;
     if (turn && !view.isSynced) throw new TroupeError('UNAVAILABLE', 'the host is reloading the store');
@@ -139,11 +142,11 @@ export class ReadHandler {
     };
     const isLarge = view.idle.summaryIfLarge(kind.plural) !== undefined;
     if (position ? isStorePosition(position.after) && isCustomPlural(kind.plural) : isLarge)
-      return { value: await pageFromStore(this.host, kind, revision, request) };
+      return { value: await pageFromStore(source, kind, revision, request) };
     // A list that began in key order also ends in it.
     if (isLarge) await view.idle.load(kind.plural);
     const changes = recentChanges(view, kind, revision);
-    if (changes.some(({ lacksBefore }) => lacksBefore)) await restoreOldValues(this.host, changes);
+    if (changes.some(({ lacksBefore }) => lacksBefore)) await restoreOldValues(source, changes);
     if (!view.idle.isWhole(kind.plural))
       throw new TroupeError('UNAVAILABLE', `${kind.plural} have left the view`);
     return {
@@ -159,10 +162,10 @@ export class ReadHandler {
       throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" is not supported for a watch');
     }
     const version = Number(options.resourceVersion ?? 0);
-    const { view } = await this.viewFor(kind.plural, version, allowsStale(options));
+    const isInitial = options.sendInitialEvents ?? version === 0;
+    const { view } = await this.viewFor(kind.plural, version, allowsStale(options), isInitial ? 0 : version);
     // The store never issued this revision, as after a restore. Waiting for it would skip the changes until then.
     if (view.revision < version) throw revisionTooLargeError('GONE', version, view);
-    const isInitial = options.sendInitialEvents ?? version === 0;
     const from = isInitial ? 'objects' : version || 'now';
     const timeoutMs = Number(options.timeoutSeconds ?? 0) * 1_000 || Number.POSITIVE_INFINITY;
     const ports = { bus, clock, subjects: this.host.subjects };
@@ -176,7 +179,7 @@ export class ReadHandler {
         const changes = recentChanges(view, kind, from).filter(
           (change) => change.key === (key ?? change.key),
         );
-        await restoreOldValues(this.host, changes);
+        await restoreOldValues({ bucket: this.host.bucket, view }, changes);
       }
       await streamWatch({ kind, view, criteria, ...given, id: random.uuid(), from, timeoutMs, ...ports });
     } finally {
@@ -188,17 +191,23 @@ export class ReadHandler {
     return plural === 'events' ? this.events : this.host.bucket;
   }
 
-  private async startedView(plural: string): Promise<View | undefined> {
-    return plural === 'events' ? this.events.startedView : this.host.view;
+  private async startedView(plural: string, since?: number): Promise<View | undefined> {
+    return plural === 'events' ? this.events.startedView : this.host.view.ofKind(plural, since);
   }
 
   /**
    * Returns the view after it has caught up with the store, and waits briefly for `minRevision`. If the store does not
    * respond within `staleReadAfterMs`, a view that is fully loaded and recently confirmed may be returned instead,
-   * with a warning in `headers`.
+   * with a warning in `headers`. The caller needs the changes after `since`.
    */
-  private async viewFor(plural: string, minRevision: number, mayBeStale: boolean): Promise<ConfirmedView> {
-    const view = plural === 'events' ? await this.events.view() : this.host.view;
+  private async viewFor(
+    plural: string,
+    minRevision: number,
+    mayBeStale: boolean,
+    since?: number,
+  ): Promise<ConfirmedView> {
+    const opening = plural === 'events' ? this.events.view() : this.host.view.ofKind(plural, since);
+    const view = opening instanceof Promise ? await opening : opening;
     const confirmed = view.freshness.confirm();
     const { world, limits } = this.host;
     const isLate = mayBeStale && !(await succeedsWithin(world.clock, limits.staleReadAfterMs, confirmed));

@@ -22,7 +22,7 @@ export function isStorePosition(after: string): boolean {
 
 /** The view must have reached `revision`. Errors: `GONE`, `UNAVAILABLE`, `BAD_REQUEST`. */
 export async function pageFromStore(
-  host: VerbHost,
+  host: Pick<VerbHost, 'bucket' | 'view' | 'world'>,
   kind: Kind,
   revision: number,
   request: PageRequest,
@@ -74,7 +74,7 @@ function positionIn(after: string | undefined, revision: number): number {
 
 /** The value at `revision` of each key that was written since, up to now; undefined if it did not exist. */
 async function replacedSince(
-  host: VerbHost,
+  host: Pick<VerbHost, 'bucket' | 'view' | 'world'>,
   kind: Kind,
   revision: number,
   criteria: ListCriteria,

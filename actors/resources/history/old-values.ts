@@ -12,7 +12,11 @@ export async function restoreOldValues(
 ): Promise<void> {
   const incomplete = changes.filter(({ lacksBefore }) => lacksBefore);
   const restore = async (change: PastChange) => {
-    const { key, revision, now } = change;
+    const { key, revision, replaced, now } = change;
+    if (replaced) {
+      const old = await bucket.getRevision(key, replaced);
+      return old && view.backlog.restore(change, recordIn(old) && new ViewEntry(old));
+    }
     const history = await bucket.history(key);
     const previous = history.findLast((entry) => entry.revision < revision);
     if (previous) {

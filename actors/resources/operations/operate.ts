@@ -2,7 +2,7 @@
 //
 // The host writes the record itself, so the request needs no replica of the service, and works for an actor whose
 // machine or mailbox is the problem. The compare-and-set makes that safe: a replica whose activation has missed the
-// write loses its next commit, and loads the record again.
+// write loses its next commit, and loads the record again. An owner that may not follow the kind is told of the write.
 
 import { type ActorEdit, checkedEdit, type Operation } from '../../../messaging/actor-operations.ts';
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
@@ -24,6 +24,7 @@ import {
   commitFailedError,
   committedLog,
   type LoadedRecord,
+  OUTSIDE_WRITE,
   OutsideWriter,
   objectRevisionOf,
   recordIn,
@@ -67,6 +68,8 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
     });
   } catch (error) {
     throw hasCode(error, 'STALE_REVISION') ? commitFailedError(keyOf(id), error) : error;
+  } finally {
+    if (host.view.isSelective) await askOwner(host, request, OUTSIDE_WRITE).catch(() => {});
   }
 }
 

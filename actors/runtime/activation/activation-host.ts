@@ -6,6 +6,7 @@ import type { Behavior } from '../behavior.ts';
 import type { FactPublisher } from '../facts/facts.ts';
 import type { ActorLimits, RuntimeLimits } from '../limits.ts';
 import type { IndexReader } from '../store/index-reader.ts';
+import type { ActorRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { MessageLog } from '../telemetry/message-log.ts';
@@ -48,6 +49,10 @@ export interface ActivationHost {
   readonly readsAllKinds: boolean;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
+  /** @internal */
+  readonly unseenWrites: { expect(id: ActorId): Promise<void> };
+  /** @internal Reports what was read or committed, for a kind that the view does not follow. */
+  observeStored(key: string, record: ActorRecord | undefined, revision: number): void;
   /** Errors: `UNAVAILABLE` if the store has left the epoch of the view, in which a write was decided. */
   checkEpoch(): void;
   nextId(): string;

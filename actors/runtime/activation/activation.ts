@@ -444,7 +444,7 @@ export class Activation implements ActiveActor {
       this.host.checkEpoch();
       return await send();
     } catch (error) {
-      this.cache.invalidate();
+      this.cache.writeFailed(error);
       throw hasCode(error, 'STALE_REVISION') ? new LostCommit(error.message, { cause: error }) : error;
     }
   }

@@ -1,9 +1,10 @@
 // An activation's cached record: not loaded, absent, or present at a revision. It reads the record, writes it with
 // compare-and-set and invalidates it. The cache can be stale; only the next compare-and-set confirms it.
 
-import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
+import { MAX_HISTORY, MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import { type ActorId, isCustomPlural } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import type { ActorHandle, Decider } from '../behavior.ts';
 import {
@@ -42,6 +43,8 @@ import { commit } from './commit.ts';
 const STALE_READ_MS = 25;
 /** After a pause of this length, a stale read is accepted: the compare-and-set still protects the record. */
 const MAX_STALE_READ_MS = 1_000;
+/** After this many commits, the versions of a former owner are copied before the store's history loses them. */
+const COPY_AFTER_COMMITS = 16;
 /** Room in a NATS message for headers and for encryption. */
 const HEADER_BYTES = 2_048;
 /** Stands for the revision of a commit that has not been sent yet, which is higher than any other. */
@@ -61,8 +64,10 @@ export class CachedRecord {
   private loaded = false;
   /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
   revision = 0;
-  /** The newest revision that the view has shown. */
+  /** The newest revision that is known to be stored. */
   private newest = 0;
+  /** Since the record was read. */
+  private commits = 0;
   /** The version of the stored record. Only a rollback overwrites it with an older version. */
   private storedVersion = 1;
   /** The terms of the stored record. Undefined if its kind is not indexed. */
@@ -103,11 +108,17 @@ export class CachedRecord {
     if ((entry?.revision ?? 0) !== this.revision) this.invalidate();
   }
 
+  private get isInView(): boolean {
+    return this.host.view.follows(this.id.plural);
+  }
+
   private async read(): Promise<void> {
+    if (!this.isInView) this.observeRevision(this.revision);
     let entry = await this.host.bucket.get(this.key);
     if (this.mayLoseWork(entry)) entry = await this.host.bucket.get(this.key, { confirmed: true });
     const stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
     this.indexed = this.indexedOf(stored);
+    if (entry && !this.isInView) this.host.observeStored(this.key, stored, entry.revision);
     const record = stored && upgradeRecord(stored, this.codec, this.key);
     this.storedVersion = stored ? versionOf(stored) : 1;
     this.set(record, entry?.revision ?? 0);
@@ -117,6 +128,7 @@ export class CachedRecord {
     // A former leader that has not yet noticed the election can return a stale value.
     this.observeRevision(this.host.view.get(this.key)?.revision ?? 0);
     this.loaded = true;
+    this.commits = 0;
   }
 
   /** True if the read may be from a former leader, and would drop timers or work that no view brings back. */
@@ -207,7 +219,8 @@ export class CachedRecord {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
       value = encodeRecord(stored);
     }
-    host.view.expect(key, value, stored, codec.isModifiedInPlace);
+    const isInView = host.view.follows(this.id.plural);
+    if (isInView) host.view.expect(key, value, stored, codec.isModifiedInPlace);
     const revision = await this.write(stored, value, (expected, terms) => {
       const write = host.bucket.update(key, value, expected, terms);
       host.deadlines.backlog.track(write);
@@ -215,7 +228,26 @@ export class CachedRecord {
     });
     this.storedVersion = version;
     this.outcomes = outcomesAtRevision(stored.actor.outcomes, revision);
+    if (isInView) return revision;
+    host.view.recent.add(key, revision, value);
+    host.observeStored(key, stored, revision);
+    if (++this.commits === COPY_AFTER_COMMITS) this.copyAwaitedVersions();
     return revision;
+  }
+
+  /** Reads the versions whose senders may still retry, unless this process has them. */
+  private copyAwaitedVersions(): void {
+    const { bucket, view } = this.host;
+    const done = Object.values(this.outcomes?.sessions ?? {}).flatMap((session) => session.done);
+    const revisions = [...new Set(done.map(([, revision]) => Math.abs(revision)))].sort((a, b) => b - a);
+    for (const revision of revisions.slice(0, MAX_HISTORY)) {
+      if (view.recent.has(this.key, revision)) continue;
+      bucket.getRevision(this.key, revision).then(
+        (entry) => entry?.operation === 'put' && view.recent.add(this.key, revision, entry.value),
+        // A retry reads the store again.
+        () => {},
+      );
+    }
   }
 
   /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */
@@ -234,6 +266,7 @@ export class CachedRecord {
       this.host.bucket.delete(this.key, expected, user, value, terms),
     );
     this.outcomes = outcomesAtRevision(outcomes, revision);
+    if (!this.isInView) this.host.observeStored(this.key, undefined, revision);
     return revision;
   }
 
@@ -296,7 +329,7 @@ export class CachedRecord {
     this.newest = Math.max(this.newest, revision);
   }
 
-  /** True if the view has shown a newer revision than the cached one. */
+  /** True if a newer revision than the cached one is known. */
   get isStale(): boolean {
     return this.loaded && this.newest > this.revision;
   }
@@ -304,6 +337,14 @@ export class CachedRecord {
   /** Invalidates the cache if another host has written a newer revision. */
   invalidateIfStale(): void {
     if (this.isStale) this.invalidate();
+  }
+
+  /** Invalidates the cache. Without a view of the kind, the error is the only sign of a newer revision. */
+  writeFailed(error: unknown): void {
+    this.invalidate();
+    if (this.isInView) return;
+    if (hasCode(error, 'STALE_REVISION')) this.observeRevision(Number(error.details.revision ?? 0));
+    else if (hasCode(error, 'TIMEOUT')) void this.host.unseenWrites.expect(this.id);
   }
 
   invalidate(): void {

@@ -132,14 +132,16 @@ function lostReply(): ActorReply {
   return { ok: false, error: appliedWithoutResult('its result is no longer retained') };
 }
 
-/** The store keeps 64 versions of a key. The view's backlog reaches further back for a busy object. */
+/** The store keeps 64 versions of a key. This process's memory reaches further back for a busy object. */
 async function versionAt(host: ActivationHost, key: string, revision: number): Promise<Version | undefined> {
   const entry = await host.bucket.getRevision(key, revision);
   if (entry?.operation === 'delete') {
     const { applied, outcomes } = decodeTombstone(entry.value);
     return { applied, request: outcomes?.current };
   }
-  const record = entry ? decodeRecord(entry.value, key) : inBacklog(host, key, revision);
+  const record = entry
+    ? decodeRecord(entry.value, key)
+    : (host.view.recent.recordAt(key, revision) ?? inBacklog(host, key, revision));
   return record && { applied: record.actor.applied, request: record.actor.outcomes?.current, record };
 }
 

@@ -22,6 +22,9 @@ export interface HostHeartbeat extends HostIncarnation {
   readonly sessions?: true;
   // COMPAT(0.4.0): absent from its hosts. Those that announce a `release` keep receipts, and those of 0.3.0 do not.
   readonly receipts?: true;
+  // COMPAT(0.4.0): absent from its hosts, which also send no `OUTSIDE_WRITE`.
+  /** From a host that does not follow every kind: the newest record versions that it knows to be stored. */
+  readonly stored?: ReadableVersions;
   /** In a shard group, the release of its kind that the host runs. */
   readonly release?: string;
   readonly moves?: ShardMoves;

@@ -36,6 +36,9 @@ export interface HostMembershipOptions {
   readonly incarnation: string;
   readonly limits: RuntimeLimits;
   readonly reads: () => ReadableVersions;
+  /** Undefined if the host does not announce them. */
+  readonly stored?: () => ReadableVersions | undefined;
+  readonly onPeerStored?: (stored: ReadableVersions | undefined) => void;
   readonly holds: () => readonly number[];
   readonly release?: () => Pick<HostHeartbeat, 'release' | 'moves'>;
   /** See {@link HostHeartbeat.since}. */
@@ -272,6 +275,7 @@ export class HostMembership {
       sentAt,
       state,
       reads: reads(),
+      stored: this.options.stored?.(),
       holds,
       sessions: true,
       receipts: true,
@@ -311,6 +315,7 @@ export class HostMembership {
     const last = this.peers.get(beat.host)?.beat;
     if (last?.incarnation === beat.incarnation && beat.number <= last.number) return;
     this.deadIncarnations.delete(beat.incarnation);
+    this.options.onPeerStored?.(beat.stored);
     if (beat.state === 'gone') this.peers.delete(beat.host);
     else this.peers.set(beat.host, { beat, at: now });
     if (last?.incarnation !== beat.incarnation || last.state !== beat.state) onChange();

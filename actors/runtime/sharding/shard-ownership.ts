@@ -25,14 +25,16 @@ const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 5_000;
 
 export class ShardOwnership {
+  /** Counts the times that another host may have served a shard that this one has now. */
+  acquisitions = 0;
   private readonly options: ShardOwnershipOptions;
   private readonly mailboxes = new Map<number, Subscription>();
   /** Newly acquired shards whose actors have not been scanned yet. */
   private readonly acquired = new Set<number>();
   /** Shards that were handed over with no work in flight. */
   private readonly drainedShards = new Set<number>();
-  /** The keys of actors that are being loaded for their work. */
-  private readonly loading = new Set<string>();
+  /** The actors that are being loaded for their work, each with the last record that was reported. */
+  private readonly loading = new Map<string, ActorRecord | undefined>();
   private readonly acquiredRevisions = new Map<number, number>();
   private readonly idleUpgrades: IdleUpgrades;
   private shardListener: ((shards: ReadonlySet<number>) => void) | undefined;
@@ -87,9 +89,11 @@ export class ShardOwnership {
 
   private scheduleScan(shard: number): void {
     const { world, view } = this.options;
-    this.acquiredRevisions.set(shard, view.revision);
+    // The revision of a selective view can be seconds old, so no request counts as later until it is confirmed.
+    this.acquiredRevisions.set(shard, view.isSelective ? Infinity : view.revision);
     if (this.acquired.size === 0) world.clock.after(0, () => this.scanAcquired());
     this.acquired.add(shard);
+    this.acquisitions += 1;
   }
 
   /** Stops receiving messages for the shard, and waits for its work to finish, up to a timeout. */
@@ -122,26 +126,30 @@ export class ShardOwnership {
   }
 
   /**
-   * Loads an actor whose running work differs from its record in the view. That happens after a takeover, and
+   * Loads an actor whose running work differs from its stored record. That happens after a takeover, and
    * after a commit whose outcome this host did not learn.
    */
   checkWork(id: ActorId, record: ActorRecord | undefined, failures = 0): void {
-    const { world, catalog, view, signal, hasLease, nextId } = this.options;
+    const { world, catalog, signal, hasLease, nextId } = this.options;
     const key = keyOf(id);
+    if (this.loading.has(key)) {
+      this.loading.set(key, record);
+      return;
+    }
     const matches =
       catalog.find(key)?.decider.work?.matches(record) ??
       !catalog.behavior(id.plural)?.needsActivation?.(record);
-    if (matches || signal.aborted || !hasLease(id) || this.loading.has(key)) return;
-    this.loading.add(key);
-    const revision = view.get(key)?.revision;
+    if (matches || signal.aborted || !hasLease(id)) return;
+    this.loading.set(key, record);
     const check = (count: number) => {
+      const last = this.loading.get(key);
       this.loading.delete(key);
-      this.checkWork(id, view.get(key)?.record, count);
+      this.checkWork(id, last, count);
     };
     const answer: ActorMessage['answer'] = (reply) => {
       if (!reply.ok)
         world.clock.after(backOff(failures, FIRST_RETRY_MS, MAX_RETRY_MS), () => check(failures + 1));
-      else if (view.get(key)?.revision !== revision) check(0);
+      else if (this.loading.get(key) !== record) check(0);
       else this.loading.delete(key);
     };
     catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }, answer));
@@ -175,6 +183,7 @@ export class ShardOwnership {
     const acquired = new Set(this.acquired);
     this.acquired.clear();
     if (signal.aborted) return;
+    if (view.isSelective) void this.confirmRevisions(acquired);
     const nowMs = this.options.world.clock.now();
     const unsettled: ActorId[] = [];
     for (const entry of shardGroup ? view.all(shardGroup) : view.everything()) {
@@ -199,6 +208,12 @@ export class ShardOwnership {
     this.shardListener?.(acquired);
     this.wake(unsettled);
     this.idleUpgrades.add(acquired);
+  }
+
+  private async confirmRevisions(shards: ReadonlySet<number>): Promise<void> {
+    const { view } = this.options;
+    await view.freshness.confirm().catch(() => {});
+    for (const shard of shards) this.acquiredRevisions.set(shard, view.revision);
   }
 
   /** Activates in batches, because each actor is read from the store. */

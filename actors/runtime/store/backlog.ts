@@ -50,16 +50,52 @@ export class Backlog {
   }
 
   /** The new value counts only if the view may drop it. Otherwise it is current, or the old value of a later change. */
-  push(plural: string, { key, revision, now, before }: Change, atMs: number, isWhole: boolean): void {
+  push(
+    plural: string,
+    { key, revision, replaced, now, before }: Change,
+    atMs: number,
+    isWhole: boolean,
+  ): void {
     const queue = this.queues.get(plural) ?? { changes: [], head: 0, bytes: 0, floor: this.floor };
     this.queues.set(plural, queue);
-    const change = { key, revision, now, before, atMs, lacksBefore: !isWhole && !before, bytes: 0 };
+    const lacksBefore = !isWhole && !before && replaced !== 0;
+    const change = { key, revision, replaced, now, before, atMs, lacksBefore, bytes: 0 };
     queue.changes.push(change);
     this.charge(
       queue,
       change,
       OVERHEAD_BYTES + (before?.sizeBytes ?? 0) + (isWhole ? 0 : (now?.sizeBytes ?? 0)),
     );
+  }
+
+  /** @internal The revision after which it has every change of the kind. */
+  floorOf(plural: string): number {
+    return this.queues.get(plural)?.floor ?? this.floor;
+  }
+
+  /** @internal Drops the changes of one kind; its history starts again after `revision`. */
+  restart(plural: string, revision: number): void {
+    this.bytes -= this.queues.get(plural)?.bytes ?? 0;
+    this.queues.set(plural, { changes: [], head: 0, bytes: 0, floor: revision });
+  }
+
+  /** @internal Adds the changes from after `revision` up to the floor, unless a later one shows that some are missing. */
+  prepend(plural: string, revision: number, earlier: readonly Change[], atMs: number): void {
+    const floor = this.floorOf(plural);
+    const later = this.since(plural, floor);
+    const found = new Set(earlier.map((change) => change.revision));
+    const isMissing = (at = 0) => at > revision && at <= floor && !found.has(at);
+    // A change that lacks its old value fails only the readers of its key.
+    if (later.some(({ replaced, lacksBefore }) => !lacksBefore && isMissing(replaced))) return;
+    this.restart(plural, revision);
+    for (const change of earlier) this.push(plural, change, atMs, false);
+    const queue = this.queues.get(plural)!;
+    for (const change of later) {
+      const { bytes } = change;
+      change.bytes = 0;
+      queue.changes.push(change);
+      this.charge(queue, change, bytes);
+    }
   }
 
   /** Sets the old value that a change lacks. */

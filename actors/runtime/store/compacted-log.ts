@@ -16,6 +16,11 @@ export type LogEvent =
   /** During the load of a service's view: the idle records of this kind are left out. */
   | { readonly type: 'omitted'; readonly plural: string; readonly summary: IdleSummaryJson };
 
+export interface LogOptions extends WatchOptions {
+  /** @internal Takes the place of a `current` event, for a log that can become current while it waits for an entry. */
+  readonly onCurrent?: (revision: number) => void;
+}
+
 type Source = Pick<Bucket, 'name' | 'get' | 'lastRevision' | 'watch'>;
 
 export class CompactedLog {
@@ -32,7 +37,7 @@ export class CompactedLog {
   }
 
   async *watch({ fromRevision, signal }: Omit<WatchOptions, 'filter'> = {}): AsyncGenerator<LogEvent> {
-    let cursor = fromRevision === undefined ? yield* this.load(signal) : fromRevision - 1;
+    let cursor = fromRevision === undefined ? yield* loadNewest(this.bucket, { signal }) : fromRevision - 1;
     /** While catching up: the last revision before the first gap. A load lacks the keys written during it. */
     let completeTo = fromRevision === undefined ? cursor : undefined;
     let target = cursor;
@@ -57,20 +62,20 @@ export class CompactedLog {
     }
   }
 
-  /**
-   * Yields the newest entry of each key and returns the revision after which the log must be replayed. The replay uses
-   * a new consumer, because nats-server 2.9 can skip writes made while it creates a last-per-subject consumer.
-   */
-  private async *load(signal: AbortSignal | undefined): AsyncGenerator<WatchEvent, number> {
-    const start = await this.bucket.lastRevision();
-    for await (const event of this.bucket.watch({ signal })) {
-      if (event.type === 'current' || event.entry.revision > start) break;
-      yield event;
-    }
-    return start;
-  }
-
   private mark(): Promise<CompactionMark> {
     return readMark(this.bucket);
   }
+}
+
+/**
+ * Yields the newest entry of each key and returns the revision after which the log must be replayed. The replay uses a
+ * new consumer, because nats-server 2.9 can skip writes made while it creates a last-per-subject consumer.
+ */
+export async function* loadNewest(bucket: Source, options: WatchOptions): AsyncGenerator<WatchEvent, number> {
+  const start = await bucket.lastRevision();
+  for await (const event of bucket.watch(options)) {
+    if (event.type === 'current' || event.entry.revision > start) break;
+    yield event;
+  }
+  return start;
 }

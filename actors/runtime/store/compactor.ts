@@ -9,7 +9,7 @@ import { readCheckpoint } from './index-checkpoint.ts';
 import type { IndexReader } from './index-reader.ts';
 import { Indexer } from './indexer.ts';
 import { LogSweep } from './log-removal.ts';
-import { PAGES, removeExpiredPages } from './request-pages.ts';
+import { removeExpiredPages } from './request-pages.ts';
 import type { ManagedBucket } from './reserve.ts';
 import { clusterId, type Retention, retentionIn, saveRetention } from './retention.ts';
 import type { View } from './view.ts';
@@ -143,7 +143,7 @@ export class Compactor {
         });
     });
     if (retention && !hasMore) await bucket.keepReserve(compaction.hasQuota);
-    const isDue = clock.monotonic() - this.pagesCheckedAt >= PAGE_CHECK_MS && view.count(PAGES) > 0;
+    const isDue = clock.monotonic() - this.pagesCheckedAt >= PAGE_CHECK_MS;
     if (isDue && !(await removeExpiredPages(bucket, view, clock.now())))
       this.pagesCheckedAt = clock.monotonic();
     return hasMore;

@@ -1,9 +1,12 @@
-// Creates the view of one of the cluster's hosts, which reads the object bucket itself.
+// Creates the view of a process that reads the object bucket itself. A cluster's host follows every kind. A standalone
+// replica follows a selection, so that what it receives does not grow with the commits of other replicas.
+
 import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { backlogLimits } from './backlog.ts';
 import { CompactedLog } from './compacted-log.ts';
+import { FollowedKinds } from './followed-kinds.ts';
 import type { IdleOptions } from './idle-records.ts';
 import type { StoredVersions } from './versions.ts';
 import { View } from './view.ts';
@@ -12,6 +15,17 @@ export interface HostViewOptions
   extends Partial<Pick<IdleOptions, 'keptKinds' | 'digestIfIdle' | 'omitsWaiting'>> {
   readonly world: World;
   readonly limits: RuntimeLimits;
+  readonly cluster: string;
+  /** @internal The kinds to follow, besides `keptKinds` and the runtime's own. Default: all. */
+  readonly followedKinds?: readonly string[];
+}
+
+/** A selective view needs further consumers for lists, watches and followers: up to a few for each kind. */
+const MIN_CONSUMERS = 1_000;
+
+/** False if the store allows so few consumers that a process must follow every kind with one. */
+export async function allowsSelection(bucket: Bucket): Promise<boolean> {
+  return ((await bucket.usage()).maxWatches ?? MIN_CONSUMERS) >= MIN_CONSUMERS;
 }
 
 export function hostView(bucket: Bucket, options: HostViewOptions): View {
@@ -23,13 +37,16 @@ export function hostView(bucket: Bucket, options: HostViewOptions): View {
     }
     throw new TroupeError('UNAVAILABLE', `the read of ${filter} was interrupted`);
   }
-  return new View({
-    bucket: new CompactedLog(bucket),
+  const shared = {
     clock: world.clock,
     trace: world.trace,
     ...backlogLimits(limits),
     idle: { maxBytes: limits.idleRecordBytes, keptKinds, digestIfIdle, omitsWaiting, scan },
-  });
+  };
+  const { cluster, followedKinds } = options;
+  if (!followedKinds || !bucket.next) return new View({ ...shared, bucket: new CompactedLog(bucket) });
+  return new FollowedKinds({ bucket, cluster, limits, shared, plurals: [...followedKinds, ...keptKinds] })
+    .view;
 }
 
 /** For a shared view, which has been loaded already, so that its records do not arrive as changes. */

@@ -13,7 +13,7 @@ import type { Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type Freshness, succeedsWithin } from './freshness.ts';
-import { IdleKind, type IdleSummary, type IdleSummaryJson } from './idle-totals.ts';
+import { IdleKind, type IdleSummary, type IdleSummaryJson, OVERHEAD_BYTES } from './idle-totals.ts';
 import type { ActorRecord, ActorState } from './record.ts';
 import { pluralOf, type ViewEntry } from './view-entry.ts';
 
@@ -40,6 +40,8 @@ export interface IdleOptions {
   readonly omitsWaiting?: boolean;
   /** The kinds that are always whole. */
   readonly keptKinds: readonly string[];
+  /** @internal For a view that loads nothing at its start: its only kind, and the kinds that were found to be large. */
+  readonly onDemand?: { readonly plural: string; readonly largeKinds: Set<string> };
   /** Reads the current entries that match a filter. It may skip keys that are written meanwhile. */
   scan(filter: string, signal: AbortSignal): AsyncIterable<Entry>;
 }
@@ -47,6 +49,8 @@ export interface IdleOptions {
 interface View {
   readonly freshness: Freshness;
   readonly stopped: AbortSignal;
+  /** @internal */
+  follows(plural: string): boolean;
   get(key: string): ViewEntry | undefined;
   all(plural: string): Iterable<ViewEntry>;
 }
@@ -102,7 +106,14 @@ export class IdleRecords {
 
   /** True if the view has every object of the kind. */
   isWhole(plural: string): boolean {
-    return this.kinds.get(plural)?.isPartial !== true;
+    return this.kinds.get(plural)?.isPartial !== true && this.view.follows(plural);
+  }
+
+  /** @internal True while a reader keeps a kind or a key, or records are being loaded. */
+  get hasReaders(): boolean {
+    return (
+      this.keptKeys.size > 0 || this.loads.size > 0 || [...this.kinds.values()].some((one) => one.keepers > 0)
+    );
   }
 
   /** Undefined unless the kind is partial, or is whole only because it is kept. */
@@ -144,6 +155,16 @@ export class IdleRecords {
     if (kind.isPartial) throw loadingError(plural);
   }
 
+  /** @internal Makes the kind of a view that loads on demand whole, unless it is large. Errors: `UNAVAILABLE`. */
+  async loadIfSmall(plural: string): Promise<void> {
+    const largeKinds = this.options?.onDemand?.largeKinds;
+    if (!largeKinds || largeKinds.has(plural) || this.isWhole(plural)) return;
+    const kind = this.kindOf(plural);
+    kind.loading ??= this.loadWhileKept(plural, kind, this.options!.maxBytes);
+    await succeedsWithin(this.host.clock, LOAD_WAIT_MS, kind.loading);
+    if (kind.isPartial && !largeKinds.has(plural)) throw loadingError(plural);
+  }
+
   /** Keeps one object in the view. `loaded` resolves when the view has it, if it exists. Errors: `UNAVAILABLE`. */
   keepKey(key: string): { readonly loaded: Promise<void>; stopKeeping(): void } {
     const plural = pluralOf(key);
@@ -182,7 +203,7 @@ export class IdleRecords {
     try {
       await previous;
       for await (const entry of this.options!.scan(`${plural}.>`, signal)) {
-        const found = keys.has(entry.key) ? undefined : this.host.read(entry);
+        const found = keys.has(entry.key) || entry.operation !== 'put' ? undefined : this.host.read(entry);
         if (found) yield found;
       }
     } finally {
@@ -237,6 +258,7 @@ export class IdleRecords {
 
   /** Called by the view before it reloads, since it then misses deletions. */
   reset(): void {
+    if (this.options?.onDemand) this.kindOf(this.options.onDemand.plural).isPartial = true;
     for (const key of this.waiting.keys()) if (!this.view.get(key)) this.waiting.delete(key);
     for (const { cancel } of this.loads) cancel.abort();
   }
@@ -268,13 +290,17 @@ export class IdleRecords {
     }
   }
 
-  private async loadWhileKept(plural: string, kind: IdleKind): Promise<void> {
+  private async loadWhileKept(plural: string, kind: IdleKind, maxBytes?: number): Promise<void> {
     const { clock, trace } = this.host;
     const { stopped } = this.view;
     // Not retry(): it gives up when nothing keeps the kind any more, which is checked after each delay.
     for (let failures = 0; ; failures += 1) {
       try {
-        await this.read(`${plural}.>`, new AbortController());
+        if (!(await this.read(`${plural}.>`, new AbortController(), maxBytes))) {
+          this.options!.onDemand?.largeKinds.add(plural);
+          if (kind.keepers > 0) continue;
+          break;
+        }
         kind.isPartial = false;
         kind.keptUntilMs = clock.monotonic() + LINGER_MS;
         break;
@@ -291,18 +317,24 @@ export class IdleRecords {
 
   /**
    * Adds the omitted records that match the filter. The caller keeps them, so a key that is written meanwhile is either
-   * in the view or in `deleted` once the view has caught up. Every other key has the value that was read.
+   * in the view or in `deleted` once the view has caught up. Every other key has the value that was read. Resolves to
+   * false, and adds nothing, if the idle records exceed `maxBytes` while no reader keeps the kind.
    */
-  private async read(filter: string, cancel: AbortController): Promise<void> {
+  private async read(filter: string, cancel: AbortController, maxBytes = Infinity): Promise<boolean> {
     const { host, view } = this;
     const load = { plural: pluralOf(filter), deleted: new Set<string>(), cancel };
     const kind = this.kindOf(load.plural);
     const found = new Map<string, ViewEntry | undefined>();
+    const busy = new Set<string>();
+    let { bytes } = kind;
     this.loads.add(load);
     try {
       for await (const entry of this.options!.scan(filter, cancel.signal)) {
         if (view.get(entry.key)) continue;
         const read = entry.operation === 'put' ? host.read(entry) : undefined;
+        if (read && this.options!.digestIfIdle(read.record) === undefined) busy.add(entry.key);
+        else bytes += entry.value.length + OVERHEAD_BYTES;
+        if (bytes > maxBytes && kind.keepers === 0) return false;
         read?.compact();
         found.set(entry.key, read);
       }
@@ -313,9 +345,10 @@ export class IdleRecords {
         cancel.signal.throwIfAborted();
         if (!entry || load.deleted.has(key) || view.get(key)) continue;
         host.add(entry);
-        if (!this.keptKeys.has(key)) kind.track(key, entry);
+        if (!this.keptKeys.has(key) && !busy.has(key)) kind.track(key, entry);
       }
       cancel.signal.throwIfAborted();
+      return true;
     } finally {
       this.loads.delete(load);
     }

@@ -5,7 +5,7 @@ import type { ActorRecord } from './record.ts';
 import type { ViewEntry } from './view-entry.ts';
 
 /** Estimated heap use of an entry, apart from its value. */
-const OVERHEAD_BYTES = 512;
+export const OVERHEAD_BYTES = 512;
 /** Stands for all further digests in a summary. No release has it. */
 const OTHER_DIGESTS = '*';
 const MAX_DIGESTS = 8;

@@ -21,6 +21,10 @@ export class RecentCache<T> {
     [this.old, this.young, this.bytes] = [this.young, new Map(), 0];
   }
 
+  get(key: string): T | undefined {
+    return this.young.get(key) ?? this.old.get(key);
+  }
+
   has(key: string): boolean {
     return this.young.has(key) || this.old.has(key);
   }

@@ -1,15 +1,15 @@
 // The pages that hold the older receipts of a busy actor (ledger/receipts.ts). Each is a plain record in the object
 // bucket, so it is replicated and backed up with its actor, and outlives the actor's deletion.
 
-import type { ActorId } from '../../../messaging/identity.ts';
-import type { Bucket } from '../../../messaging/ports.ts';
+import { type ActorId, toToken } from '../../../messaging/identity.ts';
+import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Receipt } from '../ledger/receipts.ts';
 import { plainRecord } from './plain-records.ts';
 import type { ActorRecord } from './record.ts';
 import type { View } from './view.ts';
-import type { EntryOf } from './view-entry.ts';
+import { type EntryOf, readEntry } from './view-entry.ts';
 
 export const PAGES = 'requestids';
 export const PAGE_KIND = 'RequestIds';
@@ -44,15 +44,44 @@ const expiryOf = ({ record }: EntryOf<typeof PAGES>): number => record.object.sp
 
 /** Removes a batch of expired pages. One that was written again meanwhile stays. Resolves to true if more are due. */
 export async function removeExpiredPages(bucket: Bucket, view: View, nowMs: number): Promise<boolean> {
-  const expired = [...view.all(PAGES)].filter((entry) => {
-    const until = entry.summary(expiryOf);
-    entry.compact();
-    return until + GRACE_MS < nowMs;
-  });
+  const untilMs = nowMs - GRACE_MS;
+  const expired = view.follows(PAGES)
+    ? expiredInView(view, untilMs)
+    : await expiredInStore(bucket, view.stopped, untilMs);
   for (const { key, revision } of expired.slice(0, MAX_REMOVALS)) {
     await bucket.delete(key, revision).catch((error: unknown) => {
       if (!hasCode(error, 'STALE_REVISION')) throw error;
     });
   }
   return expired.length > MAX_REMOVALS;
+}
+
+type Page = Pick<Entry, 'key' | 'revision'>;
+
+function expiredInView(view: View, untilMs: number): Page[] {
+  return [...view.all(PAGES)].filter((entry) => {
+    const until = entry.summary(expiryOf);
+    entry.compact();
+    return until < untilMs;
+  });
+}
+
+/**
+ * The pages of a kind expire in about the order in which they were written, so only their headers are read after the
+ * first one that has not expired. A page that expires out of turn is removed late.
+ */
+async function expiredInStore(bucket: Bucket, signal: AbortSignal, untilMs: number): Promise<Page[]> {
+  const expired: Page[] = [];
+  const finished = new Set<string>();
+  const options = { filter: `${PAGES}.>`, headersOnly: true, signal };
+  for await (const event of bucket.watch(options)) {
+    if (event.type === 'current' || expired.length > MAX_REMOVALS) break;
+    const { key, revision, operation } = event.entry;
+    const [kind] = key.split(toToken('/'));
+    const entry = operation === 'put' && !finished.has(kind!) && (await bucket.getRevision(key, revision));
+    const page = entry && (readEntry(entry) as EntryOf<typeof PAGES> | undefined);
+    if (page && expiryOf(page) < untilMs) expired.push({ key, revision });
+    else if (page) finished.add(kind!);
+  }
+  return expired;
 }

@@ -7,10 +7,12 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import { MARK_KEY } from './compaction-mark.ts';
 import type { EpochBucket } from './epoch.ts';
+import { throwNoLeader } from './freshness.ts';
 import { decodeRecord } from './record.ts';
 import { freeReserve, holdReserve, isFreed, type ManagedBucket, RESERVE_KEY } from './reserve.ts';
 import { clusterId, retentionIn } from './retention.ts';
 import type { View } from './view.ts';
+import { pluralOf } from './view-entry.ts';
 
 /** How long a write waits for each step that frees space. The step keeps running after this timeout. */
 const WAIT_MS = 1_500;
@@ -108,7 +110,7 @@ class StoreSpace {
     send: () => Promise<number>,
   ): Promise<number> {
     const bytes = value?.length ?? 0;
-    if (value && !this.freesSpace(key, value)) {
+    if (value && !(await this.freesSpace(key, value))) {
       await this.removeHistory();
       this.checkDisk(diskBytesFor(bytes));
       if (this.isReserveInUse) await this.restoreReserve(bytes);
@@ -131,8 +133,13 @@ class StoreSpace {
   }
 
   /** True for a step of a graceful deletion, and for a value that is smaller than the one it replaces. */
-  private freesSpace(key: string, value: Uint8Array): boolean {
-    if (value.length < (this.options.view.get(key)?.sizeBytes ?? 0)) return true;
+  private async freesSpace(key: string, value: Uint8Array): Promise<boolean> {
+    const { view } = this.options;
+    const before = view.idle.isWhole(pluralOf(key))
+      ? view.get(key)
+      : await this.raw.get(key).catch(throwNoLeader);
+    const isDeleted = before && 'operation' in before && before.operation === 'delete';
+    if (before && !isDeleted && value.length < before.value.length) return true;
     return decodeRecord(value, key).object.metadata.deletionTimestamp !== undefined;
   }
 

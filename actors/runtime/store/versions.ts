@@ -95,6 +95,10 @@ export class StoredVersions {
     return this.raise(plural, versionOf(record));
   }
 
+  get all(): ReadableVersions {
+    return Object.fromEntries(this.newest);
+  }
+
   raise(plural: string, version: number): boolean {
     if (version <= (this.newest.get(plural) ?? 1)) return false;
     this.newest.set(plural, version);

@@ -103,6 +103,8 @@ export interface Change<T = AnyObject> {
   readonly now: ViewEntry<T> | undefined;
   /** Undefined when the key did not exist, or when the view had omitted it. */
   readonly before: ViewEntry<T> | undefined;
+  /** @internal The key's previous revision, if the log names it; 0 if it had none. */
+  readonly replaced?: number;
   /**
    * The actor was idle and without deadlines, and still is, and nothing keeps its kind. Such a change gives no host any
    * work, so a listener that is not a reader of the object should not decode it.

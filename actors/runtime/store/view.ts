@@ -1,22 +1,24 @@
 // One process's read model of a bucket: the newest value of every key, fed by a single watcher. Lists, watches, the
 // node table and the deadline index read it, so that nothing scans the store on a timer. It can lag behind the store,
 // so a caller that needs a consistent read first waits for the required revision. It omits the idle records of a
-// large user's kind (idle-records.ts).
+// large user's kind (idle-records.ts). The view of a standalone replica follows only some kinds (host-view.ts).
 
 import type { ObjectKey } from '../../../messaging/identity.ts';
-import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
+import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { exponential, keepRunning } from '../../../messaging/retry.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { RUNTIME_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
-import type { LogEvent } from './compacted-log.ts';
+import type { LogEvent, LogOptions } from './compacted-log.ts';
 import { epochIn } from './epoch.ts';
+import { Followers } from './followers.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { isIndexEntry } from './index-entries.ts';
 import { isLogKey } from './log-pages.ts';
 import { RecentCache } from './recent.ts';
+import { RecentVersions } from './recent-versions.ts';
 import type { ActorRecord, ObjectIn } from './record.ts';
 import { RevisionWaiters } from './revision-waiters.ts';
 import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
@@ -27,7 +29,9 @@ const DECODED_BYTES = 4 * 1024 * 1024;
 
 export interface ViewOptions {
   readonly bucket: Pick<Bucket, 'name' | 'lastRevision'> & {
-    watch(options: WatchOptions): AsyncIterable<LogEvent>;
+    watch(options: LogOptions): AsyncIterable<LogEvent>;
+    /** @internal Only in a log that does not receive every write. */
+    advanceTo?(revision: number): void;
   };
   readonly clock: Clock;
   readonly trace: Trace;
@@ -37,6 +41,16 @@ export interface ViewOptions {
   readonly backlogBytes?: number;
   /** Default: every record stays in the view. */
   readonly idle?: IdleOptions;
+  /** @internal Default: it follows every kind. */
+  readonly selection?: Selection;
+}
+
+/** @internal The kinds that a view follows, and its access to the others. */
+export interface Selection {
+  readonly bucket: Bucket;
+  readonly plurals: ReadonlySet<string>;
+  follow(plural: string): Promise<void>;
+  viewOf(plural: string, since: number): Promise<View>;
 }
 
 interface OwnWrite {
@@ -49,6 +63,10 @@ export class View {
   readonly freshness: Freshness;
   readonly idle: IdleRecords;
   readonly backlog: Backlog;
+  /** @internal */
+  readonly followers: Followers;
+  /** @internal */
+  readonly recent: RecentVersions;
   /** The revision that identifies the epoch of the store, as of the last complete load. */
   epoch = 0;
   private readonly options: ViewOptions;
@@ -76,7 +94,10 @@ export class View {
       lastRevision: () => options.bucket.lastRevision(),
       reach: (revision) => this.reach(revision),
     });
-    this.backlog = new Backlog(options.backlog, options.backlogBytes ?? RUNTIME_LIMITS.watchBacklogBytes);
+    const { backlogBytes = RUNTIME_LIMITS.watchBacklogBytes } = options;
+    this.backlog = new Backlog(options.backlog, backlogBytes);
+    this.recent = new RecentVersions(backlogBytes);
+    this.followers = new Followers({ ...options, view: this, bucket: options.selection?.bucket });
     this.waiters = new RevisionWaiters(options.clock);
     const entries = {
       read: (entry: Entry) => this.read(entry),
@@ -126,6 +147,37 @@ export class View {
     return this.synced;
   }
 
+  /** @internal True if it does not follow every kind. */
+  get isSelective(): boolean {
+    return this.options.selection !== undefined;
+  }
+
+  /** @internal If false, the view cannot be relied on for any record or change of the kind. */
+  follows(plural: string): boolean {
+    return this.options.selection?.plurals.has(plural) ?? true;
+  }
+
+  /** @internal Follows the kind for as long as the view runs. Resolves when its records are loaded. Never rejects. */
+  async follow(plural: string): Promise<void> {
+    if (!this.follows(plural)) await this.options.selection!.follow(plural);
+  }
+
+  /**
+   * @internal This view if it follows the kind, and otherwise a temporary one (kind-views.ts), with the changes after
+   * `since` if they are retained. Errors: `UNAVAILABLE`.
+   */
+  ofKind(plural: string, since = 0): View | Promise<View> {
+    return this.follows(plural) ? this : this.options.selection!.viewOf(plural, since);
+  }
+
+  /** @internal Reports a stored record of a kind that the view has begun to follow as an addition. */
+  addStored(entry: Entry): void {
+    const now = this.get(entry.key) || entry.operation !== 'put' ? undefined : this.read(entry);
+    if (!now) return;
+    this.put(now);
+    this.emit({ key: now.key, revision: now.revision, now, before: undefined }, false);
+  }
+
   get<Plural extends string>(key: ObjectKey<Plural>): EntryOf<Plural> | undefined {
     return this.kinds.get(pluralOf(key))?.get(key) as EntryOf<Plural> | undefined;
   }
@@ -155,6 +207,7 @@ export class View {
   /** Resolves when `revision` has been seen; rejects with TIMEOUT after `withinMs`, or FORBIDDEN. */
   async reach(revision: number, withinMs = 10_000): Promise<void> {
     if (this.synced && this.latest >= revision) return;
+    this.options.bucket.advanceTo?.(revision);
     await this.waiters.wait(revision, withinMs, () => {
       const text = `"${this.options.bucket.name}" was not read up to revision ${revision} within ${withinMs} ms`;
       return new TroupeError('TIMEOUT', `${text} (at ${this.latest})`);
@@ -237,7 +290,7 @@ export class View {
       const fromRevision = resumable ? this.latest + 1 : undefined;
       let unseen: Set<string> | undefined;
       let isReloading = !resumable;
-      for await (const event of bucket.watch({ signal, fromRevision })) {
+      const apply = (event: LogEvent) => {
         progressed();
         if (isReloading) unseen ??= this.beginReload();
         if (event.type === 'entry') {
@@ -254,7 +307,9 @@ export class View {
           resumable = true;
           this.caughtUp(event.revision);
         }
-      }
+      };
+      const onCurrent = (revision: number) => apply({ type: 'current', revision });
+      for await (const event of bucket.watch({ signal, fromRevision, onCurrent })) apply(event);
     });
   }
 
@@ -271,12 +326,15 @@ export class View {
   }
 
   private applyEntry(entry: Entry): void {
-    const { key, revision } = entry;
+    const { key, revision, replaced } = entry;
     const plural = pluralOf(key);
     let before = this.kinds.get(plural)?.get(key);
     this.received += 1;
-    if (before && revision <= before.revision) return;
     this.latest = Math.max(this.latest, revision);
+    if (before && revision <= before.revision) {
+      if (this.synced) this.waiters.wakeUpTo(this.latest);
+      return;
+    }
     const isObject = entry.operation === 'put' && !isIndexEntry(key) && !isLogKey(key);
     const now = isObject ? this.readChange(plural, entry) : undefined;
     if (now?.idleTag && now.idleTag === before?.idleTag && this.synced) {
@@ -295,12 +353,19 @@ export class View {
     }
     if (now) this.put(now);
     else this.drop(key);
-    if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, now, before });
+    if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, replaced, now, before });
     if (this.synced) this.waiters.wakeUpTo(this.latest);
   }
 
   private applyQuiet(plural: string, now: ViewEntry, before: ViewEntry): void {
-    const change = { key: now.key, revision: now.revision, now, before, isQuiet: true };
+    const change = {
+      key: now.key,
+      revision: now.revision,
+      replaced: before.revision,
+      now,
+      before,
+      isQuiet: true,
+    };
     now.idleTag = before.idleTag;
     this.kinds.get(plural)!.set(now.key, now);
     this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
@@ -350,11 +415,10 @@ export class View {
     return seen;
   }
 
-  private emit(change: Change): void {
+  private emit(change: Change, isInLog = this.synced): void {
     const { key, now, before } = change;
     const plural = pluralOf(key);
-    if (this.synced)
-      this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
+    if (isInLog) this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
     this.listeners.notify(change, plural);
     if (before) evict(before);
     this.idle.applied(key, now, !this.wasSynced);

@@ -1,0 +1,28 @@
+// The recent versions of this process's actors, for the kinds that its view does not follow. The store keeps only 64
+// versions of a key, and the reply to a retry is rebuilt from the version that its first attempt stored.
+import { RecentCache } from './recent.ts';
+import { type ActorRecord, decodeRecord } from './record.ts';
+
+/** Estimated heap use of a version, apart from its value. */
+const OVERHEAD_BYTES = 1_024;
+
+export class RecentVersions {
+  private readonly values: RecentCache<Uint8Array>;
+
+  constructor(maxBytes: number) {
+    this.values = new RecentCache(maxBytes);
+  }
+
+  add(key: string, revision: number, value: Uint8Array): void {
+    this.values.set(`${revision} ${key}`, value, value.length + OVERHEAD_BYTES);
+  }
+
+  has(key: string, revision: number): boolean {
+    return this.values.has(`${revision} ${key}`);
+  }
+
+  recordAt(key: string, revision: number): ActorRecord | undefined {
+    const value = this.values.get(`${revision} ${key}`);
+    return value && decodeRecord(value, key);
+  }
+}
