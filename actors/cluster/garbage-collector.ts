@@ -251,7 +251,7 @@ export function garbageCollection(): SharedRule {
   return { source: collector.source, verbFor: (entry, view) => collector.of(view).verbFor(entry) };
 }
 
-function groupKindOf({ apiVersion, kind }: Pick<Kind, 'apiVersion' | 'kind'>): string {
+export function groupKindOf({ apiVersion, kind }: Pick<Kind, 'apiVersion' | 'kind'>): string {
   return `${apiVersion.slice(0, apiVersion.indexOf('/') + 1)}${kind}`;
 }
 
@@ -259,7 +259,7 @@ function isMissing({ owner, reference }: Edge): boolean {
   return owner !== undefined && owner.uid !== reference.uid;
 }
 
-function policyOf({ deletionTimestamp, finalizers = [] }: ObjectMeta): Policy | undefined {
+export function policyOf({ deletionTimestamp, finalizers = [] }: ObjectMeta): Policy | undefined {
   if (deletionTimestamp === undefined) return undefined;
   return (Object.keys(PROPAGATION) as Policy[]).find((policy) => finalizers.includes(PROPAGATION[policy]));
 }

@@ -22,6 +22,7 @@ import {
   checkedRetention,
   type Retention,
   saveFactSetting,
+  type View,
   Waker,
 } from '../runtime/index.ts';
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
@@ -32,6 +33,7 @@ import { registerCustomKinds } from './definitions/registration.ts';
 import { garbageCollection } from './garbage-collector.ts';
 import { HostedCollector } from './hosting/hosted-collector.ts';
 import { withSharedLeases } from './hosting/shared-leases.ts';
+import { OwnerKinds } from './owner-kinds.ts';
 
 export type StandaloneOptions = Pick<
   HostOptions,
@@ -57,6 +59,7 @@ export async function startStandalone(options: StandaloneOptions): Promise<Stand
   if (belongsToCluster((await open()).settings)) return undefined;
   checkRelatedKinds(options);
   const pings = answerAsStandalone(options);
+  const owners = new OwnerKinds(garbageCollection());
   let kernel: Host | undefined;
   let opened: OpenBuckets;
   try {
@@ -65,12 +68,14 @@ export async function startStandalone(options: StandaloneOptions): Promise<Stand
     const facts = checkedFactRetention(options.factRetention);
     if (facts !== undefined)
       await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
-    kernel = await startKernel(options, opened);
+    kernel = await startKernel(options, opened, owners);
     kernel.stopped.addEventListener('abort', () => pings.unsubscribe());
   } finally {
     if (!kernel) pings.unsubscribe();
   }
-  return startKinds(options, kernel, opened);
+  const standalone = await startKinds(options, kernel, opened);
+  for (const host of standalone.hosts) owners.observe(host);
+  return standalone;
 }
 
 function checkRelatedKinds({ definitions }: StandaloneOptions): void {
@@ -83,8 +88,12 @@ function checkRelatedKinds({ definitions }: StandaloneOptions): void {
   }
 }
 
-async function startKernel(options: StandaloneOptions, opened: OpenBuckets): Promise<Host> {
-  const collector = new HostedCollector(garbageCollection());
+async function startKernel(
+  options: StandaloneOptions,
+  opened: OpenBuckets,
+  owners: OwnerKinds,
+): Promise<Host> {
+  const collector = new HostedCollector(owners.rule);
   const own = { definitions: BUILT_IN, sharedRule: collector.rule, prepare: registerCustomKinds };
   const keptKinds = reconciledKinds(options.definitions);
   const kernel = await Host.start({ ...options, ...own, keptKinds, omitsWaiting: true }, opened);
@@ -92,6 +101,7 @@ async function startKernel(options: StandaloneOptions, opened: OpenBuckets): Pro
   kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();
   collector.start(kernel);
+  owners.start(kernel);
   return kernel;
 }
 
@@ -114,6 +124,7 @@ async function startKinds(
   });
   stopped.addEventListener('abort', kinds.crash);
   new Waker(kernel, kinds.hosts).start();
+  followBesideOlderReplicas(kernel, kinds.hosts);
   serveHostMetrics([kernel, ...kinds.hosts]);
   return {
     kernel,
@@ -121,4 +132,19 @@ async function startKinds(
     adopted: untilAdopted(view, options.cluster),
     stop: () => kinds.stop().finally(() => kernel.stop()),
   };
+}
+
+/**
+ * COMPAT(0.4.0): its replicas do not tell an owner of an operator's write, or of the versions that they store. Each of
+ * their heartbeats keeps the temporary views of the hosted kinds open, which show both.
+ */
+function followBesideOlderReplicas(kernel: Host, hosts: readonly Host[]): void {
+  const followed = new WeakSet<View>([kernel.view]);
+  const follow = async (host: Host) => {
+    const view = await kernel.view.ofKind(host.hostedKind!);
+    if (!followed.has(view)) view.onChange((change) => host.observeChange(change));
+    followed.add(view);
+  };
+  // A view logs its own failure, and the next heartbeat tries again.
+  kernel.onPeerWithFeed = () => void Promise.allSettled(hosts.map(follow));
 }

@@ -9,14 +9,9 @@ import {
   single,
 } from '../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
-import { type ActorCounts, stateName, type ViewEntry } from '../runtime/index.ts';
+import { type ActorCounts, succeedsWithin, type ViewEntry } from '../runtime/index.ts';
+import { ActorStates, type Summary, summaryOf } from './actor-states.ts';
 import type { Host } from './host.ts';
-
-interface Summary {
-  readonly state: string;
-  readonly isQuarantined: boolean;
-  readonly isStuck: boolean;
-}
 
 /** Records decoded in one turn of the event loop. */
 const DECODED_PER_TURN = 200;
@@ -33,6 +28,7 @@ const COUNTERS: readonly (readonly [keyof ActorCounts, string, string])[] = [
 
 /** A view entry never changes, so only new revisions are decoded. */
 const summaries = new WeakMap<ViewEntry, Summary>();
+const statesByHost = new WeakMap<Host, Map<string, ActorStates>>();
 
 /** `hosts` are the kernels of one process, which share a name. Serves until the first of them stops. */
 export function serveHostMetrics(hosts: readonly Host[], name = hosts[0]!.name): void {
@@ -92,28 +88,52 @@ function kernelFamilies({ catalog, api, hostedKind, shardCount, shardEvents, lim
 async function actorFamilies(host: Host): Promise<Family[]> {
   const [actors, quarantined] = [new LabeledCounter('resource', 'state'), new LabeledCounter('resource')];
   const stuck = new LabeledCounter('resource');
+  const count = (plural: string, summary: Summary, isWhole: boolean) => {
+    // A count without the omitted actors would be wrong.
+    if (isWhole) actors.add([plural, summary.state]);
+    quarantined.add([plural], summary.isQuarantined ? 1 : 0);
+    if (host.hostedKind) stuck.add([plural], summary.isStuck ? 1 : 0);
+  };
+  for (const [plural, states] of await unfollowedStates(host)) {
+    if (states.isLarge) count(plural, { state: '', isQuarantined: false, isStuck: false }, false);
+    for (const summary of states.summaries) count(plural, summary, !states.isLarge);
+  }
   let decoded = 0;
   for (const entry of [...host.view.everything()]) {
     const id = idOfKey(entry.key);
-    if (!host.hasLease(id) || !host.registry.get(id.plural)) continue;
+    if (!host.hasLease(id) || !host.registry.get(id.plural) || !host.view.follows(id.plural)) continue;
     let summary = summaries.get(entry);
     if (!summary) {
       if (++decoded % DECODED_PER_TURN === 0) await host.world.clock.sleep(0);
-      const { value, quarantine, stuck: causes } = entry.record.actor;
-      summary = { state: stateName(value).slice(0, 128), isQuarantined: !!quarantine, isStuck: !!causes };
+      summary = summaryOf(entry.record);
       summaries.set(entry, summary);
       entry.compact();
     }
-    // A count without the omitted actors would be wrong.
-    if (host.view.idle.isWhole(id.plural)) actors.add([id.plural, summary.state]);
-    quarantined.add([id.plural], summary.isQuarantined ? 1 : 0);
-    if (host.hostedKind) stuck.add([id.plural], summary.isStuck ? 1 : 0);
+    count(id.plural, summary, host.view.idle.isWhole(id.plural));
   }
   return [
     family('gauge', 'actors', 'Actors by the state of their machine.', actors.samples),
     family('gauge', 'actors_quarantined', 'Actors that are quarantined.', quarantined.samples),
     family('gauge', 'actors_stuck', 'Actors that have the Stuck condition.', stuck.samples),
   ];
+}
+
+/** Without the kinds that cannot be read in time. Their reads continue, for the next scrape. */
+async function unfollowedStates(host: Host): Promise<[plural: string, ActorStates][]> {
+  const { registry, view, hostedKind, world } = host;
+  const own = hostedKind
+    ? [hostedKind]
+    : registry.all.flatMap((one) => (one.isHosted ? [] : one.kind.plural));
+  const all = statesByHost.get(host) ?? new Map<string, ActorStates>();
+  statesByHost.set(host, all);
+  const found: [string, ActorStates][] = [];
+  const read = async (plural: string) => {
+    const states = all.get(plural) ?? new ActorStates(host, plural);
+    all.set(plural, states);
+    if (await succeedsWithin(world.clock, USAGE_MS, states.update())) found.push([plural, states]);
+  };
+  await Promise.all(own.filter((plural) => !view.follows(plural)).map(read));
+  return found.filter(([plural]) => !view.follows(plural));
 }
 
 async function storeFamilies({ bucket, world, view, hostedKind }: Host): Promise<Family[]> {
