@@ -1,6 +1,6 @@
 // The application of the growth spec, filled to given sizes.
 import { assign, createMachine, enqueueActions } from 'xstate';
-import { actorOf, defineHandlers, defineKind } from '../../../library/actors/index.ts';
+import { actorOf, defineHandlers, defineKind, defineLog } from '../../../library/actors/index.ts';
 import { createHandler } from '../../../library/http/handler.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import { meteredService } from './service.ts';
@@ -66,6 +66,22 @@ const Tally = defineHandlers({
   queries: { count: ({ state }) => state.count },
 });
 
+const storyKind = (pause: () => Promise<unknown>) =>
+  defineHandlers({
+    kind: 'Story',
+    state: {},
+    log: defineLog<string>(),
+    publicLog: (text) => text,
+    publicProgress: true,
+    handlers: {
+      async tell({ progress, log }, text: string) {
+        for (const letter of text) progress('text').append(letter);
+        await pause();
+        log.append(text);
+      },
+    },
+  });
+
 export type Application = Awaited<ReturnType<typeof startApplication>>;
 
 export async function startApplication(sizes: Sizes) {
@@ -74,7 +90,11 @@ export async function startApplication(sizes: Sizes) {
   const others = range(sizes.kinds).map((at) =>
     defineKind({ kind: `Other${at}`, machine: createMachine({}) }),
   );
-  const start = (release = Note) => service.start([release, Peer, Tally, ...others]);
+  const Story = storyKind(() => clock.sleep(500));
+  const story = Story.of(client, 'main');
+  /** What the followers of its progress and of its log have received. */
+  const heard: string[] = [];
+  const start = (release = Note) => service.start([release, Peer, Tally, Story, ...others]);
   await run(start().then(() => start()));
   const note = (id: string): any => client.actor(Note, id);
   const [main, tally] = [note('main'), Tally.of(client, 'main')];
@@ -82,10 +102,10 @@ export async function startApplication(sizes: Sizes) {
   const parts = {
     client,
     clock,
-    kinds: [Note],
+    kinds: [Note, Story],
     trace: silentTrace,
     terminating: closing.signal,
-    source: () => replicas[0]!.replica.hosts[0]!,
+    source: () => replicas[0]!.replica.source,
     inTime: <T>(work: Promise<T>) => work,
   };
   const handler = createHandler(parts, { authorize: () => true });
@@ -104,8 +124,25 @@ export async function startApplication(sizes: Sizes) {
     const text = 'x'.repeat(sizes.context);
     await Promise.all([set('main', 'me', text), tally.write(text)]);
     for (const _ of range(sizes.followers)) void (await http('main/watch')).text();
+    for (const _ of range(sizes.age)) await story.tell('once');
+    for (const path of range(sizes.followers).flatMap(() => ['watch', 'log/watch?last=0'])) {
+      const write = (part: Uint8Array) => void heard.push(Buffer.from(part).toString());
+      void (await http(`../stories/main/${path}`)).body!.pipeTo(new WritableStream({ write }));
+    }
   }
   await run(fill());
   const notes = client.resource(Note, { namespace: 'default' });
-  return { ...service, sizes, start, note, notes, main, tally, http, endStreams: () => closing.abort() };
+  return {
+    ...service,
+    sizes,
+    start,
+    note,
+    notes,
+    main,
+    tally,
+    story,
+    heard,
+    http,
+    endStreams: () => closing.abort(),
+  };
 }

@@ -104,6 +104,14 @@ export const OPERATIONS: Record<string, Operation> = {
       expect((await firstSnapshot(response)).context).toEqual({ count: sizes.age + 1 });
     },
   },
+  'show progress and a log entry to followers': {
+    async run({ story, heard, sizes, clock }) {
+      const text = 'word '.repeat(200);
+      await story.tell(text);
+      await clock.sleep(1_000);
+      expect(heard.filter((message) => message.includes(text))).toHaveLength(2 * sizes.followers);
+    },
+  },
   'watch one actor': {
     async run({ notes }) {
       for await (const { type } of notes.watch({ fieldSelector: 'metadata.name=aged' }))
