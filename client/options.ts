@@ -19,6 +19,7 @@ const SPREAD: Record<Exclude<keyof World | keyof Requester, keyof ClientOptions>
   store: hidden,
   trace: hidden,
   tracer: hidden,
+  onError: hidden,
   audit: hidden,
   worker: hidden,
   isSimulated: hidden,

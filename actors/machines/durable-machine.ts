@@ -107,9 +107,7 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
 function mustResumeAfterPause(record: ActorRecord | undefined, definition: DurableDefinition): boolean {
   if (record?.actor.event?.type !== 'actor.resume' || record.actor.event.id !== record.actor.applied)
     return false;
-  return (
-    !record.actor.settled || (definition.stepper.charts.effects.size > 0 && isOutdated(record, definition))
-  );
+  return !record.actor.settled || isOutdated(record, definition);
 }
 
 /** An event to an actor that exists needs no admission, so its decision is synchronous. */
@@ -140,6 +138,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   readonly step = decideStep;
   readonly complete = completeDecision;
   private readonly rules: StepRules;
+  private readonly hasEffects: boolean;
   /** Created when a message fails, or the record has a cause. */
   private tracker: StuckTracker | undefined;
   /** The record that the invocations follow. */
@@ -161,6 +160,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   constructor(definition: DurableDefinition, rules: StepRules, host: MachineHost, actor: ActorHandle) {
     this.definition = definition;
     this.rules = rules;
+    this.hasEffects = definition.stepper.charts.effects.size > 0;
     this.host = host;
     this.actor = actor;
     this.effects = new EffectRunner(host, actor, definition, this);
@@ -258,7 +258,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   matches(record: ActorRecord | undefined): boolean {
     // A forced deletion must also stop the delivery of the outbox.
     if (!record && outboxOf(this.observed[0])?.messages) return false;
-    if (this.isNewlyResumed(record)) return false;
+    if (this.hasEffects && this.isNewlyResumed(record)) return false;
     const wanted = wantedInvocations(record);
     return this.invocations ? this.invocations.matches(wanted) : wanted.length === 0;
   }
@@ -271,7 +271,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
   }
 
   observe(record: ActorRecord | undefined, revision: number): void {
-    this.mustResume ||= this.isNewlyResumed(record);
+    this.mustResume ||= this.hasEffects && this.isNewlyResumed(record);
     this.observed = [record, revision];
     if (this.logWriter || record?.actor.outgoing?.log) this.logWriter = LogWriter.after(this, record);
     if (this.outbox) this.outbox.observe(record, revision);

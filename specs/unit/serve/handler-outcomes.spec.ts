@@ -167,7 +167,8 @@ test("[long] one client's calls wait for their turn for withinMs", async () => {
 
 test('a running handler does not hold up the sends of its caller, and withinMs ends the wait', async () => {
   sleep = () => new Promise(() => {});
-  await using app = await serve({ kinds: [Wallet], time: 'virtual' });
+  const logger = { debug() {}, info() {}, warn() {}, error() {} };
+  await using app = await serve({ kinds: [Wallet], time: 'virtual', logger });
   const call = Wallet.of(app, 'a')
     .withdraw({ cents: 1, ms: 1 }, { withinMs: 1_000 })
     .catch((error) => error);

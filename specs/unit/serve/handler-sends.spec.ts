@@ -50,7 +50,8 @@ const Pong = defineHandlers({
   },
 });
 
-const start = () => serve({ kinds: [Ping, Pong, Bell], time: 'virtual' });
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+const start = () => serve({ kinds: [Ping, Pong, Bell], time: 'virtual', logger });
 
 test('kinds send to each other, to themselves and to machines', async () => {
   await using app = await start();
