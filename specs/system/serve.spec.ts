@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectToNats } from '@nats-io/transport-node';
 import { connect, hostKinds, startCluster } from 'troupe';
-import { type App, defineKind, type ServeOptions, serve } from 'troupe/actors';
+import { type App, connectApp, defineKind, type ServeOptions, serve } from 'troupe/actors';
 import { assign, createMachine } from 'xstate';
 import { MAIN, troupe, until } from '../support/real-cluster.ts';
 import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
@@ -115,6 +115,9 @@ test('replicas and commands work with only the documented permissions', async ()
     expect(await addToEach(second)).toEqual(each(1));
   }
   expect(await addToEach(first)).toEqual(each(2));
+  const asClient = { ...nats, user: 'client', inboxPrefix: '_TROUPE.client' };
+  await using web = await connectApp({ nats: asClient, kinds: [Counter], logger });
+  expect([await web.actor(Counter, 'c1').ask(ADD), (await web.health()).ready]).toEqual([3, true]);
   const as = (user: string) => {
     const url = server.url.replace('//', `//${user}:CHANGE-ME@`);
     return ['--server', url, '--inbox-prefix', `_TROUPE.${user}`];

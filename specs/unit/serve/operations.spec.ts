@@ -1,5 +1,7 @@
 // What an operator gets from an app in memory: health, metrics, history, facts, redelivery, its log and hot reload.
-import { connectApp, defineHandlers, serve } from 'troupe/actors';
+import { readFileSync } from 'node:fs';
+import { connectApp, defineHandlers, defineKind, serve } from 'troupe/actors';
+import { createMachine } from 'xstate';
 import { FoldedLog } from '../../../library/actors/folded-log.ts';
 import { traceOf } from '../../../library/logger.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
@@ -130,6 +132,19 @@ describe('hotReload', () => {
     expect(await response.json()).toMatchObject({ context: { count: 101 } });
     await third.close();
     expect([(await first.health()).live, (await unrelated.health()).ready]).toEqual([false, true]);
+  });
+
+  test("applies an upgrade, such as the guide's", async () => {
+    const [example] = /^const scale.*?to cents/ms.exec(readFileSync('docs/guides/deploys.md', 'utf8'))!;
+    const machine = createMachine({ context: { price: 3 }, on: { look: { actions: () => {} } } });
+    const open = async (upgrades: []) => {
+      const Item = defineKind({ kind: 'Item', machine, upgrades });
+      const app = await serve({ kinds: [Item], hotReload: true, limits: { shards: 4 } });
+      return { app, price: (await app.actor(Item, 'a').ask({ type: 'look' })).status.context.price };
+    };
+    const [before, after] = [await open([]), await open(new Function(`${example}\nreturn upgrades`)())];
+    await after.app.close();
+    expect([before.price, after.price]).toEqual([3, 300]);
   });
 
   test('continues after an edit that does not start', async () => {
