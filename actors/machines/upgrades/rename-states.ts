@@ -48,7 +48,7 @@ export const RENAME_STATES_OPTIONS = tolerated(
 type Path = readonly string[];
 
 /**
- * An upgrade for renamed states. Pending `after` timers, running invocations and remembered history move with their state.
+ * An upgrade for renamed states. Pending `after` timers, running invocations and history move with their state.
  *
  * @example
  * const upgrades = [renameStates({ up: { unpaid: 'due' }, down: { due: 'unpaid' } })];
