@@ -170,6 +170,8 @@ export interface Entry {
   readonly createdAt: number;
   /** @internal In some watches, for a compare-and-set: the key's previous revision, or 0 if it had none. */
   readonly replaced?: number;
+  /** @internal In a watch with `filters`, if the store knows it: about how many matching entries follow. */
+  readonly pending?: number;
 }
 
 /** A watch event: an entry, or a marker that all entries up to `revision` have been yielded. */

@@ -131,13 +131,16 @@ class Watch implements Observer {
     if (this.#queue.length === 0 || this.#next > 1_024) this.#next = 0;
     this.#cursor = entry.revision;
     if (isRemoved) return undefined;
+    const pending = this.#queue.length - this.#next;
     if (fate !== 'ok') {
       const clock = crashAwareClock(client, network.clock);
       await new Promise<void>((resolve) => clock.after(fate.delayMs, resolve));
     }
     if (this.#input.options.headersOnly) return this.#state.headerOf(entry);
     const copy = { ...entry, value: entry.value.slice() };
-    return this.#input.options.filters ? { ...copy, replaced: this.#state.replaced.get(entry) ?? 0 } : copy;
+    return this.#input.options.filters
+      ? { ...copy, replaced: this.#state.replaced.get(entry) ?? 0, pending }
+      : copy;
   }
 
   onEntry(entry: Entry): void {

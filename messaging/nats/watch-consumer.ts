@@ -18,7 +18,7 @@ import { fromJetStreamError, JetStreamError } from './jetstream-errors.ts';
 import { RemovalList } from './removal-list.ts';
 import { EXPECTED_HEADER, MARKER_HEADER, TERMS_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
-import { NANOS_PER_MS, positionOf } from './watch-cursor.ts';
+import { NANOS_PER_MS, type Position, positionOf } from './watch-cursor.ts';
 import { controlStatusOf, fromWire } from './wire.ts';
 
 /** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
@@ -262,7 +262,7 @@ export class WatchConsumer {
     const { revision } = position;
     if (revision > this.#lastRevision) this.#reachCurrent();
     if (this.#removed.has(position)) this.#input.removals!.hasRevived = true;
-    else this.#push(this.#entry(message, data, revision, position.createdAt));
+    else this.#push(this.#entry(message, data, position));
     this.#receivedRevision = Math.max(this.#receivedRevision, revision);
     this.#behindSince = undefined;
     if (revision >= this.#lastRevision) this.#reachCurrent();
@@ -270,7 +270,7 @@ export class WatchConsumer {
     if (this.#outstanding === 0 && this.#buffered.length < this.#batch / 2) this.#pull();
   }
 
-  #entry(message: Msg, data: Uint8Array, revision: number, createdAt: number): Entry {
+  #entry(message: Msg, data: Uint8Array, { revision, createdAt, pending }: Position): Entry {
     // Only an empty message can be a delete marker, and parsing headers is costly.
     const headers = data.length === 0 ? fromWire(message) : undefined;
     const kind = headers?.['KV-Operation'];
@@ -291,8 +291,11 @@ export class WatchConsumer {
       operation,
       createdAt,
     };
-    const replaced = this.#input.options.filters && (headers ?? fromWire(message))[EXPECTED_HEADER];
-    return replaced ? { ...entry, replaced: Number(replaced) } : entry;
+    const { filters } = this.#input.options;
+    if (!filters) return entry;
+    const expected = (headers ?? fromWire(message))[EXPECTED_HEADER];
+    const replaced = expected ? Number(expected) : undefined;
+    return { ...entry, replaced, pending: filters.length === this.#subjects.length ? pending : undefined };
   }
 
   /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */

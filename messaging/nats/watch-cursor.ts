@@ -92,7 +92,7 @@ export class WatchCursor {
   }
 }
 
-interface Position {
+export interface Position {
   readonly revision: number;
   readonly delivered: number;
   readonly createdAt: number;

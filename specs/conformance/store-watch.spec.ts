@@ -91,7 +91,7 @@ describe.each(WORLDS)('bucket watch in %s', (_name, open) => {
     await watch.stop();
   });
 
-  test('with `filters`, names the revision that each compare-and-set has replaced', async () => {
+  test('with `filters`, names the revision that each entry has replaced, and how many follow', async () => {
     await bucket.update('a', text('1'), 0);
     await bucket.update('b', text('1'), 0);
     await bucket.delete('a', await bucket.update('a', text('2'), 1));
@@ -99,9 +99,9 @@ describe.each(WORLDS)('bucket watch in %s', (_name, open) => {
     const replaced = [];
     for await (const event of bucket.watch({ filters: ['a'], fromRevision: 1 })) {
       if (event.type === 'current') break;
-      replaced.push(event.entry.replaced);
+      replaced.push(`${event.entry.replaced} ${event.entry.pending}`);
     }
-    expect(replaced).toEqual([0, 1, 3, 4]);
+    expect(replaced).toEqual(['0 3', '1 2', '3 1', '4 0']);
   });
 
   test('with `headersOnly`, yields the terms and sizes of what is retained', async () => {

@@ -6,7 +6,7 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { EpochBucket } from './epoch.ts';
 
 /** Consumers are scarce under a lower limit than this. */
-const MANY_WATCHES = 256;
+export const MANY_WATCHES = 256;
 const POLL_MS = 500;
 /** More entries than this pay for a consumer. */
 const POLLED_ENTRIES = 16;

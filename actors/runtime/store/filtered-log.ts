@@ -2,7 +2,7 @@
 // every change that it cannot deliver.
 //
 // Its revisions are not consecutive, so it has other evidence:
-// - It is current up to a confirmed revision if the leader has no matching entry between its cursor and that revision.
+// - It is current up to a confirmed revision if the leader has no matching entry after its cursor.
 // - It has missed a value if a later entry names a replaced revision that it did not receive.
 // - It may have missed a tombstone if the compaction mark is above its cursor at the previous read of the mark.
 import { backgroundOf } from '../../../messaging/background-clock.ts';
@@ -10,6 +10,7 @@ import type { Bucket, Clock, Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { type LogEvent, type LogOptions, loadNewest } from './compacted-log.ts';
 import { readMark } from './compaction-mark.ts';
+import { inBatches } from './watch-batches.ts';
 
 /** The interval at which the cursor passes the writes to other kinds, unless a reader asks earlier. */
 const ADVANCE_MS = 5_000;
@@ -141,20 +142,23 @@ class Reader {
     stopped?.addEventListener('abort', this.end);
     const watch = this.options.bucket.watch({ filters, fromRevision: position.cursor + 1, signal });
     try {
-      for await (const event of watch) {
+      for await (const { entries, isOverflow } of inBatches(watch, this.options.clock)) {
         if (!isAdvancing) void this.keepAdvancing();
         isAdvancing = true;
-        if (event.type === 'current') continue;
         if (position.gaps === 0 && this.isMarkDue) await this.checkMark();
-        const { revision } = event.entry;
         // The cursor passes an entry if a former leader has denied it, or if it was removed on its way here.
-        if (this.hasMissedBefore(event.entry) || revision <= position.cursor) {
+        const late = entries.filter(
+          (entry) => this.hasMissedBefore(entry) || entry.revision <= position.cursor,
+        );
+        if (isOverflow || late.length > 0) {
           if (position.gaps++ === 0) yield { type: 'gap' };
           this.wake();
         }
-        yield event;
-        position.cursor = Math.max(position.cursor, revision);
-        if (revision >= (this.pause?.revision ?? Infinity)) this.pause!.end();
+        for (const entry of entries) {
+          yield { type: 'entry', entry };
+          position.cursor = Math.max(position.cursor, entry.revision);
+        }
+        if (position.cursor >= (this.pause?.revision ?? Infinity)) this.pause!.end();
       }
     } finally {
       stopped?.removeEventListener('abort', this.end);
@@ -208,7 +212,8 @@ class Reader {
     if (hasMoved && clusterKey && (isPeriodic || this.isMarkDue)) await bucket.get(clusterKey);
     while (position.cursor < target && !this.ending.signal.aborted) {
       const found = await Promise.all(filters.map((filter) => bucket.next!(filter, position.cursor + 1)));
-      const due = Math.max(0, ...found.map((one) => (one && one.revision <= target ? one.revision : 0)));
+      // An entry after the target can be the successor of a missed value, so it is awaited too.
+      const due = Math.max(0, ...found.map((one) => one?.revision ?? 0));
       if (due === 0) break;
       if (position.cursor < due) await this.sleep(clock, RETRY_MS, due);
     }

@@ -5,6 +5,7 @@ import type { Bucket, Entry, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { backlogLimits } from './backlog.ts';
+import { MANY_WATCHES } from './bucket-reads.ts';
 import { CompactedLog } from './compacted-log.ts';
 import { FollowedKinds } from './followed-kinds.ts';
 import type { IdleOptions } from './idle-records.ts';
@@ -20,12 +21,9 @@ export interface HostViewOptions
   readonly followedKinds?: readonly string[];
 }
 
-/** A selective view needs further consumers for lists, watches and followers: up to a few for each kind. */
-const MIN_CONSUMERS = 1_000;
-
 /** False if the store allows so few consumers that a process must follow every kind with one. */
 export async function allowsSelection(bucket: Bucket): Promise<boolean> {
-  return ((await bucket.usage()).maxWatches ?? MIN_CONSUMERS) >= MIN_CONSUMERS;
+  return ((await bucket.usage()).maxWatches ?? MANY_WATCHES) >= MANY_WATCHES;
 }
 
 export function hostView(bucket: Bucket, options: HostViewOptions): View {

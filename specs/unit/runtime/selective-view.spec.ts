@@ -8,10 +8,10 @@ import { MemoryWorld } from '../../support/memory-world.ts';
 
 const VALUE = encode({ object: { metadata: { uid: 'u' } }, actor: {} });
 
-async function start() {
+async function start(history = 3) {
   const world = new MemoryWorld();
   const { clock, network } = world;
-  const open = (name: string) => clock.until(network.store(name).bucket('b', { history: 3 }));
+  const open = (name: string) => clock.until(network.store(name).bucket('b', { history }));
   const bucket = await open('writer');
   await bucket.put('first._.a', VALUE);
   const options = {
@@ -43,6 +43,18 @@ test('it reaches the revision of another kind when asked, and by itself within f
   const revision = await write('b._.x');
   await clock.advance(5_001);
   expect(view.revision).toBe(revision);
+});
+
+test('it reports a value that the history limit has removed before any later change', async () => {
+  const { clock, view, write, connect } = await start(64);
+  const seen: string[] = [];
+  view.onChange(({ key }) => void seen.push(key));
+  view.onGap(() => seen.push('gap'));
+  connect(false);
+  for (const name of `xy${'x'.repeat(64)}`) await write(`a._.${name}`);
+  connect(true);
+  await clock.until(view.freshness.confirm());
+  expect(seen.slice(0, 2)).toEqual(['gap', 'a._.y']);
 });
 
 test('it reloads if it may have missed a tombstone', async () => {
