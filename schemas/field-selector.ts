@@ -66,7 +66,7 @@ export function isInState(state: unknown, path: string): boolean {
 }
 
 /** A stored field can list alternatives, as in `a|b`. The first one that is set counts. */
-function fieldText(object: KubeObject, path: string): string {
+export function fieldText(object: KubeObject, path: string): string {
   if (path === STUCK) return String(stuckConditionOf(object) !== undefined);
   if (path.includes('|')) return path.split('|').reduce((text, one) => text || fieldText(object, one), '');
   let value: unknown = object;

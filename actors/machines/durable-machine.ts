@@ -45,6 +45,7 @@ import { Callers, mayEndCall } from './handlers/callers.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
 import { needsUpgradeNow, RESUME_EFFECTS } from './lifecycle/upgrade-record.ts';
+import { canAllWait } from './lifecycle/upgrade-shape.ts';
 import { LogWriter } from './log/log-writer.ts';
 import { readOwnLog } from './log/read-own-log.ts';
 import { PROBE } from './outbox/call-cycles.ts';
@@ -97,6 +98,8 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       isOutdated: (record) => isOutdated(record, definition),
       needsUpgradeNow: (record, nowMs) =>
         needsUpgradeNow(record, definition, nowMs, releasesIn(host.view, definition)),
+      canAllWait: (shape, checkedBy) =>
+        canAllWait(shape, definition, releasesIn(host.view, definition), checkedBy),
     },
     // A deletion is always supervised, because a quarantined object can be deleted without its machine.
     onFault: ({ event }) => (event.type === DELETE ? 'supervise' : 'failMessage'),

@@ -31,6 +31,7 @@ export {
   type PerformEffect,
 } from './definition/definition.ts';
 export { type InvocationOptions, invocationLimitsOf } from './definition/invocation-limits.ts';
+export { dataUseOf } from './definition/kind-functions.ts';
 export { type LifecycleOptions, lifecycleOf } from './definition/lifecycle-options.ts';
 export type { HandlerMessages, HandlerSend, OutboxFailed } from './definition/outbox-protocol.ts';
 export {
@@ -46,6 +47,7 @@ export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
+export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';
 export { defineLog, type Log } from './log/define-log.ts';
 export { type ActorTarget, actorOf, defer, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';

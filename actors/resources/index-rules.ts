@@ -1,26 +1,30 @@
 // The terms under which the index finds the objects of custom kinds (docs/decisions/0083-index.md).
+
+import { stuckConditionOf } from '../../schemas/custom/stuck.ts';
+import { fieldText } from '../../schemas/field-selector.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
 import { needsActivation } from '../machines/index.ts';
-import { type IndexRules, type View, wakeTerms } from '../runtime/index.ts';
+import { type IndexRules, shapeDigest, type View, wakeTerms } from '../runtime/index.ts';
+import { fieldTerm, indexedFields, STUCK_TERM } from './definition/indexed-fields.ts';
 import { PROPAGATION } from './verbs/verbs.ts';
 
 /** Of an object that the garbage collector must know: it has owners, or its deletion waits for its dependents. */
 export const GC_TERM = 'gc';
-/** Of an actor that is stuck or quarantined. */
-export const STUCK_TERM = 'stuck';
 
-const NO_SCHEMAS = {};
-
-export function indexRules(_view: View): IndexRules {
+export function indexRules(view: View): IndexRules {
+  const indexed = indexedFields(view);
   return {
-    termsOf(_plural, record) {
+    termsOf(plural, record) {
       const { actor, object } = record;
       const terms = { ...wakeTerms(record, needsActivation(record)) };
       if (isCollected(object.metadata)) terms[GC_TERM] = 0;
-      if (actor.stuck || actor.quarantine) terms[STUCK_TERM] = 0;
+      if (actor.stuck || actor.quarantine || stuckConditionOf(object)) terms[STUCK_TERM] = 0;
+      for (const field of indexed.byPlural.get(plural) ?? [])
+        terms[fieldTerm(plural, field, fieldText(object, field))] = 0;
       return terms;
     },
-    schemas: () => NO_SCHEMAS,
+    schemas: () => indexed.schemas,
+    shapeOf: shapeDigest,
   };
 }
 

@@ -10,6 +10,7 @@ import type { KeyRetention } from './ledger/receipts.ts';
 import type { ActorLimits } from './limits.ts';
 import type { ActorEvent, ActorMessage, ActorReply } from './message.ts';
 import type { ActorRecord, AnyObject, LoadedRecord, Quarantine } from './store/record.ts';
+import type { Shape } from './store/shape.ts';
 import type { RecordCodec } from './store/versions.ts';
 
 /** Work that follows a commit, as data. */
@@ -106,6 +107,8 @@ export interface Release {
   isOutdated(record: ActorRecord): boolean;
   /** True if the upgrade cannot wait for the actor's next message. */
   needsUpgradeNow(record: ActorRecord, nowMs: number): boolean;
+  /** True if that is false for every record of the shape. `checkedBy` is the digest of a release for which it was. */
+  canAllWait(shape: Shape, checkedBy?: string): boolean;
 }
 
 /** The part of a behavior that belongs to one activation. */

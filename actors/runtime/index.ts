@@ -67,6 +67,7 @@ export type { Follower } from './store/followers.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
 export { allowsSelection, hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
+export { IndexReader } from './store/index-reader.ts';
 export { type IndexRules, wakeTerms } from './store/index-terms.ts';
 export {
   type CommittedLog,
@@ -140,6 +141,8 @@ export {
   type Retention,
   retentionIn,
 } from './store/retention.ts';
+export { EDITED, type MachineShape, type Shape, shapeDigest } from './store/shape.ts';
+export { ShapeSamples } from './store/shape-samples.ts';
 export {
   ownerOfPosition,
   POSITION_KIND,

@@ -206,6 +206,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       world: this.world,
       limits: this.limits,
       view: this.view,
+      bucket: this.bucket,
+      index: this.index,
       catalog: this.catalog,
       deadlines: this.deadlines,
       signal: this.stopped,

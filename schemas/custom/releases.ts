@@ -35,6 +35,9 @@ export interface CheckedRelease {
   readonly invokes?: readonly { readonly id: string; readonly src: string }[];
   /** The recent releases, in the order in which they first started. */
   readonly releases?: readonly StartedRelease[];
+  // COMPAT(0.4.0): that release does not write this field.
+  /** Identifies how it derives status, expiry and schedules, with the digests of the releases that do so alike. */
+  readonly derived?: { readonly digest: string; readonly releases: readonly string[] };
 }
 
 /** It applies to the releases up to `serial`, so it ends for one that is deployed again. */

@@ -86,11 +86,12 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
   const subscribers = definitions.filter(({ subscribes }) => subscribes);
   try {
     await ownView?.start();
+    const opened = (service ?? options).opened ?? withSharedLeases(await openBuckets(shared));
+    const source = { world, cluster, view, bucket: opened.buckets.objects };
     // No kind is published or started unless all can continue their stored actors.
     const crds: KubeObject[] = [];
-    for (const one of definitions) crds.push(await checkRelease(one, { world, cluster, view }));
+    for (const one of definitions) crds.push(await checkRelease(one, source));
     await allFinished(subscribers.map((one) => checkSubscriptions(consumers(), cluster, one)));
-    const opened = (service ?? options).opened ?? withSharedLeases(await openBuckets(shared));
     // Older replicas of every kind learn of this release before any of its actors sends them a new event.
     await allFinished(crds.map((crd) => publish(crd, shared, opened.settings.shards)));
     const paced = withPacedLeases(opened, world.clock);
@@ -158,15 +159,14 @@ function wakeLateArrivals(host: Host): void {
 
 /** A store that went back may lack the kind, or have an earlier release of it. */
 function publishInEachEpoch(host: Host, definition: ActorDefinition): void {
-  const { world, cluster, view, limits, stopped } = host;
+  const { world, view, limits, stopped } = host;
   const policy = {
     clock: world.clock,
     delayMs: exponential(100, 5_000),
     maxAttempts: 20,
     retryIf: isUnanswered,
   };
-  const publishAgain = async () =>
-    publish(await checkRelease(definition, { world, cluster, view }), host, limits.shards);
+  const publishAgain = async () => publish(await checkRelease(definition, host), host, limits.shards);
   const unsubscribe = view.onEpoch(() => {
     retry(policy, stopped, publishAgain).catch((error: unknown) => {
       const fields = { kind: definition.kind.kind, message: String(error) };

@@ -23,6 +23,7 @@ import type { Layout } from '../xstate/layout.ts';
 import type { MachineSteps } from '../xstate/protocol.ts';
 import type { CheckStep } from '../xstate/step.ts';
 import type { InvocationLimits } from './invocation-limits.ts';
+import type { DataUse } from './kind-functions.ts';
 import type { LifecycleOptions } from './lifecycle-options.ts';
 import type { CallActor, HandlerMessages, HandlerRun } from './outbox-protocol.ts';
 import type { StreamSubscription } from './subscription.ts';
@@ -125,6 +126,8 @@ interface DurableFields {
   readonly invocations: InvocationLimits;
   /** Identifies the release of a user's kind. An actor that another release stored is upgraded. */
   readonly release: () => string;
+  /** @internal */
+  readonly dataUse: DataUse;
   /** What the replicas of other releases learn about this one. */
   readonly announced: () => Pick<StartedRelease, 'id' | 'handlers'>;
   /** By event type, computes the reply to `ask` from the event and the committed state. */

@@ -4,6 +4,7 @@ import type { AnyStateNode } from 'xstate';
 import { messageOf } from '../record/stored-machine.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
 import type { Member } from '../xstate/snapshots.ts';
+import { noteDataUse } from './data-use.ts';
 
 function refuse(): never {
   throw new Error('it reads the event that entered the state');
@@ -20,6 +21,7 @@ export function evaluate(
   event = NO_EVENT,
 ): unknown {
   if (typeof given !== 'function') return given;
+  noteDataUse();
   try {
     return given({ context: actor.getSnapshot().context, event, self: actor });
   } catch (error) {

@@ -16,6 +16,7 @@ import { describes, nameOf, nodesOf } from '../xstate/charts.ts';
 import { UpgradeNeeded } from '../xstate/declarations.ts';
 import type { ActionInternals, GuardInternals, XSnapshot } from '../xstate/internals.ts';
 import { isActive, type Member } from '../xstate/snapshots.ts';
+import { noteDataUse } from './data-use.ts';
 import { evaluate } from './evaluate.ts';
 import type { Comparison } from './match.ts';
 import { reactionTo } from './outline.ts';
@@ -52,6 +53,7 @@ export function settle(
   const endings = new Map(open.map((one) => [{ type: one.type, ...one.payload?.() }, one]));
   const transient = actor.getSnapshot()._nodes.find((node) => isTransient(node, actor.getSnapshot(), nowMs));
   if (!transient && endings.size === 0) return;
+  noteDataUse();
   let refusal: UpgradeNeeded | undefined;
   const trigger = watchedEvent(nowMs, (field) => {
     if (field !== 'type' && transient) refusal ??= readsEvent(transient);
@@ -136,6 +138,7 @@ function mayRest({ source, target = [], actions }: AnyTransitionDefinition, snap
 }
 
 function passes({ guard }: AnyTransitionDefinition, snapshot: XSnapshot, event: AnyEventObject): boolean {
+  if (guard) noteDataUse();
   const all = and((guard ? [guard] : []) as never) as unknown as GuardInternals;
   return all.check(snapshot, { context: snapshot.context, event }, all);
 }

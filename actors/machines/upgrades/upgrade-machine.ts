@@ -21,6 +21,7 @@ import {
   hasState,
   type Replaced,
 } from './continue-children.ts';
+import { noteDataUse } from './data-use.ts';
 import { evaluate } from './evaluate.ts';
 import { newChildFields, newRootFields } from './initial-context.ts';
 import { unclear } from './match.ts';
@@ -58,6 +59,7 @@ export function upgradeMachine(stepper: MachineStepper, stored: State, upgrade: 
     });
     if (!upgrade.skipsSettling)
       for (const { member, machine, ended } of prepared) settle(member, machine, ended, nowMs);
+    if (finished.length > 0 || prepared.some(({ added }) => added.length > 0)) noteDataUse();
     // As in xstate, the invoke of a state that is left at once does not start.
     for (const { member, added } of prepared)
       for (const child of added) if (isActive(member) && !isStopped(child)) child.start();

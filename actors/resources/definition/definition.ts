@@ -14,6 +14,7 @@ import type {
   ActorResponse,
   KeyRetention,
   Router,
+  Runtime,
   Sender,
   View,
   ViewEntry,
@@ -43,6 +44,8 @@ export interface VerbHost {
   readonly subjects: Subjects;
   readonly bucket: Bucket;
   readonly view: View;
+  /** @internal */
+  readonly index: Runtime['index'];
   readonly router: Router;
   readonly registry: {
     readonly all: readonly ActorDefinition[];

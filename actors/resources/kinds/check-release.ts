@@ -1,7 +1,8 @@
 // Refuses to start a release of a user's kind that cannot continue the stored actors.
 //
 // The kind's CustomResourceDefinition names the last release that passed. It is not tried on the records again, unless
-// a release with a newer record version may have run beside it.
+// a release with a newer record version may have run beside it. The records are read only if the samples of their
+// shapes do not prove that all of them can continue.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -11,6 +12,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
   asDurable,
+  canUpgradeAll,
   type DurableDefinition,
   isOutdated,
   messageOf,
@@ -20,8 +22,16 @@ import {
   upgradeStep,
   withMoves,
 } from '../../machines/index.ts';
-import { hasHost, newestVersion, upgradeRecord, versionOf } from '../../runtime/index.ts';
+import {
+  hasHost,
+  IndexReader,
+  newestVersion,
+  ShapeSamples,
+  upgradeRecord,
+  versionOf,
+} from '../../runtime/index.ts';
 import type { ActorDefinition, VerbHost } from '../definition/definition.ts';
+import { indexRules } from '../index-rules.ts';
 import { publishedRelease } from './published-release.ts';
 
 /** The check yields to the event loop after this many records. */
@@ -29,7 +39,7 @@ const BATCH = 1_000;
 /** The maximum number of different problems in the error. */
 const MAX_PROBLEMS = 5;
 
-type CheckHost = Pick<VerbHost, 'world' | 'cluster' | 'view'>;
+type CheckHost = Pick<VerbHost, 'world' | 'cluster' | 'view' | 'bucket'>;
 
 /** Returns the CustomResourceDefinition to publish. Errors: `INVALID`, with the upgrades to write. */
 export async function checkRelease(given: ActorDefinition, host: CheckHost): Promise<KubeObject> {
@@ -43,7 +53,9 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
   const isChecked = last?.digest === own.digest && started.every(({ version }) => version <= own.version);
   if (stored?.metadata.annotations?.[HOSTED] && !isChecked) {
     const isRollback = own.digest === last?.previous || started.some(({ digest }) => digest === own.digest);
-    const problems = await storedProblems(definition, host, releases, own, isRollback);
+    const problems = (await passesSamples(definition, host, own))
+      ? []
+      : await storedProblems(definition, host, releases, own, isRollback);
     if (problems.length === 0 && last && !isRollback)
       problems.push(...(await rollingProblems(definition, last, own, host)));
     if (problems.length > 0)
@@ -62,6 +74,19 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
     );
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: JSON.stringify(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
+}
+
+async function passesSamples(
+  definition: DurableDefinition,
+  { world, view, bucket }: CheckHost,
+  own: CheckedRelease,
+): Promise<boolean> {
+  const { plural } = definition.kind;
+  if (view.idle.isWhole(plural)) return false;
+  const index = new IndexReader(bucket, indexRules(view), world.clock);
+  const samples = await new ShapeSamples(bucket, plural).read(index, view.stopped);
+  const releases = { started: own.releases ?? [] };
+  return !!samples && [...samples.values()].every(({ shape }) => canUpgradeAll(shape, definition, releases));
 }
 
 /** Upgrades each record without storing the result. */

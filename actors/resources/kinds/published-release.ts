@@ -23,6 +23,7 @@ import type { ActorDefinition } from '../definition/definition.ts';
 import type { Options } from './user-options.ts';
 
 const MAX_RELEASES = 4;
+const MAX_ALIKE = 256;
 /** For all releases together. An object's annotations may have 256 KiB. */
 const MAX_OUTLINE_BYTES = 128 * 1024;
 
@@ -63,9 +64,11 @@ export function publishedRelease(
   const [latest] = latestFirst({ started: former });
   const { charts } = definition.stepper;
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
+  const derived = derivedAlike(definition, last);
   if (latest?.id === id)
     return {
       ...last!,
+      derived,
       releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline } : one))),
     };
   // COMPAT(0.4.0): that release publishes only its invokes, and only until another one starts.
@@ -85,9 +88,19 @@ export function publishedRelease(
     states: nodesOf(definition.machine.root).flatMap(({ path, type }) =>
       type === 'history' ? [] : path.join('.'),
     ),
+    derived,
     invokes: invokesOf(definition.stepper.charts.root),
     releases: withinLimit(all.filter((one) => kept.includes(one))),
   };
+}
+
+function derivedAlike(
+  { dataUse, release }: DurableDefinition,
+  last?: CheckedRelease,
+): CheckedRelease['derived'] {
+  const digest = dataUse.derivedDigest();
+  const former = last?.derived?.digest === digest ? last.derived.releases : [];
+  return { digest, releases: [...new Set(former).add(release())].slice(-MAX_ALIKE) };
 }
 
 /** Drops the outlines for which there is no room, the oldest first. */

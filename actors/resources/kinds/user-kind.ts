@@ -13,6 +13,7 @@ import { selectorOf } from '../../../schemas/selector.ts';
 import {
   checkedSubscriptions,
   DELETE_SELF,
+  dataUseOf,
   type HandlersDefinition,
   invocationLimitsOf,
   type KindRules,
@@ -89,6 +90,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     schema: schemaFor(options, crd),
     ...prepared,
     release,
+    dataUse: dataUseOf(options, release),
     announced: announcedRelease(options, crd, prepared.stepper.charts, release),
     layout,
     isPlain: !spec,

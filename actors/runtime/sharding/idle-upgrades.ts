@@ -1,11 +1,17 @@
-// Finds the idle actors whose upgrade cannot wait for their next message, if the view omits them. It reads the kind
-// from the store in the background, after a host has acquired shards, and only if another release has stored records.
+// Finds the actors whose upgrade cannot wait for their next message, if the view omits them. After a host has acquired
+// shards, it tries the samples of the kind's shapes. If they leave a doubt, it reads the kind in the background, and
+// stores in the samples which shards are done.
 import { type ActorId, idOfKey, shardOf } from '../../../messaging/identity.ts';
-import type { World } from '../../../messaging/ports.ts';
+import { inParallel } from '../../../messaging/parallel.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { Catalog } from '../activation/catalog.ts';
+import type { Release } from '../behavior.ts';
 import type { RuntimeLimits } from '../limits.ts';
-import { type ActorReply, hostMessage, WAKE } from '../message.ts';
+import { hostMessage, WAKE } from '../message.ts';
+import type { IndexReader } from '../store/index-reader.ts';
+import { shapeDigest } from '../store/shape.ts';
+import { OTHERS, type Pass, SAMPLE_LIMITS, type Sample, ShapeSamples } from '../store/shape-samples.ts';
 import type { View } from '../store/view.ts';
 
 /** The number of actors that are upgraded concurrently. */
@@ -17,12 +23,19 @@ export interface UpgradeHost {
   readonly world: World;
   readonly limits: RuntimeLimits;
   readonly view: View;
+  readonly bucket: Bucket;
+  readonly index: IndexReader;
   readonly catalog: Catalog;
   readonly signal: AbortSignal;
+  /** The plural of the user's kind that the host runs. */
+  readonly shardGroup: string | undefined;
   /** True while the actor belongs to this host. */
   readonly hasLease: (id: ActorId) => boolean;
   readonly nextId: () => string;
 }
+
+/** By the digest of each sample that records still need, the shards in which some of them must be upgraded now. */
+type Remaining = Map<string, Set<number>>;
 
 export class IdleUpgrades {
   private readonly host: UpgradeHost;
@@ -35,30 +48,24 @@ export class IdleUpgrades {
 
   /** Shards that are added during a pass share the next one. */
   add(shards: Iterable<number>): void {
-    if (this.outdatedKinds.length === 0) return;
+    const { view, catalog, shardGroup: plural } = this.host;
+    const release = plural && catalog.behavior(plural)?.release;
+    if (!release || view.idle.isWhole(plural)) return;
+    const digests = view.idle.summaryIfLarge(plural)?.digests;
+    if (digests && [...digests].every((digest) => digest === release.digest())) return;
     for (const shard of shards) this.pending.add(shard);
-    if (!this.isRunning) void this.run();
+    if (!this.isRunning) void this.run(plural, release);
   }
 
-  private get outdatedKinds(): string[] {
-    const { view, catalog } = this.host;
-    return view.idle.largeKinds.filter((plural) => {
-      const own = catalog.behavior(plural)?.release?.digest();
-      const { digests } = view.idle.summaryIfLarge(plural)!;
-      return own !== undefined && !view.idle.isWhole(plural) && [...digests].some((digest) => digest !== own);
-    });
-  }
-
-  private async run(): Promise<void> {
+  private async run(plural: string, release: Release): Promise<void> {
     const { world, signal } = this.host;
-    const plurals = this.outdatedKinds;
     this.isRunning = true;
     // Not retry(): one back-off spans all shards, including those that arrive meanwhile.
     for (let failures = 0; this.pending.size > 0 && !signal.aborted; ) {
-      const shards = new Set(this.pending);
+      const shards = [...this.pending];
       this.pending.clear();
       try {
-        for (const plural of plurals) await this.upgrade(plural, shards);
+        await this.upgradeShards(plural, release, shards);
       } catch (error) {
         if (signal.aborted) break;
         world.trace.log('warn', 'failed to upgrade idle actors', { message: String(error) });
@@ -69,24 +76,69 @@ export class IdleUpgrades {
     this.isRunning = false;
   }
 
-  private async upgrade(plural: string, shards: ReadonlySet<number>): Promise<void> {
-    const { world, view, catalog, limits, signal, hasLease } = this.host;
+  private async upgradeShards(plural: string, release: Release, shards: readonly number[]): Promise<void> {
+    const { bucket, index, limits, signal } = this.host;
+    const store = new ShapeSamples(bucket, plural);
+    const samples = await store.read(index, signal);
+    if (!samples) return void (await this.upgradeRecords(plural, release, new Map()));
+    const own = release.digest();
+    const others = [...samples].filter(([, { shape }]) => shape.release !== own);
+    const isSettled = ({ shape, pass }: Sample) => {
+      const checkedBy = shards.every((shard) => pass?.shards.includes(shard)) ? pass?.release : undefined;
+      // Only a pass deletes the samples that are no longer needed.
+      return (
+        checkedBy === own || (samples.size <= SAMPLE_LIMITS.shapes && release.canAllWait(shape, checkedBy))
+      );
+    };
+    if (others.every(([, sample]) => isSettled(sample))) return;
+    const since = await bucket.lastRevision();
+    const passes = new Map<string, Pass>();
+    await inParallel(others, BATCH, async ([digest, sample]) => {
+      passes.set(digest, await store.beginPass(digest, sample, own, since));
+    });
+    const remaining = await this.upgradeRecords(plural, release, samples);
+    const all = Array.from({ length: limits.shards }, (_, shard) => shard);
+    await inParallel([...passes], BATCH, ([digest, pass]) => {
+      const urgent = remaining.get(digest);
+      return store.endPass(digest, pass, urgent && all.filter((shard) => !urgent.has(shard)));
+    });
+  }
+
+  /** Reads every record that was written before the call, and upgrades those of this host that cannot wait. */
+  private async upgradeRecords(
+    plural: string,
+    release: Release,
+    samples: ReadonlyMap<string, Sample>,
+  ): Promise<Remaining> {
+    const { world, view, limits, signal } = this.host;
+    const remaining: Remaining = new Map();
+    const keep = (digest: string, urgent?: ActorId) => {
+      const sample = samples.get(digest);
+      for (const one of !sample ? [OTHERS] : sample.writtenAt ? [digest, OTHERS] : [digest]) {
+        if (!remaining.has(one)) remaining.set(one, new Set());
+        if (urgent) remaining.get(one)!.add(shardOf(urgent, limits.shards));
+      }
+    };
     const batch: Promise<unknown>[] = [];
+    await view.freshness.confirm();
     for await (const entry of view.idle.records(plural, signal)) {
       signal.throwIfAborted();
-      const id = idOfKey(entry.key);
-      const isOurs = shards.has(shardOf(id, limits.shards)) && hasLease(id);
-      if (isOurs && catalog.behavior(plural)!.release!.needsUpgradeNow(entry.record, world.clock.now()))
-        batch.push(this.wake(id));
+      const [id, digest] = [idOfKey(entry.key), shapeDigest(entry.record)];
+      if (!release.needsUpgradeNow(entry.record, world.clock.now())) keep(digest);
+      else batch.push(this.upgrade(id, release).then((isUpgraded) => isUpgraded || keep(digest, id)));
       entry.compact();
       if (batch.length >= BATCH) await Promise.all(batch.splice(0));
     }
+    await Promise.all(batch);
+    return remaining;
   }
 
-  private wake(id: ActorId): Promise<ActorReply> {
-    const { catalog, nextId } = this.host;
-    return new Promise((answer) =>
-      catalog.activate(id).deliver(hostMessage(nextId(), { type: WAKE }, answer)),
-    );
+  /** Resolves to false if the actor is still outdated, as when it belongs to another host. */
+  private async upgrade(id: ActorId, release: Release): Promise<boolean> {
+    const { catalog, hasLease, nextId } = this.host;
+    if (!hasLease(id)) return false;
+    const activation = catalog.activate(id);
+    await new Promise((answer) => activation.deliver(hostMessage(nextId(), { type: WAKE }, answer)));
+    return activation.current !== undefined && !release.isOutdated(activation.current.record);
   }
 }

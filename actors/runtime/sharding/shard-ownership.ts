@@ -10,7 +10,6 @@ import type { Deadlines } from '../timers/deadlines.ts';
 import { IdleUpgrades, type UpgradeHost } from './idle-upgrades.ts';
 
 export interface ShardOwnershipOptions extends UpgradeHost {
-  readonly shardGroup: string | undefined;
   readonly deadlines: Deadlines;
   readonly listen: (shard: number) => Subscription;
   /** Called for each stored actor of a newly acquired shard. */

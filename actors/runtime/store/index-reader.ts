@@ -3,6 +3,7 @@
 // It reads the checkpoint, then the entries, and then the headers after that checkpoint. An entry that is missing at
 // the second step has a write at the third, provided that no tombstone after the checkpoint was removed meanwhile.
 import type { Clock, Entry } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { followEntries, headersAfter, readEntries, untilCurrent } from './bucket-reads.ts';
 import { readMark } from './compaction-mark.ts';
 import type { EpochBucket } from './epoch.ts';
@@ -34,6 +35,12 @@ export interface LookUpOptions {
   readonly signal?: AbortSignal;
 }
 
+export interface LookUpLimits {
+  readonly accepts?: (actorKey: string) => boolean;
+  /** With more entries than this, the look-up fails with `TOO_LARGE`. */
+  readonly maxKeys?: number;
+}
+
 /** Errors of all methods: those of the store. */
 export class IndexReader {
   readonly rules: IndexRules;
@@ -58,19 +65,20 @@ export class IndexReader {
   }
 
   /** The actors that may have the term, each with the revision of its entry, or with 0. */
-  async lookUp(term: string, options: LookUpOptions = {}): Promise<Found<number>> {
-    const { plural, signal } = options;
+  async lookUp(term: string, options: LookUpOptions & LookUpLimits = {}): Promise<Found<number>> {
+    const { plural, signal, accepts = () => true, maxKeys = Infinity } = options;
     const after = await this.checkpoint(plural);
     const keys = new Map<string, number>();
     if (after > 0) {
       await untilCurrent(readEntries(this.bucket, { filter: entryFilter(term), signal }), (entry) => {
         const key = parseEntryKey(entry.key)?.actorKey;
         if (key && entry.operation === 'delete') keys.delete(key);
-        else if (key && isOfKind(key, plural)) keys.set(key, entry.revision);
+        else if (key && isOfKind(key, plural) && accepts(key)) keys.set(key, entry.revision);
+        if (keys.size > maxKeys) throw new TroupeError('TOO_LARGE', `over ${maxKeys} actors have the term`);
       });
     }
     const { keys: recent, revision } = await this.unindexed(term, after, options);
-    for (const key of recent.keys()) keys.set(key, 0);
+    for (const key of recent.keys()) if (accepts(key)) keys.set(key, 0);
     return { keys, revision };
   }
 

@@ -15,6 +15,7 @@ import { CHECKPOINT_KEY, type StoredCheckpoint, writeCheckpoint } from './index-
 import { parseEntryKey } from './index-entries.ts';
 import type { IndexRules } from './index-terms.ts';
 import { IndexWriter } from './index-writer.ts';
+import { ShapeSampler } from './shape-sampler.ts';
 import { pluralOf } from './view-entry.ts';
 
 const INTERVAL_MS = 1_000;
@@ -42,6 +43,7 @@ export class Indexer {
   isCurrent = false;
   private readonly options: IndexerOptions;
   private readonly writer: IndexWriter;
+  private readonly sampler: ShapeSampler;
   private readonly epoch: number;
   private readonly stopping = new AbortController();
   private pause = new AbortController();
@@ -65,6 +67,7 @@ export class Indexer {
     this.revision = stored.checkpoint?.revision ?? 0;
     this.rebuiltTo = stored.checkpoint ? 0 : lastRevision;
     this.writer = new IndexWriter(bucket, world.clock, rules);
+    this.sampler = new ShapeSampler(bucket);
     this.writer.distrust(lastRevision);
     const clock = backgroundOf(world.clock);
     const onError = (error: unknown) => this.fail(error, true);
@@ -80,7 +83,7 @@ export class Indexer {
 
   /** True while it reads no headers because it cannot write. */
   get isStalled(): boolean {
-    return this.failure !== undefined && this.writer.isFull;
+    return this.failure !== undefined && this.isFull;
   }
 
   /** The removal of a later tombstone would force a rebuild. A full store accepts that, in order to recover. */
@@ -103,11 +106,15 @@ export class Indexer {
   private hasWork(): boolean {
     if (this.gapAfter !== undefined || this.hasNewSchemas() || Number.isFinite(this.writer.oldestDirty))
       return true;
-    return this.isCheckpointDue(this.revision);
+    return this.sampler.isFull || this.isCheckpointDue(this.revision);
   }
 
   private hasNewSchemas(): boolean {
     return !sameJson(this.options.rules.schemas(), this.writer.schemas);
+  }
+
+  private get isFull(): boolean {
+    return this.writer.isFull || this.sampler.isFull;
   }
 
   private indexedRevision(): number {
@@ -138,12 +145,13 @@ export class Indexer {
       this.skipTo(entry.revision - 1);
       this.revision = entry.revision;
       this.observe(entry);
-      if (this.writer.isFull) await this.untilWriterHasRoom();
+      if (this.isFull) await this.untilWriterHasRoom();
     }
   }
 
   private observe(entry: Entry): void {
     if (this.writer.observe(entry)) this.hasIndexedKeys = true;
+    this.sampler.observe(entry);
     this.resume?.();
   }
 
@@ -156,7 +164,7 @@ export class Indexer {
   }
 
   private async untilWriterHasRoom(): Promise<void> {
-    while (this.writer.isFull && !this.isStopped) {
+    while (this.isFull && !this.isStopped) {
       if (this.failure === undefined) this.pause.abort();
       await this.options.world.clock.sleep(FULL_WAIT_MS, this.stopping.signal);
     }
@@ -174,7 +182,7 @@ export class Indexer {
       await untilCurrent(headersAfter(bucket, 0, options), (entry) => {
         const key = parseEntryKey(entry.key)?.actorKey ?? entry.key;
         if (entry.revision <= revision && pluralOf(key) === plural) this.observe(entry);
-        return this.writer.isFull && this.untilWriterHasRoom();
+        return this.isFull && this.untilWriterHasRoom();
       });
     }
   }
@@ -206,6 +214,7 @@ export class Indexer {
   private async pass(): Promise<void> {
     if (this.hasNewSchemas()) return this.stop();
     await this.writer.flush(this.stopping.signal);
+    if (this.sampler.isFull) await this.sampler.flush(this.stopping.signal);
     const revision = this.isCurrent ? this.indexedRevision() : 0;
     await this.checkGap();
     if (revision > 0 && this.isCheckpointDue(revision) && !this.isStopped) await this.store(revision);
@@ -243,6 +252,7 @@ export class Indexer {
     const { bucket, compaction } = this.options;
     const { epoch, writer } = this;
     const checkpoint = { revision, epoch, schemas: writer.schemas, compaction: compaction.cursor() };
+    await this.sampler.flush(this.stopping.signal);
     try {
       this.stored = { checkpoint, revision: await writeCheckpoint(bucket, checkpoint, this.stored.revision) };
     } catch (error) {

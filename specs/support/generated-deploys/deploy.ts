@@ -1,6 +1,8 @@
 // One generated deploy: actors at random points of a chart, an edit, and the upgrades that the refusals ask for.
 import { UpgradeNeeded } from '../../../actors/machines/index.ts';
+import { canAllWait, canUpgradeAll } from '../../../actors/machines/lifecycle/upgrade-shape.ts';
 import { publishedRelease } from '../../../actors/resources/kinds/published-release.ts';
+import { shapeOf } from '../../../actors/runtime/store/shape.ts';
 import { renameInvokes, renameStates, renameTimers } from '../../../library/actors/index.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { Actor, type Release, releaseFor, underXstate } from './actor.ts';
@@ -94,21 +96,29 @@ function answer(message: string, actor: Actor, next: Release, { repeats, skips }
   return rename({ [id]: to }, JSON.parse(options.replace(/(\w+): /g, '"$1": ')));
 }
 
+/** How often the shape alone has decided. */
+export const byShape = { accepted: 0, waiting: 0 };
+
 const statesOf = ({ machine }: Actor) => machine?.nodes.map(({ meta }) => meta.uid as number).sort();
 const openOf = ({ running, pending }: Actor) => [...running, ...pending].map(({ uid }) => uid).sort();
 
 /** Upgrades a copy of the actor. */
-function deploy(before: Actor, next: Release, releases: unknown, author: Author) {
+function deploy(before: Actor, next: Release, releases: any, author: Author) {
   const upgraded = before.copy();
   const open = openOf(before);
   // Work that was stopped with its state has no key to keep.
   for (const uid of before.keys.keys())
     if (!before.ended.has(uid) && !open.includes(uid)) upgraded.keys.delete(uid);
+  const shape = shapeOf(before.record);
+  const [isAccepted, mayWait] = [canUpgradeAll, canAllWait].map((test) => test(shape, next.kind, releases));
+  byShape.accepted += Number(isAccepted);
+  byShape.waiting += Number(mayWait);
   let isEager: () => boolean;
   try {
     isEager = upgraded.deploy(next, releases);
   } catch (error) {
     if (!(error instanceof UpgradeNeeded)) throw error;
+    if (isAccepted) throw new Error('the shape of a refused actor is accepted', { cause: error });
     return { refusal: error.message, faults: [] };
   }
   const faults = [...differences(before, upgraded, author), ...repetitions(upgraded, author)];
@@ -119,6 +129,7 @@ function deploy(before: Actor, next: Release, releases: unknown, author: Author)
     (uid) => !statesOf(upgraded)?.includes(uid) && nodesIn(next.root).some((one) => one.uid === uid),
   );
   if ((times !== newTimes || hasLeft) && !isEager()) faults.push('the upgrade waits for a message');
+  if (mayWait && isEager()) faults.push('its shape lets an urgent upgrade wait');
   return { upgraded, faults };
 }
 

@@ -1,6 +1,6 @@
 // Random charts with random edits, compared with plain xstate. `SEED=7` replays one deploy. `DEPLOYS=5000` runs more of
 // them, and prints how many were refused.
-import { runDeploy } from '../../support/generated-deploys/deploy.ts';
+import { byShape, runDeploy } from '../../support/generated-deploys/deploy.ts';
 
 const { SEED, DEPLOYS } = process.env;
 const seeds =
@@ -20,12 +20,13 @@ test('an accepted deploy repeats nothing, loses nothing and settles, and a refus
   const failed = deploys.filter(({ faults }) => faults.length > 0);
   const faults = tally(failed.flatMap((one) => [...new Set(one.faults.map(reasonOf))]));
   if (DEPLOYS)
-    console.log({ refused: refused.length, reasons: tally(refused), failed: failed.length, faults });
+    console.log({ refused: refused.length, reasons: tally(refused), failed: failed.length, faults, byShape });
   const lines = failed.map(
     (one) => `seed ${one.seed} (${one.names}): ${one.faults} ${one.refusals.slice(-1)}`,
   );
   expect(lines.slice(0, 20)).toEqual([]);
   if (!SEED) expect(refused.length).toBeLessThan(seeds.length / 3);
+  if (!SEED) expect(Math.min(byShape.accepted, byShape.waiting)).toBeGreaterThan(seeds.length / 4);
 }, 600_000);
 
 test('an unchanged machine continues the records of a release that has published at most its invokes', () => {
