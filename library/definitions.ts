@@ -44,6 +44,7 @@ const SHARED = {
   // Troupe sets these, and a program can spread one definition into another.
   ...unlisted('layout', 'stepper', 'invocations', 'release', 'announced', 'replies', 'publicContext'),
   ...unlisted(
+    'dataUse',
     'publicLog',
     'publicProgress',
     'eventCodec',

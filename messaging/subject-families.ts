@@ -74,6 +74,11 @@ export const SUBJECTS = {
     about:
       "Between hosts, for the `inspect` verb. Every host starts to record messages, and the actor's owner replies.",
   },
+  pages: {
+    form: 'troupe.<cluster>.pages.<list>',
+    about:
+      'Between replicas of `serve`: a request for a later page, to the replica that served the first one.',
+  },
   metrics: {
     form: 'troupe.<cluster>.metrics.host.<host>, and troupe.<cluster>.node.<node>.metrics',
     about:

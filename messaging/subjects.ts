@@ -134,6 +134,7 @@ export function subjectsOf(cluster: string) {
     dead: (id: ActorId) => `${root}.dead.${path(id)}`,
     audit: `${root}.audit`,
     deadAll: `${root}.dead.>`,
+    pages: (list: string) => `${root}.pages.${list}`,
     inspect: (id: ActorId) => `${root}.inspect.${path(id)}`,
     inspections: `${root}.inspect.*.*.*`,
   };

@@ -4,8 +4,8 @@
 import { idOfKey } from '../../messaging/identity.ts';
 import { inParallel } from '../../messaging/parallel.ts';
 import { type ActorRecord, pluralOf, recordIn, stateName } from '../runtime/index.ts';
+import { STUCK_TERM } from './definition/indexed-fields.ts';
 import type { Host } from './host.ts';
-import { STUCK_TERM } from './index-rules.ts';
 
 export interface Summary {
   readonly state: string;

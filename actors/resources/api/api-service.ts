@@ -27,10 +27,12 @@ import { checkDepth } from '../verbs/verbs.ts';
 import { ACTOR_VERBS, handleActorVerb } from './actor-verbs.ts';
 import { addressedKind } from './addressed-kind.ts';
 import { ApiTelemetry } from './api-telemetry.ts';
+import { IndexedLists } from './indexed-list.ts';
 import { verbsOf } from './kind-verbs.ts';
 import { asBatch, asList } from './list-reply.ts';
 import { matchesConverted, parseListCriteria } from './listing.ts';
 import { batchedRequests, handleNodeEvent } from './node-events.ts';
+import { PageRoutes } from './page-routes.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
 import { type ApiReply, ReadHandler, withDeprecationWarning } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
@@ -69,6 +71,8 @@ export class ApiService {
   private readonly closing = sharedAbortController();
   private readonly reads: ReadHandler;
   private readonly pastReads: PastReads;
+  private readonly indexedLists: IndexedLists;
+  private readonly pageRoutes: PageRoutes;
   private service: Subscription | undefined;
   /** Requests in flight, excluding streams and waits for a state. */
   private readonly inFlight = new Set<Promise<void>>();
@@ -78,6 +82,8 @@ export class ApiService {
     this.gate = new RequestGate(options.host);
     this.reads = new ReadHandler(options.host, options.events);
     this.pastReads = new PastReads(options.host);
+    this.indexedLists = new IndexedLists(options.host);
+    this.pageRoutes = new PageRoutes(options.host, (message) => void this.accept(message));
     // A kind that is defined later can have `scale`, even if no built-in kind of this host has it.
     this.kindVerbs = new Set(options.host.registry.all.flatMap((one) => [...verbsOf(one).keys()])).add(
       'scale',
@@ -116,6 +122,7 @@ export class ApiService {
 
   /** Stops accepting requests, and resolves when all pending ones are answered. Watches continue until `close`. */
   async drain(): Promise<void> {
+    this.pageRoutes.close();
     await this.service?.drain();
     while (this.inFlight.size > 0) await Promise.all(this.inFlight);
   }
@@ -124,6 +131,7 @@ export class ApiService {
     this.service?.unsubscribe();
     this.closing.abort();
     this.reads.close();
+    this.pageRoutes.close();
   }
 
   /** Resolves when the host has finished with the request. */
@@ -218,7 +226,9 @@ export class ApiService {
       case 'inspect':
         return { value: await this.options.inspector.inspect(address, user) };
       case 'list':
-        return this.list(request, gated);
+        return kind.isSelectableByState && !isPast
+          ? this.pageRoutes.serve(request, () => this.list(request, gated))
+          : this.list(request, gated);
       case 'watch': {
         const criteria = parseListCriteria(kind, address.namespace, options, address.name);
         const origin = { message, signal: this.closing.signal, output: gated.watchOutput() };
@@ -269,10 +279,18 @@ export class ApiService {
   ): Promise<ApiReply> {
     const acceptsBatch = message.headers[HEADER.batch] !== undefined;
     const criteria = parseListCriteria(kind, address.namespace, options, address.name);
-    const reply = isPastRead('list', options)
+    const isPast = isPastRead('list', options);
+    const isIndexed = !isPast && this.indexedLists.appliesTo(kind, criteria);
+    const indexed = isIndexed ? await this.indexedLists.page(kind, criteria, options, gated) : undefined;
+    const reply = isPast
       ? { value: await this.pastReads.list(kind, criteria, options) }
-      : await this.reads.list(kind, criteria, options, acceptsBatch, gated);
-    const page = reply.value as { items: KubeObject[]; metadata: { remainingItemCount?: number } };
+      : (indexed ?? (await this.reads.list(kind, criteria, options, acceptsBatch, gated)));
+    const page = reply.value as {
+      items: KubeObject[];
+      metadata: { remainingItemCount?: number; continue?: string; resourceVersion: string };
+    };
+    if (page.metadata.continue && kind.isSelectableByState)
+      this.pageRoutes.claim(message, Number(page.metadata.resourceVersion));
     if (kind.convertAll)
       page.items = (await kind.convertAll(page.items)).filter((item) => matchesConverted(item, criteria));
     if (criteria.convertedFields) delete page.metadata.remainingItemCount;

@@ -12,7 +12,7 @@ import { type ListCriteria, selectEntries } from './listing.ts';
 const CACHE_BYTES = 32 * 1024 * 1024;
 const CACHED_LISTS = 256;
 /** As in Kubernetes, an outdated snapshot is served for this long. */
-const SNAPSHOT_MS = 300_000;
+export const SNAPSHOT_MS = 300_000;
 /** The fraction of a message that list items may fill. The rest is for the envelope. */
 const LIST_SHARE = 0.9;
 /** Larger pages would block the host for too long. */

@@ -49,13 +49,45 @@ export async function pageFromStore(
     if (matchesCriteria(old.record, criteria)) entries.push(old);
     old.compact();
   }
+  return pageOf(entries, page.end, kind, revision, request);
+}
+
+type PageBounds = Pick<PageRequest, 'after' | 'limit' | 'maxBytes'>;
+
+/** The same page, from all matches of the list. */
+export function pageFromMatches(
+  entries: readonly ViewEntry[],
+  kind: Kind,
+  revision: number,
+  request: PageBounds,
+): unknown {
+  const after = positionIn(request.after, revision);
+  return pageOf(
+    entries.filter((entry) => entry.revision > after),
+    revision,
+    kind,
+    revision,
+    request,
+  );
+}
+
+/** `entries` has every match after the previous page, up to the revision `upTo`. */
+function pageOf(
+  entries: ViewEntry[],
+  upTo: number,
+  kind: Kind,
+  revision: number,
+  request: PageBounds,
+): unknown {
+  const { maxBytes } = request;
+  const limit = request.limit || Number.POSITIVE_INFINITY;
   entries.sort((left, right) => left.revision - right.revision);
   let [count, bytes] = [0, 0];
   for (; count < Math.min(entries.length, limit); count += 1) {
     bytes += entries[count]!.sizeBytes + ITEM_BYTES;
     if (bytes > maxBytes && count > 0) break;
   }
-  const end = count < entries.length ? entries[count - 1]!.revision : page.end;
+  const end = count < entries.length ? entries[count - 1]!.revision : upTo;
   const included = entries.slice(0, count).sort((left, right) => (left.key < right.key ? -1 : 1));
   const items = included.map((entry) => asServed(presentRecord(entry.record, entry.revision), kind));
   for (const entry of included) entry.compact();

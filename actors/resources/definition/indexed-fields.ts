@@ -37,7 +37,7 @@ export function indexedFields(view: View): IndexedFields {
     indexed.byPlural.delete(plural);
     if (fields.length === 0) return;
     indexed.byPlural.set(plural, fields);
-    schemas[plural] = sha256(JSON.stringify(fields)).slice(0, 8);
+    indexed.schemas = { ...schemas, [plural]: sha256(JSON.stringify(fields)).slice(0, 8) };
   });
   return indexed;
 }

@@ -1,7 +1,8 @@
 // Reads one page of current entries from the store, in the order of their revisions. A page depends only on its
 // request, so any host can read the next one.
 //
-// The log also holds replaced values. Each candidate is therefore compared with the newest entry of its key.
+// The log also holds replaced values, and a consumer reads ahead. So only headers come from the log, and each key's
+// newest value is then read on its own. It belongs to the page that has its revision.
 import type { Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { throwNoLeader } from '../../runtime/index.ts';
@@ -37,20 +38,33 @@ export async function readStorePage(host: PageHost, request: StorePageRequest): 
   const { filter, after, upTo, maxEntries, maxBytes } = request;
   const timeout = new AbortController();
   const timer = host.world.clock.after(PAGE_MS, () => timeout.abort());
+  /** The last header of each key that is still to be read. */
   const candidates = new Map<string, Entry>();
+  /** The newest revision of each key that was read too early. */
+  const later = new Map<string, number>();
   const entries: Entry[] = [];
   let [end, examined, bytes, candidateBytes] = [after, 0, 0, 0];
+  let batch = Math.min(BATCH, maxEntries);
   const checkCandidates = async () => {
-    for (const entry of await onlyCurrent(host, [...candidates.values()])) {
+    for (const entry of await newestOf(host, [...candidates.values()])) {
+      const isReplaced = entry.revision > candidates.get(entry.key)!.revision;
+      if (isReplaced) later.set(entry.key, entry.revision);
+      if (isReplaced || entry.operation !== 'put' || !request.accepts(entry)) continue;
       entries.push(entry);
       bytes += entry.value.length;
     }
+    batch = Math.min(BATCH, Math.max(maxEntries - entries.length, examined - entries.length));
     candidates.clear();
     candidateBytes = 0;
   };
   try {
     const fromRevision = Math.max(after + 1, (await host.bucket.usage()).firstRevision);
-    for await (const event of host.bucket.watch({ filter, fromRevision, signal: timeout.signal })) {
+    for await (const event of host.bucket.watch({
+      filter,
+      fromRevision,
+      headersOnly: true,
+      signal: timeout.signal,
+    })) {
       // A server that lags behind the view may lack entries of the page.
       if (event.type === 'current' && event.revision < upTo) break;
       if (event.type === 'current' || event.entry.revision > upTo) {
@@ -59,13 +73,15 @@ export async function readStorePage(host: PageHost, request: StorePageRequest): 
       }
       const { entry } = event;
       end = entry.revision;
+      examined += 1;
+      candidateBytes -= candidates.get(entry.key)?.sizeBytes ?? 0;
       candidates.delete(entry.key);
-      if (entry.operation === 'put' && request.accepts(entry)) {
+      if (entry.operation === 'put' && end >= (later.get(entry.key) ?? 0)) {
         candidates.set(entry.key, entry);
-        candidateBytes += entry.value.length;
+        candidateBytes += entry.sizeBytes!;
       }
-      if (candidates.size >= BATCH || candidateBytes > maxBytes) await checkCandidates();
-      if (entries.length >= maxEntries || bytes >= maxBytes || ++examined >= MAX_EXAMINED) break;
+      if (candidates.size >= batch || bytes + candidateBytes > maxBytes) await checkCandidates();
+      if (entries.length >= maxEntries || bytes >= maxBytes || examined >= MAX_EXAMINED) break;
     }
     await checkCandidates();
   } catch (error) {
@@ -79,12 +95,18 @@ export async function readStorePage(host: PageHost, request: StorePageRequest): 
   return { entries, end };
 }
 
-async function onlyCurrent({ bucket, view }: PageHost, entries: readonly Entry[]): Promise<Entry[]> {
+async function newestOf({ bucket, view }: PageHost, entries: readonly Entry[]): Promise<Entry[]> {
   if (entries.length === 0) return [];
   // Confirms the leader for the reads below.
   await bucket.lastRevision();
   const newest = await Promise.all(
-    entries.map(({ key }) => (view.isSynced ? view.get(key) : undefined) ?? bucket.get(key)),
+    entries.map(({ key }): Entry | Promise<Entry | undefined> => {
+      const held = view.isSynced ? view.get(key) : undefined;
+      if (!held) return bucket.get(key);
+      return { key, value: held.value, revision: held.revision, createdAt: held.createdAt, operation: 'put' };
+    }),
   );
-  return entries.filter(({ revision }, at) => newest[at]?.revision === revision);
+  if (entries.some(({ revision }, at) => (newest[at]?.revision ?? revision) < revision))
+    throw new TroupeError('UNAVAILABLE', 'the store is not responding');
+  return newest.filter((entry) => entry !== undefined);
 }

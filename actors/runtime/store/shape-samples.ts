@@ -43,7 +43,8 @@ export interface Sample {
   readonly writtenAt?: number;
 }
 
-function encodeSample(name: string, spec: Sample): Uint8Array {
+function encodeSample(name: string, { shape, pass }: Sample): Uint8Array {
+  const spec = { shape, pass };
   return encodeRecord(plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'Shape', metadata: { name }, spec }));
 }
 

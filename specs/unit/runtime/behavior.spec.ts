@@ -268,6 +268,7 @@ describe('`release`', () => {
         digest: () => 'newer',
         isOutdated,
         needsUpgradeNow: (record) => isUrgent && isOutdated(record),
+        canAllWait: () => !isUrgent,
       },
       dueBefore: (_message, { current }) =>
         current && isOutdated(current.record) ? [{ type: UPGRADE }] : [],
