@@ -259,7 +259,13 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
     await whileProgressing(options.world, step('the initial objects'), () =>
       createInitialObjects(kernel, ranges, pool, { ...options, isNew }),
     );
-    const hosted = { ...options, definitions: given.filter(isHosted), view, builtIn: WITH_LOCAL_ADMISSION };
+    const hosted = {
+      ...options,
+      definitions: given.filter(isHosted),
+      view,
+      kernel,
+      builtIn: WITH_LOCAL_ADMISSION,
+    };
     kinds = await whileProgressing(options.world, step('the hosted kinds'), () => startKindHosts(hosted));
   } catch (error) {
     await kernel.stop();

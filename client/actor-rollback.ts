@@ -1,6 +1,12 @@
 // Asks the replicas of a user's kind to prepare its stored actors for an earlier release.
 import { definitionKind } from '../schemas/custom/definition.ts';
-import { latestFirst, ROLLBACK, type Rollback, releasesOf } from '../schemas/custom/releases.ts';
+import {
+  latestFirst,
+  ROLLBACK,
+  type Rollback,
+  releasesOf,
+  SHARED_VERSION_OFFSET,
+} from '../schemas/custom/releases.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { groupOf, type Kind, resourceOf } from '../schemas/kind.ts';
 import type { Client } from './client.ts';
@@ -35,5 +41,9 @@ export async function requestRollback(
   const annotations = { [ROLLBACK]: JSON.stringify(request) };
   await client.patch(definitionKind.plural, name, { metadata: { annotations } });
   const newest = Math.max(...releases.started.map((one) => one.version));
-  return Array.from({ length: Math.max(0, newest - request.version) }, (_, at) => request.version + 1 + at);
+  const all = Array.from({ length: newest }, (_, at) => at + 1);
+  // A move needs no running replica, which alone could rewrite the records of format 5.
+  const isMoveOnly = version === undefined && Object.keys(moves).length > 0;
+  const shared = isMoveOnly ? [] : all.map((one) => one + SHARED_VERSION_OFFSET);
+  return [...all.filter((one) => one > request.version), ...shared];
 }

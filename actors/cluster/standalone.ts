@@ -117,7 +117,7 @@ async function startKinds(
     retryIf: (error: unknown) => isUnanswered(error) && !stopped.aborted,
   };
   const builtIn = BUILT_IN.map(({ kind }) => passiveActor(kind));
-  const start = () => startKindHosts({ ...options, view, builtIn, opened });
+  const start = () => startKindHosts({ ...options, kernel, view, builtIn, opened });
   const kinds = await whileProgressing(options.world, step, start).catch(async (error) => {
     await kernel.stop();
     throw error;

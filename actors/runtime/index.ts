@@ -50,6 +50,7 @@ export {
 } from './message.ts';
 export { Runtime } from './runtime.ts';
 export { ACK_DELAY_MS } from './sharding/ack-queue.ts';
+export type { ReadsFormat } from './sharding/heartbeat.ts';
 export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { preferredHost } from './sharding/owners.ts';
 export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
@@ -143,6 +144,7 @@ export {
 } from './store/retention.ts';
 export { EDITED, type MachineShape, type Shape, shapeDigest } from './store/shape.ts';
 export { ShapeSamples } from './store/shape-samples.ts';
+export { wasShared } from './store/shared-values.ts';
 export {
   ownerOfPosition,
   POSITION_KIND,

@@ -16,6 +16,7 @@ import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from
 import { AckQueue } from './sharding/ack-queue.ts';
 import { ActorRequester } from './sharding/actor-requester.ts';
 import { Departures } from './sharding/departures.ts';
+import type { ReadsFormat } from './sharding/heartbeat.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
 import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
@@ -390,6 +391,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
 
   get allKeepReceipts(): boolean {
     return this.hosts.allKeepReceipts;
+  }
+
+  /** Of the hosts in its own shard group. */
+  allReadFormat(): ReadsFormat {
+    return this.hosts.allReadFormat(this.leases.byShard.values());
   }
 
   get mayLoseSessions(): boolean {

@@ -79,8 +79,11 @@ function parseMove(text: string): [string, string] {
 }
 
 async function countIn(client: Client, { plural }: Kind, versions: readonly number[]): Promise<number> {
-  let count = 0;
+  // A record in format 5 can match two versions.
+  const uids = new Set<unknown>();
   for (const version of versions)
-    count += (await client.list(plural, { fieldSelector: `recordVersion=${version}` })).items.length;
-  return count;
+    for (const { metadata } of (await client.list(plural, { fieldSelector: `recordVersion=${version}` }))
+      .items)
+      uids.add(metadata.uid);
+  return uids.size;
 }

@@ -7,6 +7,11 @@ import type { Outline } from './outline.ts';
 /** Written by `troupe actor rollback`. */
 export const ROLLBACK = 'troupe.dev/rollback';
 
+// COMPAT(0.4.0): it refuses a record whose version it does not know.
+/** A record in format 5 stores its version plus this. */
+export const SHARED_VERSION_OFFSET = 500;
+const FORMAT_MARK = 'format-5';
+
 export interface StartedRelease {
   /** Unlike the digest, it also covers the handlers. Replicas announce it in their heartbeats. */
   readonly id: string;
@@ -54,6 +59,8 @@ export interface Releases {
   /** In the order in which they first started. */
   readonly started: readonly StartedRelease[];
   readonly rollback?: Rollback;
+  /** See {@link releaseAnnotation}. */
+  readonly hasFormatMark?: boolean;
 }
 
 const parsed = new WeakMap<object, Releases>();
@@ -74,10 +81,25 @@ export function releasesOf(definition: KubeObject | undefined): Releases {
         version >= 1 &&
         Object.values(moves).every((state) => typeof state === 'string'),
     );
-    const started = Array.isArray(checked?.releases) ? checked.releases.filter((one) => one?.handlers) : [];
-    parsed.set(annotations, { checked, started, rollback });
+    const listed = Array.isArray(checked?.releases) ? checked.releases.filter((one) => one?.handlers) : [];
+    const started = listed.filter(({ id }) => id !== FORMAT_MARK);
+    parsed.set(annotations, { checked, started, rollback, hasFormatMark: started.length < listed.length });
   }
   return parsed.get(annotations)!;
+}
+
+// COMPAT(0.4.0): an unchanged program checks the stored records only if a release with a newer version is listed.
+/** The value of {@link CHECKED_RELEASE}, with a mark in the form of such a release. */
+export function releaseAnnotation(checked: CheckedRelease): string {
+  const mark = {
+    id: FORMAT_MARK,
+    digest: FORMAT_MARK,
+    version: checked.version + 1,
+    handlers: {},
+    serial: -1,
+    activeAt: 0,
+  };
+  return JSON.stringify({ ...checked, releases: [mark, ...(checked.releases ?? [])] });
 }
 
 /** The releases by their last start, the latest first. */

@@ -9,6 +9,7 @@ import {
   defer,
   defineHandlers,
   defineKind,
+  defineLog,
   renameStates,
 } from '../../library/actors/index.ts';
 import { failedReport } from './support/explored-shop.ts';
@@ -344,4 +345,13 @@ describe('simulate', () => {
     });
     expect((await run(Till, 'payOnce', { faults })).summary).not.toContain('ran again');
   });
+});
+
+test('an invariant sees the log, with the entries that have left the record', async () => {
+  const note = ({ state, log }: any) => log.append(`${++state.count}`.padEnd(1_600));
+  const options = { kinds: [till({ note }, { log: defineLog() })], ...few };
+  const checking = (holds: (actor: any) => boolean) =>
+    explore({ ...options, always: ({ actors }) => actors('Till').every(holds) });
+  await checking(({ log, context }) => log.filter(Boolean).length === context.count);
+  await expect(checking(({ log }) => log.length < 2)).rejects.toThrow('log += ');
 });

@@ -36,6 +36,8 @@ export type KindHostOptions = Pick<
   Pick<ServiceOptions, 'credential'> & {
     /** How long `stop` waits for running work before the handover. Default: 0. */
     readonly drainMs?: number;
+    /** With `view`: the host in this process. */
+    readonly kernel?: Pick<Host, 'allReadFormat'>;
     /** With `view`: the built-in kinds that the process knows, with their admission. */
     readonly builtIn?: readonly ActorDefinition[];
     /** With `view`: the result of `withSharedLeases`, if the process already watches the leases through it. */
@@ -105,7 +107,7 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       const host = await Host.start({ ...shared, ...own, view }, paced);
       hosts.unshift(host);
       if (definition.subscribes) startSubscriptions(host, consumers(), definition);
-      followRollbacks(host, definition);
+      followRollbacks(host, definition, () => (service ?? options.kernel)?.allReadFormat());
       publishInEachEpoch(host, definition);
       if (service) wakeLateArrivals(host);
     };

@@ -122,7 +122,15 @@ export class HostingService {
     switch (operation) {
       case 'open':
         if (caller) await checkNeeds(host, caller, part);
-        return [{ head: { settings: this.opened.settings, grant: caller?.grant } satisfies Opened }];
+        return [
+          {
+            head: {
+              settings: this.opened.settings,
+              grant: caller?.grant,
+              readsFormat: host.allReadFormat() ?? null,
+            } satisfies Opened,
+          },
+        ];
       case 'objects':
         return objectsPage(host, caller, part);
       case 'changes':

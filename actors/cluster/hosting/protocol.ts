@@ -37,6 +37,9 @@ export interface Opened {
   readonly settings: ClusterSettings;
   /** Undefined for an administrator. */
   readonly grant?: ServiceGrant;
+  // COMPAT(0.4.0): absent from its hosts.
+  /** Whether all hosts read the newest record format; null while that is not known. */
+  readonly readsFormat?: boolean | null;
 }
 
 /** The arguments of `objects`, `changes` and `scan`. Their replies are a {@link FeedPosition}, followed by entries. */

@@ -1,5 +1,6 @@
 // Connects a service to a running cluster: a view of only the kinds that it hosts, owns or watches, and the ports
 // through which it reaches the store and other actors.
+
 import type { Consumers } from '../../../messaging/jetstream.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { KINDS } from '../../../schemas/built-in-kinds.ts';
@@ -17,6 +18,7 @@ import {
   resolveLimits,
   watchedKinds,
 } from '../../resources/index.ts';
+import type { ReadsFormat } from '../../runtime/index.ts';
 import { backlogLimits, pluralOf, View } from '../../runtime/index.ts';
 import { clusterAdmission } from './cluster-admission.ts';
 import { ClusterLink } from './cluster-link.ts';
@@ -28,11 +30,15 @@ import { relayedBus } from './relayed-bus.ts';
 import { withSharedLeases } from './shared-leases.ts';
 import { relayedConsumers } from './stream-relay.ts';
 
+const FORMAT_CHECK_MS = 2_000;
+
 export interface ServiceConnection {
   readonly world: World;
   readonly opened: OpenBuckets;
   /** Set if the service cannot reach JetStream itself. */
   readonly consumers?: Consumers;
+  /** Of the cluster's hosts. */
+  allReadFormat(): ReadsFormat;
   /** Not started yet. */
   readonly view: View;
   /** The built-in kinds, with the admission that stands for that of the cluster's hosts. */
@@ -92,6 +98,7 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
   return {
     world: grant ? { ...world, bus: relayedBus(link, grant) } : world,
     opened,
+    allReadFormat: formatOfHosts(link, needs, reply[0]!.head as Opened),
     consumers: grant && relayedConsumers(link),
     view,
     builtIn: [
@@ -99,6 +106,21 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
       ...KINDS.filter(({ plural }) => plural !== 'namespaces').map(passiveActor),
       { ...passiveActor(definitionKind), admission: [clusterAdmission(link)] },
     ],
+  };
+}
+
+/** A service does not get the hosts' heartbeats, so it asks again in the background while it uses the answer. */
+function formatOfHosts(link: ClusterLink, needs: Needs, first: Opened): () => ReadsFormat {
+  const { clock } = link.world;
+  let [opened, askedAt] = [first, clock.monotonic()];
+  const ask = async () => {
+    askedAt = clock.monotonic();
+    opened = (await link.call('open', [{ head: needs }]))[0]!.head as Opened;
+  };
+  return () => {
+    // The last answer holds while no host replies.
+    if (clock.monotonic() - askedAt >= FORMAT_CHECK_MS) ask().catch(() => {});
+    return opened.readsFormat === null ? undefined : opened.readsFormat === true;
   };
 }
 

@@ -4,12 +4,20 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import type { Releases } from '../../../schemas/custom/releases.ts';
-import { type ActorRecord, type Runtime, UPGRADE, versionOf } from '../../runtime/index.ts';
+import {
+  type ActorRecord,
+  type ReadsFormat,
+  type Runtime,
+  UPGRADE,
+  versionOf,
+  wasShared,
+} from '../../runtime/index.ts';
 import { asDurable, type DurableDefinition, type MachineDefinition } from '../definition/definition.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { renameStates } from '../upgrades/rename-states.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import { releasesIn } from './kind-releases.ts';
+import { isRolledBack, RecordFormat, storeUnshared } from './record-format.ts';
 
 const BATCH = 64;
 const CHECK_MS = 2_000;
@@ -32,30 +40,34 @@ export function withMoves(
   definition: DurableDefinition,
 ): ActorRecord {
   const { release, value } = record.actor;
-  const isRolledBack =
+  const isLeft =
     rollback && started.some((one) => one.digest === release?.digest && one.serial <= rollback.serial);
-  if (!isRolledBack || !isOutdated(record, definition)) return record;
+  if (!isLeft || !isOutdated(record, definition)) return record;
   const known = new Set(nodesOf(definition.machine.root).map(({ path }) => path.join('.')));
   const up = Object.fromEntries(Object.entries(rollback.moves).filter(([state]) => !known.has(state)));
   const moved = renameStates({ up, down: {} }).up(record);
   return moved.actor.value === value ? record : moved;
 }
 
-/** Rewrites the records that a rollback concerns, until the host stops. */
-export function followRollbacks(host: Runtime, given: MachineDefinition): void {
+/** Rewrites the records that a rollback or the start of an earlier Troupe concerns, until the host stops. */
+export function followRollbacks(host: Runtime, given: MachineDefinition, hostsRead: () => ReadsFormat): void {
   const definition = asDurable(given);
   const { view, world, stopped } = host;
   let isRunning = false;
   let finished: string | undefined;
-  const requested = () => JSON.stringify(releasesIn(view, definition).rollback);
-  const run = async () => {
+  const format = new RecordFormat(host, definition, hostsRead, () => void run());
+  const requested = () => {
+    const { rollback } = releasesIn(view, definition);
+    return rollback || format.returns > 0 ? JSON.stringify([rollback, format.returns]) : undefined;
+  };
+  const run = async (): Promise<void> => {
     if (isRunning) return;
     isRunning = true;
     // Not retry(): it also repeats without an error, for the records of shards that are changing hands.
     while (!stopped.aborted && requested() !== undefined && requested() !== finished) {
       const request = requested();
       try {
-        if ((await rewrite(host, definition)) === 0) finished = request;
+        if ((await rewrite(host, definition, format)) === 0) finished = request;
       } catch (error) {
         if (!stopped.aborted)
           world.trace.log('warn', 'failed to prepare a rollback', { message: String(error) });
@@ -72,10 +84,15 @@ export function followRollbacks(host: Runtime, given: MachineDefinition): void {
 }
 
 /** Resolves to the number of records that needed it, including those of other replicas. */
-async function rewrite(host: Runtime, definition: DurableDefinition): Promise<number> {
+async function rewrite(
+  host: Runtime,
+  definition: DurableDefinition,
+  { hasEarlierReader }: RecordFormat,
+): Promise<number> {
   const releases = releasesIn(host.view, definition);
   const version = heldVersion(releases, definition) ?? Infinity;
-  if (version === Infinity && Object.keys(releases.rollback!.moves).length === 0) return 0;
+  const unshares = hasEarlierReader || isRolledBack(releases, definition);
+  if (!unshares && Object.keys(releases.rollback?.moves ?? {}).length === 0) return 0;
   const batch: Promise<unknown>[] = [];
   let count = 0;
   for await (const entry of host.view.idle.records(definition.kind.plural, host.stopped)) {
@@ -83,10 +100,16 @@ async function rewrite(host: Runtime, definition: DurableDefinition): Promise<nu
     entry.compact();
     // A paused actor is moved when it is resumed.
     const mustMove = !record.actor.isPaused && withMoves(record, releases, definition) !== record;
-    if (versionOf(record) <= version && !mustMove) continue;
+    const mustUnshare = unshares && wasShared(record.actor);
+    if (versionOf(record) <= version && !mustMove && !mustUnshare) continue;
     count += 1;
     const id = idOfKey(key);
-    if (host.accepts(id)) batch.push(new Promise((answer) => host.deliver(id, { type: UPGRADE }, answer)));
+    // A machine that has ended or is stuck may take no upgrade step.
+    const { stuck, outgoing } = record.actor;
+    if (mustUnshare && (stuck || outgoing?.isDeleted)) await storeUnshared(host, key);
+    else if (host.accepts(id))
+      batch.push(new Promise((answer) => host.deliver(id, { type: UPGRADE }, answer)));
+    else if (mustUnshare && hasEarlierReader) await storeUnshared(host, key);
     if (batch.length >= BATCH) await Promise.all(batch.splice(0));
   }
   await Promise.all(batch);

@@ -2,6 +2,7 @@
 // with extra objects would make a pruning client delete them.
 
 import { keyOf, toToken } from '../../../messaging/identity.ts';
+import { SHARED_VERSION_OFFSET } from '../../../schemas/custom/releases.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -14,6 +15,7 @@ import {
   type Selector,
 } from '../../../schemas/selector.ts';
 import type { ActorRecord, EntryOf } from '../../runtime/index.ts';
+import { wasShared } from '../../runtime/index.ts';
 
 const MAX_NAME_LENGTH = 253;
 
@@ -61,7 +63,12 @@ export function selectedKey(kind: Kind, { namespace, fields }: ListCriteria): st
 
 export function matchesCriteria({ object, actor }: ActorRecord, { labels, fields }: ListCriteria): boolean {
   if (labels && !matches(labels, object.metadata.labels ?? {})) return false;
-  return !fields || matchesFields(fields, object, actor.release?.state ?? actor.value, actor.version);
+  if (!fields) return true;
+  const asksForShared =
+    wasShared(actor) &&
+    fields.some(({ field, value }) => field === 'recordVersion' && Number(value) > SHARED_VERSION_OFFSET);
+  const version = (actor.version ?? 1) + (asksForShared ? SHARED_VERSION_OFFSET : 0);
+  return matchesFields(fields, object, actor.release?.state ?? actor.value, version);
 }
 
 export function matchesConverted(object: KubeObject, { convertedFields }: ListCriteria): boolean {

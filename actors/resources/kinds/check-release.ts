@@ -7,7 +7,12 @@
 import { keyOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { CHECKED_RELEASE, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
-import { type CheckedRelease, type Releases, releasesOf } from '../../../schemas/custom/releases.ts';
+import {
+  type CheckedRelease,
+  type Releases,
+  releaseAnnotation,
+  releasesOf,
+} from '../../../schemas/custom/releases.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import {
@@ -72,7 +77,7 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
         "Set compatibility: '0.3' in defineKind to keep that, or '0.4'. See docs/reference/kinds.md#compatibility.",
       { code: 'TROUPE_COMPATIBILITY' },
     );
-  const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: JSON.stringify(own) };
+  const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
 }
 

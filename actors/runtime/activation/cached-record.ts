@@ -24,10 +24,12 @@ import {
   decodeRecord,
   decodeTombstone,
   encodeRecord,
+  encodeShared,
   encodeTombstone,
   type LoadedRecord,
   objectRevisionOf,
 } from '../store/record.ts';
+import { SHARING_LIMITS } from '../store/shared-values.ts';
 import {
   downgradeRecord,
   newestVersion,
@@ -213,8 +215,8 @@ export class CachedRecord {
       actor: Object.assign({}, actor, { outcomes, requests: undefined }),
     });
     let stored = recordWith(this.outcomesWith(current));
-    let value = encodeRecord(stored, this.jsonOf(object));
     const maxBytes = host.world.bus.maxPayloadBytes - HEADER_BYTES;
+    let value = this.encode(stored, maxBytes);
     if (value.length > maxBytes) {
       stored = recordWith(this.outcomesWith(withoutReceiptReply(current), smallestOutcomes));
       value = encodeRecord(stored);
@@ -248,6 +250,14 @@ export class CachedRecord {
         () => {},
       );
     }
+  }
+
+  private encode(record: ActorRecord, maxBytes: number): Uint8Array {
+    const { mayShare } = this.codec;
+    const json = this.jsonOf(record.object);
+    const mayRepeat = mayShare && (json.length >= SHARING_LIMITS.minBytes || record.actor.machine?.actors);
+    const shared = mayRepeat && encodeShared(record, json, maxBytes);
+    return shared && mayShare() ? shared : encodeRecord(record, json);
   }
 
   /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */

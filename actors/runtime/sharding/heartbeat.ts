@@ -25,7 +25,15 @@ export interface HostHeartbeat extends HostIncarnation {
   // COMPAT(0.4.0): absent from its hosts, which also send no `OUTSIDE_WRITE`.
   /** From a host that does not follow every kind: the newest record versions that it knows to be stored. */
   readonly stored?: ReadableVersions;
+  // COMPAT(0.4.0): absent from its hosts, which read up to format 4.
+  /** The newest record format that it reads. */
+  readonly format?: number;
   /** In a shard group, the release of its kind that the host runs. */
   readonly release?: string;
   readonly moves?: ShardMoves;
 }
+
+export const RECORD_FORMAT = 5;
+
+/** Whether all running processes read {@link RECORD_FORMAT}. Undefined while that is not known. */
+export type ReadsFormat = boolean | undefined;

@@ -18,7 +18,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import type { ReadableVersions } from '../store/versions.ts';
-import type { HostHeartbeat } from './heartbeat.ts';
+import { type HostHeartbeat, RECORD_FORMAT, type ReadsFormat } from './heartbeat.ts';
 import { isNewerIncarnation } from './unique-name.ts';
 
 interface ReceivedHeartbeat {
@@ -186,6 +186,15 @@ export class HostMembership {
     return true;
   }
 
+  /** Until it has heard all hosts, the leases show whom it has yet to hear. */
+  allReadFormat(leases: Iterable<{ readonly host: string }>): ReadsFormat {
+    for (const { beat } of this.peers.values()) if ((beat.format ?? 0) < RECORD_FORMAT) return false;
+    if (this.hasHeardAll) return true;
+    for (const { host } of leases)
+      if (host !== '' && host !== this.options.host && !this.peers.has(host)) return undefined;
+    return true;
+  }
+
   /** The record versions that a host can read; undefined if it has no current heartbeat. */
   readableVersionsOf(host: string): ReadableVersions | undefined {
     return host === this.options.host ? this.options.reads() : this.peers.get(host)?.beat.reads;
@@ -279,6 +288,7 @@ export class HostMembership {
       holds,
       sessions: true,
       receipts: true,
+      format: RECORD_FORMAT,
       ...this.options.release?.(),
     };
     try {

@@ -10,6 +10,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { DeliveryResult } from '../ledger/deliveries.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
 import type { ActorEvent } from '../message.ts';
+import { MAX_RESTORED_BYTES, restoreShared, type SharedForm, sharedFormOf } from './shared-values.ts';
 
 export interface ActorRecord<T = AnyObject, Context = Record<string, unknown>> {
   readonly object: T;
@@ -363,6 +364,22 @@ export function encodeRecord(record: ActorRecord<unknown>, objectJson?: string):
   return encodeText(`{"object":${objectJson},"actor":${JSON.stringify(record.actor)}}`);
 }
 
+/** Format 5. Undefined if that saves nothing, or if a rollback could not store the record within `maxBytes`. */
+export function encodeShared(
+  record: ActorRecord,
+  objectJson: string,
+  maxBytes: number,
+): Uint8Array | undefined {
+  const form = sharedFormOf(record);
+  if (!form) return undefined;
+  const value = encodeText(`{"object":${objectJson},${JSON.stringify(form).slice(1)}`);
+  const limit = Math.min(maxBytes, MAX_RESTORED_BYTES);
+  // Each reference at most doubles the record.
+  const fits =
+    value.length * 2 ** form.shared.length <= limit || encodeRecord(record, objectJson).length <= limit;
+  return fits ? value : undefined;
+}
+
 /** Reads a stored value; throws INTERNAL when it is not a record. */
 export function decodeRecord<Plural extends string>(
   value: Uint8Array,
@@ -371,6 +388,16 @@ export function decodeRecord<Plural extends string>(
   const record = decode(value) as Partial<ActorRecord> | undefined;
   if (!record?.object?.metadata || !record.actor) {
     throw new TroupeError('INTERNAL', `the value stored under "${key}" is not an object record`);
+  }
+  if ('shared' in record) {
+    try {
+      restoreShared(record as unknown as SharedForm);
+    } catch (cause) {
+      throw new TroupeError('INTERNAL', `the record "${key}" is damaged: ${(cause as Error).message}`, {
+        cause,
+      });
+    }
+    return { object: record.object, actor: record.actor } as RecordOf<Plural>;
   }
   // COMPAT(0.3.0): a pod's record can end with `outline` and `outlineAt`, a copy of some of its fields. They must not
   // be stored again, because hosts of that release would read the outdated copy.

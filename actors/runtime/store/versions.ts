@@ -29,6 +29,8 @@ export interface RecordCodec {
   readonly packing?: RecordPacking;
   /** The kind's code may modify a record after its commit, so the runtime neither shares nor compares its objects. */
   readonly isModifiedInPlace?: boolean;
+  /** @internal True while records may be stored in format 5 (shared-values.ts). */
+  readonly mayShare?: () => boolean;
   /** During a rollback, the version to write, even over a newer one. */
   readonly heldVersion?: () => number | undefined;
 }

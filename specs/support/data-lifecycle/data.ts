@@ -21,6 +21,8 @@ export const emptyModel = () => ({
     deadLetters: [] as number[],
     outcomes: {} as Record<string, unknown>,
     calls: 0,
+    lines: [] as string[],
+    logged: [] as string[],
     saved: 0,
     rings: 0,
     distantTimer: undefined as unknown,
@@ -135,6 +137,17 @@ function expectReplicated({ streams }: JetStreamManager, name: string, members: 
   });
 }
 
+/** The number of logs that have a page. */
+async function storedLogs({ streams }: JetStreamManager): Promise<number> {
+  const { subjects = {} } = (await streams.info(STORE, { subjects_filter: '$KV.troupe_dev.*._.*' })).state;
+  const logs = new Set<string>();
+  for (const last_by_subj of Object.keys(subjects)) {
+    const [log] = /logpages-[0-9a-f]{24}/.exec(last_by_subj) ?? [];
+    if (log && (await streams.getMessage(STORE, { last_by_subj }))?.data.length) logs.add(log);
+  }
+  return logs.size;
+}
+
 export const DATA: Record<string, Data> = {
   objects: objects('ConfigMap', 'configmaps'),
   Secrets: objects('Secret', 'secrets'),
@@ -178,6 +191,24 @@ export const DATA: Record<string, Data> = {
           service.call('Account', 'main', 'ask', { type: 'add', amount: 1 }, { requestId }),
         );
       expect(replies).toEqual(records.replies);
+    },
+  },
+
+  'logs and large states': {
+    async write({ service, cluster, model: { records }, number }) {
+      records.lines = Array.from({ length: 45 }, (_, at) => `${number}-${at}`.padEnd(200));
+      if (!(await service.call('Diary', 'main', 'write', records.lines))) return;
+      records.logged.push(...records.lines);
+      await service.call('Diary', 'deleted', 'write', records.lines);
+      await service.call('Diary', 'deleted', 'delete');
+      await eventually(async () => expect(await storedLogs(cluster)).toBe(1));
+    },
+    async compare({ service, cluster, model: { records } }) {
+      expect(await eventually(() => service.call('Diary', 'main', 'lines'))).toEqual(records.lines);
+      if (records.logged.length === 0) return;
+      const entries = records.logged.map((value, at) => ({ position: at + 1, value })).slice(-100);
+      expect(await eventually(() => service.call('Diary', 'main', 'readLog'))).toMatchObject({ entries });
+      expect(await storedLogs(cluster)).toBe(1);
     },
   },
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 const [checkout, nats] = process.argv.slice(2);
 const require = createRequire(join(checkout, 'package.json'));
-const { actorOf, defineHandlers, defineKind, deleteSelf, serve } = require('troupe/actors');
+const { actorOf, defineHandlers, defineKind, defineLog, deleteSelf, serve } = require('troupe/actors');
 const { assign, createMachine, sendTo } = require('xstate');
 
 const add = { actions: assign({ total: ({ context, event }) => context.total + event.amount }) };
@@ -65,7 +65,23 @@ const Till = defineHandlers({
   },
 });
 
-const kinds = { Account, Alarm, Meter, Payer, Till, Vault };
+// The last release has no log. Its state is large enough to be stored once.
+const Diary = defineHandlers({
+  kind: 'Diary',
+  state: { lines: [] },
+  ...(defineLog && { log: defineLog() }),
+  handlers: {
+    write({ state, log }, lines) {
+      state.lines = lines;
+      log?.append(...lines);
+      log?.trim({ keep: 100 });
+      return log !== undefined;
+    },
+    lines: ({ state }) => state.lines,
+  },
+});
+
+const kinds = { Account, Alarm, Diary, Meter, Payer, Till, Vault };
 const app = await serve({
   nats: JSON.parse(nats),
   kinds: Object.values(kinds),
