@@ -18,7 +18,15 @@ import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';
 import { defineKind, deleteObject, summarize, writeObjects } from '../../resources/index.ts';
-import { hasHost, OUTSIDE_WRITE, objectBucket, type View, type ViewEntry } from '../../runtime/index.ts';
+import {
+  committedLog,
+  hasHost,
+  OUTSIDE_WRITE,
+  objectBucket,
+  removeLog,
+  type View,
+  type ViewEntry,
+} from '../../runtime/index.ts';
 import { definitionMachine } from './machine.ts';
 
 const namesSummary = summarize(({ record }: ViewEntry<Definition>) => {
@@ -104,8 +112,10 @@ async function deleteObjects(force: boolean, scope: EffectScope): Promise<boolea
   const isHosted = Boolean(object.metadata.annotations?.[HOSTED]);
   const isRunning = isHosted && (await hasHost(world.bus, subjectsOf(cluster), plural));
   if (force || (isHosted && !isRunning)) {
-    for (const { key, revision } of entries) {
+    for (const { key, revision, record } of entries) {
       await view.reach(await bucket.delete(key, revision));
+      if (record.actor.outgoing?.log)
+        await removeLog({ bucket, world: scope.world }, committedLog(idOfKey(key), record));
       if (isRunning && scope.view.isSelective) await scope.ask(idOfKey(key), OUTSIDE_WRITE).catch(() => {});
     }
   } else {

@@ -33,10 +33,7 @@ export function lastRemovable({ first }: StoredLog, written: number): number {
   return blockStart(Math.min(first, written + 1)) - 1;
 }
 
-/**
- * Removes the pages after one position and up to another. The last block goes last, and the first page of each block
- * too, so all are gone if that page is.
- */
+/** Removes the pages after one position and up to another. */
 export async function removePages(
   bucket: Bucket,
   of: CommittedLog,
@@ -44,15 +41,20 @@ export async function removePages(
   to: number,
 ): Promise<void> {
   const blocks = blocksOf(after + 1, to);
-  const last = blocks.length > 0 ? await readBlock(bucket, of, blocks.pop()!, to) : [];
-  if (last.length === 0) return;
-  const removeBlock = async (pages: typeof last) => {
-    for (const page of pages.reverse()) await remove(bucket, page);
+  const last = blocks.pop();
+  // From the end, so that the pages that remain can still be found.
+  const removeBlock = async (start: number) => {
+    for (const page of (await readBlock(bucket, of, start, to)).reverse()) await remove(bucket, page);
   };
-  await inParallel(blocks, PARALLEL_PAGES, async (start) =>
-    removeBlock(await readBlock(bucket, of, start, to)),
-  );
-  await removeBlock(last);
+  await inParallel(blocks, PARALLEL_PAGES, removeBlock);
+  if (last) await removeBlock(last);
+}
+
+/** An idle actor has not stored that a trim is finished. The last block shows it, since that is removed last. */
+async function finishTrim(bucket: Bucket, of: CommittedLog): Promise<void> {
+  const [after, to] = [of.log.removed ?? 0, lastRemovable(of.log, lastPaged(of.log))];
+  if (to > after && (await readBlock(bucket, of, blockStart(to), to)).length > 0)
+    await removePages(bucket, of, after, to);
 }
 
 /** Call it after the commit that deletes the actor. Never rejects. */
@@ -126,10 +128,7 @@ export class LogSweep {
     const [plural = '', namespace = '', uid] = id.name.split('/');
     const { actor } = decodeRecord(head.value, head.key).object.spec!;
     const current = await currentLog(bucket, { plural, namespace, name: String(actor) });
-    if (current && current.uid === uid) {
-      const { log } = current;
-      return removePages(bucket, current, log.removed ?? 0, lastRemovable(log, lastPaged(log)));
-    }
+    if (current && current.uid === uid) return finishTrim(bucket, current);
     await this.forEach(`${pagesPlural(id)}._.*`, (page) => remove(bucket, page));
     if (!this.stopping.signal.aborted) await remove(bucket, head);
   }

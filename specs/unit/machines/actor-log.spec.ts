@@ -185,6 +185,15 @@ test.each(['delete', 'forceDelete'] as const)('pages go with a trim, and with %s
   expect(await read()).toEqual(['again']);
 });
 
+test('pages go with a kind that no replica runs', async () => {
+  const { host, post, pages } = await start();
+  await post(linesOf(40));
+  await host.run(host.service.stop());
+  await host.run(host.api.delete('customresourcedefinitions', 'rooms.actors.troupe.dev'));
+  await host.clock.advance(5_000);
+  expect(await pages()).toEqual([]);
+});
+
 test('the sweep removes what a crash has left, and nothing else', async () => {
   const { host, room, post, pages, losePages, bucket } = await start();
   const journal = Journal.of(host.api, 'j');
