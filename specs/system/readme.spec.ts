@@ -27,6 +27,7 @@ const DOCUMENTS: [document: string, expectedOutput: string[], program?: number][
   ['README.md', ['70'], 1],
   ['docs/guides/handlers.md', ['4200\nover the daily limit\n800\n3400\n']],
   ['docs/guides/handlers.md', ['shipped 1200'], 1],
+  ['docs/guides/actor-logs.md', ['1 Ada Hello']],
   ['docs/guides/concepts.md', ['true true false\ntrue\n']],
   ['docs/guides/embedding.md', ['Succeeded']],
   [
