@@ -1,12 +1,7 @@
 // Asks the replicas of a user's kind to prepare its stored actors for an earlier release.
+import { SHARED_VERSION_OFFSET } from '../messaging/actor-operations.ts';
 import { definitionKind } from '../schemas/custom/definition.ts';
-import {
-  latestFirst,
-  ROLLBACK,
-  type Rollback,
-  releasesOf,
-  SHARED_VERSION_OFFSET,
-} from '../schemas/custom/releases.ts';
+import { latestFirst, ROLLBACK, type Rollback, releasesOf } from '../schemas/custom/releases.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { groupOf, type Kind, resourceOf } from '../schemas/kind.ts';
 import type { Client } from './client.ts';

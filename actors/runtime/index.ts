@@ -144,7 +144,7 @@ export {
 } from './store/retention.ts';
 export { EDITED, type MachineShape, type Shape, shapeDigest } from './store/shape.ts';
 export { ShapeSamples } from './store/shape-samples.ts';
-export { wasShared } from './store/shared-values.ts';
+export { type SharedForm, wasShared } from './store/shared-values.ts';
 export {
   ownerOfPosition,
   POSITION_KIND,

@@ -7,9 +7,6 @@ import type { Outline } from './outline.ts';
 /** Written by `troupe actor rollback`. */
 export const ROLLBACK = 'troupe.dev/rollback';
 
-// COMPAT(0.4.0): it refuses a record whose version it does not know.
-/** A record in format 5 stores its version plus this. */
-export const SHARED_VERSION_OFFSET = 500;
 const FORMAT_MARK = 'format-5';
 
 export interface StartedRelease {

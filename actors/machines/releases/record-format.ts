@@ -5,23 +5,31 @@ import { backgroundOf } from '../../../messaging/background-clock.ts';
 import type { Releases } from '../../../schemas/custom/releases.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import {
+  type ActorRecord,
   OutsideWriter,
   objectRevisionOf,
   type ReadsFormat,
   type Runtime,
   recordIn,
+  type SharedForm,
   UPGRADE,
   wasShared,
 } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
+import { sharedFormOf } from '../record/repeated-values.ts';
 import { releasesIn } from './kind-releases.ts';
 
 const CHECK_MS = 1_000;
 
 const formats = new WeakMap<Runtime, RecordFormat>();
 
-export function mayShare(host: Runtime): boolean {
-  return formats.get(host)?.mayShare() === true;
+export function sharedIfReadable(
+  host: Runtime,
+  record: ActorRecord,
+  objectBytes: number,
+): SharedForm | undefined {
+  const form = sharedFormOf(record, objectBytes);
+  return form && formats.get(host)?.mayShare() ? form : undefined;
 }
 
 /** True if a requested rollback leaves this release. */

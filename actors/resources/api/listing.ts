@@ -1,8 +1,8 @@
 // Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored, because a list
 // with extra objects would make a pruning client delete them.
 
+import { SHARED_VERSION_OFFSET } from '../../../messaging/actor-operations.ts';
 import { keyOf, toToken } from '../../../messaging/identity.ts';
-import { SHARED_VERSION_OFFSET } from '../../../schemas/custom/releases.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';

@@ -29,7 +29,6 @@ import {
   type LoadedRecord,
   objectRevisionOf,
 } from '../store/record.ts';
-import { SHARING_LIMITS } from '../store/shared-values.ts';
 import {
   downgradeRecord,
   newestVersion,
@@ -253,11 +252,9 @@ export class CachedRecord {
   }
 
   private encode(record: ActorRecord, maxBytes: number): Uint8Array {
-    const { mayShare } = this.codec;
     const json = this.jsonOf(record.object);
-    const mayRepeat = mayShare && (json.length >= SHARING_LIMITS.minBytes || record.actor.machine?.actors);
-    const shared = mayRepeat && encodeShared(record, json, maxBytes);
-    return shared && mayShare() ? shared : encodeRecord(record, json);
+    const form = this.codec.share?.(record, json.length);
+    return (form && encodeShared(record, form, json, maxBytes)) ?? encodeRecord(record, json);
   }
 
   /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */

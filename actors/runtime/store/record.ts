@@ -10,7 +10,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { DeliveryResult } from '../ledger/deliveries.ts';
 import type { Outcomes } from '../ledger/outcomes.ts';
 import type { ActorEvent } from '../message.ts';
-import { MAX_RESTORED_BYTES, restoreShared, type SharedForm, sharedFormOf } from './shared-values.ts';
+import { MAX_RESTORED_BYTES, restoreShared, type SharedForm, sharedText } from './shared-values.ts';
 
 export interface ActorRecord<T = AnyObject, Context = Record<string, unknown>> {
   readonly object: T;
@@ -364,15 +364,14 @@ export function encodeRecord(record: ActorRecord<unknown>, objectJson?: string):
   return encodeText(`{"object":${objectJson},"actor":${JSON.stringify(record.actor)}}`);
 }
 
-/** Format 5. Undefined if that saves nothing, or if a rollback could not store the record within `maxBytes`. */
+/** Format 5. Undefined if a rollback could not store the record within `maxBytes`. */
 export function encodeShared(
   record: ActorRecord,
+  form: SharedForm,
   objectJson: string,
   maxBytes: number,
 ): Uint8Array | undefined {
-  const form = sharedFormOf(record);
-  if (!form) return undefined;
-  const value = encodeText(`{"object":${objectJson},${JSON.stringify(form).slice(1)}`);
+  const value = encodeText(sharedText(objectJson, form));
   const limit = Math.min(maxBytes, MAX_RESTORED_BYTES);
   // Each reference at most doubles the record.
   const fits =

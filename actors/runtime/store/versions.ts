@@ -5,6 +5,7 @@
 
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord } from './record.ts';
+import type { SharedForm } from './shared-values.ts';
 
 /**
  * Migrates a record from the previous version and back. Both are pure, and `up(down(record))` is equivalent to
@@ -29,8 +30,8 @@ export interface RecordCodec {
   readonly packing?: RecordPacking;
   /** The kind's code may modify a record after its commit, so the runtime neither shares nor compares its objects. */
   readonly isModifiedInPlace?: boolean;
-  /** @internal True while records may be stored in format 5 (shared-values.ts). */
-  readonly mayShare?: () => boolean;
+  /** @internal The record in format 5; undefined if it must keep format 4. */
+  readonly share?: (record: ActorRecord, objectBytes: number) => SharedForm | undefined;
   /** During a rollback, the version to write, even over a newer one. */
   readonly heldVersion?: () => number | undefined;
 }

@@ -1,6 +1,7 @@
 // Format 5 stores a repeated value once, and decodes to the record of format 4.
+
+import { SHARING_LIMITS, sharedFormOf } from '../../../actors/machines/record/repeated-values.ts';
 import { decodeRecord, encodeRecord, encodeShared } from '../../../actors/runtime/store/record.ts';
-import { SHARING_LIMITS } from '../../../actors/runtime/store/shared-values.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -9,7 +10,11 @@ const recordOf = (status: unknown, context: unknown, actors?: object, version?: 
   object: { metadata: { name: 'a' }, status },
   actor: { value: 'a', context, machine: actors && { actors }, version },
 });
-const shared = (record: any, maxBytes = 1e6) => encodeShared(record, JSON.stringify(record.object), maxBytes);
+const shared = (record: any, maxBytes = 1e6) => {
+  const json = JSON.stringify(record.object);
+  const form = sharedFormOf(record, json.length);
+  return form && encodeShared(record, form, json, maxBytes);
+};
 const history = Array.from({ length: 100 }, (_, at) => ({ text: `${at}`.padEnd(200) }));
 
 test('random records decode to the same text, without common parts', () => {

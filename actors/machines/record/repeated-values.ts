@@ -1,0 +1,115 @@
+// Finds the large values that a user's record repeats, which format 5 stores once (runtime/store/shared-values.ts).
+
+import { sameJson } from '../../../schemas/json.ts';
+import type { ActorRecord, SharedForm } from '../../runtime/index.ts';
+
+/** A smaller value saves too little to be worth a format that earlier releases cannot read. */
+export const SHARING_LIMITS = { minBytes: 4 * 1024 };
+/** These bound the search, which follows every step. */
+const MAX_DEPTH = 3;
+const MAX_FIELDS = 64;
+const MAX_SOURCES = 32;
+const MAX_REFERENCES = 16;
+
+type Fields = Record<string, unknown>;
+type Reference = SharedForm['shared'][number];
+type Path = Reference[0];
+
+/** Undefined if the record repeats no large value. */
+export function sharedFormOf({ object, actor }: ActorRecord, objectBytes: number): SharedForm | undefined {
+  if (objectBytes < SHARING_LIMITS.minBytes && !actor.machine?.actors) return undefined;
+  const sharing = new Sharing();
+  for (const part of ['status', 'spec'] as const) sharing.offer(object[part], ['object', part]);
+  const context = sharing.without(actor.context, ['actor', 'context']);
+  let { machine } = actor;
+  if (machine?.actors) sharing.offer(actor.context, ['actor', 'context']);
+  for (const [ref, child] of Object.entries(machine?.actors ?? {})) {
+    for (const field of ['input', 'context'] as const) {
+      const path = ['actor', 'machine', 'actors', ref, field];
+      const value = sharing.without(child[field], path);
+      sharing.offer(child[field], path);
+      if (value === child[field]) continue;
+      machine = {
+        ...machine,
+        actors: { ...machine!.actors, [ref]: { ...machine!.actors![Number(ref)]!, [field]: value } },
+      };
+    }
+  }
+  if (sharing.references.length === 0) return undefined;
+  return { actor: { ...actor, context, machine }, shared: sharing.references };
+}
+
+class Sharing {
+  readonly references: Reference[] = [];
+  private readonly sources: (readonly [value: unknown, path: Path])[] = [];
+
+  /** Later values may refer to this one and its parts. References are filled in in order, so it can have some. */
+  offer(value: unknown, path: Path, depth = 0): void {
+    if (this.sources.length >= MAX_SOURCES || !isLarge(value)) return;
+    this.sources.push([value, path]);
+    if (depth < MAX_DEPTH)
+      for (const key of keysOf(value)) this.offer((value as Fields)[key], [...path, key], depth + 1);
+  }
+
+  /** Returns the same value if nothing of it is shared. */
+  without(value: unknown, path: Path, depth = 0): unknown {
+    if (this.sources.length === 0 || this.references.length >= MAX_REFERENCES || !isLarge(value))
+      return value;
+    const same = this.sources.find(([source]) => isSame(source, value));
+    if (same) {
+      this.references.push([path, same[1]]);
+      return null;
+    }
+    if (Array.isArray(value)) return this.withoutStart(value, path);
+    let rest = value as Fields;
+    for (const key of depth < MAX_DEPTH ? keysOf(value) : []) {
+      const inner = this.without(rest[key], [...path, key], depth + 1);
+      if (inner !== rest[key]) rest = { ...rest, [key]: inner };
+    }
+    return rest;
+  }
+
+  private withoutStart(items: readonly unknown[], path: Path): readonly unknown[] {
+    for (const [source, from] of this.sources) {
+      if (!Array.isArray(source)) continue;
+      let count = 0;
+      while (count < Math.min(items.length, source.length) && isSame(items[count], source[count])) count += 1;
+      if (!isLarge(items.slice(0, count))) continue;
+      this.references.push([path, from, count]);
+      return items.slice(count);
+    }
+    return items;
+  }
+}
+
+/** The fields that a path can name. An object with very many is a table, whose rows are not searched. */
+function keysOf(value: unknown): string[] {
+  if (typeof value !== 'object' || Array.isArray(value) || (value as Fields).toJSON) return [];
+  const keys = Object.keys(value as Fields);
+  return keys.length > MAX_FIELDS ? [] : keys;
+}
+
+/** The order of fields counts, since a program can see it. */
+function isSame(left: unknown, right: unknown): boolean {
+  return left === right || (sameJson(left, right) && JSON.stringify(left) === JSON.stringify(right));
+}
+
+/** An estimate, which visits no more of the value than it needs. */
+function isLarge(value: unknown): boolean {
+  let bytes = 0;
+  for (const open = [value]; open.length > 0 && bytes < SHARING_LIMITS.minBytes; ) {
+    const one = open.pop();
+    if (typeof one === 'string') bytes += one.length + 2;
+    else if (typeof one !== 'object' || one === null) bytes += 1;
+    else if (Array.isArray(one)) {
+      bytes += one.length;
+      if (bytes < SHARING_LIMITS.minBytes) open.push(...one);
+    } else {
+      for (const key in one) {
+        bytes += key.length + 4;
+        open.push((one as Fields)[key]);
+      }
+    }
+  }
+  return bytes >= SHARING_LIMITS.minBytes;
+}
