@@ -6,10 +6,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { startCluster } from 'troupe';
 import { connectApp, defineHandlers, serve } from 'troupe/actors';
 import { freePort } from '../../daemon/nats-server/process.ts';
-import { until } from '../support/real-cluster.ts';
+import { startRealCluster, until } from '../support/real-cluster.ts';
 import { JETSTREAM, type UserNats, userNats } from '../support/user-nats.ts';
 
 jest.setTimeout(120_000);
@@ -61,11 +60,25 @@ test('an error names the option, and no flag', async () => {
   await expect(started).rejects.toThrow(/too few NATS servers for 3 .* set the option replicas to 1$/);
 });
 
-test("a replica is ready in a cluster, and warns that retention is the cluster's", async () => {
-  await using _cluster = await startCluster({ nats: { servers: server.url }, cluster: 'joined', nodes: 0 });
-  await using app = await serve({ ...optionsOf('joined'), historyRetention: { maxAgeMs: 60_000 } });
-  expect(logger.warn).toHaveBeenCalledWith({}, expect.stringContaining('historyRetention has no effect'));
-  expect(await app.metrics()).toMatch(/^troupe_ready 1$/m);
+test("both tiers work with a cluster's limited credential, and retention is then the cluster's", async () => {
+  const cluster = await startRealCluster({ runtime: 'simulated' });
+  try {
+    const grant = ['--kind', 'counters.actors.troupe.dev', '--nats', join(server.directory, 'credential')];
+    const { stdout } = await cluster.troupe('credential', 'create', 'counters', ...grant);
+    const { server: servers, creds, ca } = JSON.parse(readFileSync(stdout.trim(), 'utf8'));
+    const options = { ...optionsOf('spec'), nats: { servers, creds, ca } };
+    await using app = await serve({ ...options, historyRetention: { maxAgeMs: 60_000 } });
+    await using web = await connectApp(options);
+    expect(logger.warn).toHaveBeenCalledWith({}, expect.stringContaining('historyRetention has no effect'));
+    await Counter.of(web, 'a').add();
+    const response = await web.handler({ authorize: () => true })(
+      new Request('http://localhost/actors/counters/a'),
+    );
+    expect(await response.json()).toMatchObject({ context: { count: 1 } });
+    for (const one of [app, web]) expect(await one.metrics()).toMatch(/^troupe_ready 1$/m);
+  } finally {
+    await cluster.remove();
+  }
 });
 
 test('hot reload replaces a replica that another copy of the package has started', async () => {
