@@ -1,28 +1,23 @@
 // The booking example and its page, from the installed package, as two replicas on a plain nats-server. Each replica
 // is killed in turn while it serves every caller, and while their payments and the responses to their events are pending.
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync } from 'node:fs';
 import { createServer, request as forward, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join, resolve } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { build } from 'esbuild';
 import type { Browser } from 'playwright-core';
 import { remoteActor } from 'troupe/browser';
 import type { Booking } from '../../examples/kinds/booking.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
-import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
+import { type ExampleService, installExample, type Program } from '../support/example-service.ts';
+import { INSTALL_TIMEOUT_MS } from '../support/installed-package.ts';
 import { until } from '../support/real-cluster.ts';
 
 const CALLERS = 20;
 const WAIT_MS = 80_000;
 
-let project: InstalledPackage;
+let example: ExampleService;
 let browser: Browser;
-let natsUrl: string;
-const processes: ChildProcess[] = [];
-const replicas: { child: ChildProcess; url: string }[] = [];
+const replicas: Program[] = [];
 /** The replica that gets all requests. */
 let chosen = 0;
 /** While it is set, the provider does not answer, and the balancer withholds the responses to events. */
@@ -60,54 +55,20 @@ const balancer = createServer((request, response) => {
 
 const urlOf = (server: Server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 
-/** Resolves to the first match in the program's output. */
-function start(program: string, args: string[], pattern: RegExp, env: object = {}) {
-  const child = spawn(program, args, { cwd: project.directory, env: { ...process.env, ...env } });
-  processes.push(child);
-  let output = '';
-  return new Promise<{ child: ChildProcess; url: string }>((done, fail) => {
-    const read = (text: Buffer) => {
-      output += text;
-      const url = pattern.exec(output)?.[1];
-      if (url) done({ child, url });
-    };
-    child.stdout.on('data', read);
-    child.stderr.on('data', read);
-    child.on('error', fail).on('close', () => fail(new Error(output)));
-  });
-}
-
 async function startReplica(index: number): Promise<void> {
-  const env = { NATS_URL: natsUrl, PAYMENT_URL: urlOf(provider), PORT: '0' };
-  replicas[index] = await start(process.execPath, ['booking/server.js'], /^(http:\S+)\n/m, env);
+  replicas[index] = await example.startReplica({ PAYMENT_URL: urlOf(provider), PORT: '0' });
 }
 
 beforeAll(async () => {
-  [project, browser] = await Promise.all([installPackage(), launchBrowser()]);
-  const { directory } = project;
-  for (const folder of ['booking', 'kinds'])
-    cpSync(join(directory, 'node_modules/troupe/examples', folder), join(directory, folder), {
-      recursive: true,
-    });
-  const shared = { absWorkingDir: directory, bundle: true, format: 'esm', outdir: 'booking' } as const;
-  // Only React comes from the checkout.
-  const nodePaths = [resolve(import.meta.dirname, '../../node_modules')];
-  await build({ ...shared, entryPoints: ['booking/page.tsx'], nodePaths });
-  await build({ ...shared, entryPoints: ['booking/server.ts'], platform: 'node', packages: 'external' });
+  [example, browser] = await Promise.all([installExample('booking', ['kinds']), launchBrowser()]);
   for (const server of [provider, balancer]) await once(server.listen(0, '127.0.0.1'), 'listening');
-  const args = ['-js', '-sd', 'store', '-a', '127.0.0.1', '-p', '-1'];
-  const PATH = `${process.env.PATH}:/usr/sbin`;
-  const listening = /client connections on (\S+)\s.*Server is ready/s;
-  natsUrl = `nats://${(await start(process.env.NATS_SERVER ?? 'nats-server', args, listening, { PATH })).url}`;
   await Promise.all([0, 1].map(startReplica));
 }, INSTALL_TIMEOUT_MS);
 
 afterAll(async () => {
   await browser?.close();
-  const running = processes.filter((child) => child.exitCode === null && child.signalCode === null);
-  await Promise.all(running.map((child) => child.kill('SIGKILL') && once(child, 'exit')));
+  await example?.remove();
   for (const server of [provider, balancer]) server.close().closeAllConnections();
-  await project?.remove();
 });
 
 function caller(id: string) {

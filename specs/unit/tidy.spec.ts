@@ -125,6 +125,7 @@ const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/'
 const PRINTERS = [
   'browser/options.ts',
   'messaging/system/standard-error.ts',
+  'examples/assistant/',
   'examples/booking/',
   'examples/kinds/',
   'cli/',
@@ -150,6 +151,8 @@ const ENTRY_POINTS = [
   'bench/restate/service.ts',
   'bench/traffic.ts',
   'bench/versus/fake-kubelet.ts',
+  'examples/assistant/page.tsx',
+  'examples/assistant/server.ts',
   'examples/booking/page.tsx',
   'examples/booking/provider.ts',
   'examples/booking/server.ts',
