@@ -4,10 +4,11 @@ import { createServer } from 'node:http';
 import { Session } from 'node:inspector/promises';
 import { serve, toNodeListener } from '../library/actors/index.ts';
 import { Cart } from './cart-machine.ts';
+import { Chat } from './restate/chat-machine.ts';
 import { Tally } from './restate/counter-handlers.ts';
 import { Counter } from './restate/counter-machine.ts';
-import { Chat, Page } from './restate/large-machines.ts';
 import { Order } from './restate/order-machine.ts';
+import { Page } from './restate/page-machine.ts';
 
 const KINDS = { Cart, Chat, Counter, Order, Page, Tally };
 

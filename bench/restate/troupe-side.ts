@@ -2,10 +2,11 @@
 import { Agent } from 'node:http';
 import { connect } from '../../library/connect.ts';
 import { CLUSTER, openTestbed } from '../testbed.ts';
+import { Chat } from './chat-machine.ts';
 import { Tally } from './counter-handlers.ts';
 import { Counter } from './counter-machine.ts';
-import { Chat, Page } from './large-machines.ts';
 import { Order } from './order-machine.ts';
+import { Page } from './page-machine.ts';
 import { post } from './post.ts';
 import { CHAT_MESSAGE, type Counters, type Side } from './side.ts';
 

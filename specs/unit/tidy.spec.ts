@@ -160,6 +160,7 @@ const ENTRY_POINTS = [
   'examples/kinds/booking.ts',
   'examples/kinds/database.ts',
   'examples/kinds/device-demo.ts',
+  'examples/kinds/fan-out.ts',
   'examples/kinds/saga-demo.ts',
   'examples/kinds/saga-seeds.ts',
   'examples/kinds/sandbox-demo.ts',
