@@ -124,8 +124,10 @@ export class IdleUpgrades {
     for await (const entry of view.idle.records(plural, signal)) {
       signal.throwIfAborted();
       const [id, digest] = [idOfKey(entry.key), shapeDigest(entry.record)];
+      // A paused actor is upgraded when it is resumed.
+      const urgent = entry.record.actor.isPaused ? undefined : id;
       if (!release.needsUpgradeNow(entry.record, world.clock.now())) keep(digest);
-      else batch.push(this.upgrade(id, release).then((isUpgraded) => isUpgraded || keep(digest, id)));
+      else batch.push(this.upgrade(id, release).then((isUpgraded) => isUpgraded || keep(digest, urgent)));
       entry.compact();
       if (batch.length >= BATCH) await Promise.all(batch.splice(0));
     }

@@ -107,11 +107,15 @@ export class IndexReader {
     signal?: AbortSignal,
   ): Promise<Found<{ readonly revision: number; readonly shape?: string }>> {
     const keys = new Map<string, { revision: number; shape?: string }>();
-    const revision = await this.readAfter(await this.checkpoint(), { plural, signal }, (entry) => {
-      if (entry.operation === 'delete') keys.delete(entry.key);
-      else if (isOfKind(entry.key, plural))
-        keys.set(entry.key, { revision: entry.revision, shape: decodeTerms(entry.terms)?.shape });
-    });
+    const revision = await this.readAfter(
+      await this.checkpoint(),
+      { plural, signal, skipsEntries: true },
+      (entry) => {
+        if (entry.operation === 'delete') keys.delete(entry.key);
+        else if (isOfKind(entry.key, plural))
+          keys.set(entry.key, { revision: entry.revision, shape: decodeTerms(entry.terms)?.shape });
+      },
+    );
     return { keys, revision };
   }
 
@@ -142,7 +146,7 @@ export class IndexReader {
   /** A write that was removed during the read has a later one, so a gap is followed by another round. */
   private async readAfter(
     after: number,
-    { plural, signal }: LookUpOptions,
+    { plural, signal, skipsEntries }: LookUpOptions & { readonly skipsEntries?: boolean },
     onEntry: (entry: Entry) => void,
   ): Promise<number> {
     const { bucket } = this;
@@ -150,7 +154,7 @@ export class IndexReader {
     for (let round = 0; round < MAX_ROUNDS; round += 1) {
       const [from, last] = [revision, await bucket.lastRevision()];
       if (last <= from) break;
-      const filter = from === 0 && plural ? `${plural}.>` : undefined;
+      const filter = (from === 0 || skipsEntries) && plural ? `${plural}.>` : undefined;
       let count = 0;
       revision = await untilCurrent(headersAfter(bucket, from, { filter, signal }), (entry) => {
         count += 1;

@@ -22,7 +22,7 @@ const INTERVAL_MS = 1_000;
 const MAX_RETRY_MS = 8_000;
 const FULL_WAIT_MS = 20;
 /** Readers take this many headers cheaply, so fewer writes get no checkpoint. */
-const CHECKPOINT_WRITES = 128;
+export const CHECKPOINT_LIMITS = { writes: 128 };
 /** The same while no write concerns the index, and only the next compactor reads them. */
 const UNINDEXED_CHECKPOINT_WRITES = 4_096;
 
@@ -238,7 +238,7 @@ export class Indexer {
     const { compaction } = this.options;
     const writes = revision - (checkpoint?.revision ?? this.epoch);
     if (revision < this.rebuiltTo || writes < 0) return false;
-    if (writes >= (this.hasIndexedKeys ? CHECKPOINT_WRITES : UNINDEXED_CHECKPOINT_WRITES)) return true;
+    if (writes >= (this.hasIndexedKeys ? CHECKPOINT_LIMITS.writes : UNINDEXED_CHECKPOINT_WRITES)) return true;
     if (!checkpoint) return storedAt > 0;
     const isHoldingBack = (compaction.index.tombstones.at(-1)?.revision ?? 0) > checkpoint.revision;
     return (

@@ -91,11 +91,13 @@ test('a new timer takes one pass, and reaches the actors of each replica', async
   const names = range(8).map((at) => `o${at}`);
   await run(Promise.all(names.map((name) => order(name).send({ type: 'hold' }))));
   const next = release({ states: { ...STATES, held: { after: { 1000: 'open' } } } });
+  await run(order('held').pause());
   await run(start([next]));
   await run(stop());
   for (const name of names)
     expect(await clock.until(order(name).get())).toMatchObject({ status: { phase: 'open' } });
   expect(await deploy(next)).toBe(0);
+  await run(order('held').resume());
   expect(await statusOf('held')).toEqual({ phase: 'open' });
 });
 
