@@ -43,7 +43,8 @@ async function fixture(config: string) {
     start: (name: string) => serve({ nats: server.url, name, kinds: [Alarm] }),
     untilIndexed: (ids: string[]) => untilAll(ids, entryOf),
     untilUnindexed: (ids: string[]) => untilAll(ids, async (id) => !(await entryOf(id))),
-    untilRung: (ids: string[]) => untilAll(ids, async (id) => (await read(`${PLURAL}.default.${id}`)).actor.value === 'rung'),
+    untilRung: (ids: string[]) =>
+      untilAll(ids, async (id) => (await read(`${PLURAL}.default.${id}`)).actor.value === 'rung'),
     [Symbol.asyncDispose]: () => connection.close().then(() => server[Symbol.asyncDispose]()),
   };
 }
@@ -74,7 +75,9 @@ test('timers fire while the last release is the compactor, after a rollback, and
   const cwd = execFileSync(process.execPath, [script], { encoding: 'utf8' }).trim();
   await using site = await fixture(JETSTREAM);
   const shard = shardOf(clusterId('dev'), 64);
-  const name = [...'abcdefghijklmnopqrstuvwxyz'].find((one) => preferredHost(shard, [one, 'first', 'second']) === one)!;
+  const name = [...'abcdefghijklmnopqrstuvwxyz'].find(
+    (one) => preferredHost(shard, [one, 'first', 'second']) === one,
+  )!;
   const program = `
     import { defineKind, serve } from 'troupe/actors';
     import { assign, createMachine } from 'xstate';
@@ -83,7 +86,10 @@ test('timers fire while the last release is the compactor, after a rollback, and
   await using first = await site.start('first');
   const indexed = await set(first, 'a', 70, 12_000);
   await site.untilIndexed(indexed);
-  const old = spawn(process.execPath, ['--input-type=module', '--eval', program], { cwd, stdio: ['ignore', 'pipe', 'inherit'] });
+  const old = spawn(process.execPath, ['--input-type=module', '--eval', program], {
+    cwd,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   try {
     await once(old.stdout, 'data');
     await first.close();
@@ -95,7 +101,7 @@ test('timers fire while the last release is the compactor, after a rollback, and
     await site.untilRung(handedOver);
     const distant = await set(third, 'c', 20, 86_400_000);
     const takenOver = await set(third, 'd', 20, 3_000);
-    expect(await site.read(`shard.${shard}`, 'troupe_dev_leases')).toMatchObject({ host: name });
+    expect(await site.read(`shards.${shard}`, 'troupe_dev_leases')).toMatchObject({ host: name });
     old.kill('SIGKILL');
     await site.untilRung(takenOver);
     await site.untilIndexed(distant);

@@ -58,6 +58,11 @@ export function writeCheckpoint(
   status: Checkpoint & { readonly epoch: number },
   expected: number,
 ): Promise<number> {
-  const object = { apiVersion: 'troupe.dev/v1', kind: 'Index', metadata: { name: 'checkpoint' }, status };
+  const object = {
+    apiVersion: 'troupe.dev/v1',
+    kind: 'Index',
+    metadata: { name: 'checkpoint' },
+    status: { ...status },
+  };
   return bucket.update(CHECKPOINT_KEY, encodeRecord(plainRecord(object)), expected, HEADER);
 }

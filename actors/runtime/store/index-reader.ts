@@ -9,11 +9,14 @@ import { readMark } from './compaction-mark.ts';
 import type { EpochBucket } from './epoch.ts';
 import { readCheckpoint } from './index-checkpoint.ts';
 import { decodeEntry, entryFilter, entryKey, type IndexEntry, parseEntryKey } from './index-entries.ts';
-import { decodeTerms, type IndexRules, isIndexed, type TermsHeader } from './index-terms.ts';
+import { decodeTerms, type Indexed, type IndexRules, indexedOf, isIndexed } from './index-terms.ts';
+import { recordIn } from './record.ts';
 import { pluralOf } from './view-entry.ts';
 
 /** A key that is written faster than the log is read leaves a gap in every round. */
 const MAX_ROUNDS = 4;
+/** With more writes that lack a header, as after a restore, a scan is cheaper than a read of each record. */
+const MAX_UNKNOWN = 1_000;
 
 export interface Found<T> {
   /** By actor key. */
@@ -26,7 +29,7 @@ export interface Unindexed {
   /** Of the last write to the actor or to its entry. */
   readonly revision: number;
   /** Of the actor's last commit, if that is known. */
-  readonly header: TermsHeader | undefined;
+  readonly header: Indexed | undefined;
 }
 
 export interface LookUpOptions {
@@ -87,7 +90,9 @@ export class IndexReader {
     const { plural } = options;
     const schema = plural && (this.rules.schemas()[plural] ?? '');
     const keys = new Map<string, Unindexed>();
-    const revision = await this.readAfter(after, options, ({ key, revision, operation, terms }) => {
+    const scanned = new Set<string>();
+    let unknown = 0;
+    const observe = ({ key, revision, operation, terms }: Entry, mayScan = false) => {
       const ofEntry = after > 0 ? parseEntryKey(key) : undefined;
       if (ofEntry?.term === term && isOfKind(ofEntry.actorKey, plural))
         keys.set(ofEntry.actorKey, { revision, header: keys.get(ofEntry.actorKey)?.header });
@@ -95,8 +100,13 @@ export class IndexReader {
       const header = decodeTerms(terms);
       const isKnown = header && (!plural || header.schema === schema);
       if (operation === 'delete' || (isKnown && !Object.hasOwn(header.terms, term))) keys.delete(key);
+      else if (mayScan && !isKnown && ++unknown > MAX_UNKNOWN) scanned.add(pluralOf(key));
       else keys.set(key, { revision, header: isKnown ? header : undefined });
-    });
+    };
+    let revision = await this.readAfter(after, options, (entry) => observe(entry, after === 0));
+    for (const one of scanned) await this.scan(one, term, keys, options.signal);
+    // A scan may skip the keys that are written during it.
+    if (scanned.size > 0) revision = await this.readAfter(revision, options, observe);
     const isCompacted = after > 0 && (await readMark(this.bucket)).tombstoneRevision > after;
     return isCompacted ? this.unindexed(term, 0, options) : { keys, revision };
   }
@@ -141,6 +151,20 @@ export class IndexReader {
   /** Deletes an outdated entry. The indexer writes it again if the actor has the term. Never rejects. */
   async discard(term: string, actorKey: string, entryRevision: number): Promise<void> {
     if (entryRevision > 0) await this.bucket.delete(entryKey(term, actorKey), entryRevision).catch(() => {});
+  }
+
+  private async scan(
+    plural: string,
+    term: string,
+    keys: Map<string, Unindexed>,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    await untilCurrent(readEntries(this.bucket, { filter: `${plural}.>`, signal }), (entry) => {
+      const { key, revision } = entry;
+      const header = indexedOf(this.rules, plural, recordIn(entry));
+      if (Object.hasOwn(header.terms, term) && isIndexed(key)) keys.set(key, { revision, header });
+      else keys.delete(key);
+    });
   }
 
   /** A write that was removed during the read has a later one, so a gap is followed by another round. */
