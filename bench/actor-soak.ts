@@ -72,8 +72,8 @@ export async function* actorSoak(): AsyncIterable<Figure> {
       const spec = { ...record!.object.spec, historyRetention: { maxBytes } };
       return { ...record!, object: { ...record!.object, spec } };
     });
-  // Four more keys than now: the reserve, the checkpoint, the compaction mark and the removal list.
-  const emptyKeys = (await bucket.usage()).keys + 4;
+  // A few more keys than now: the reserve, the checkpoint, shape samples, the compaction mark and the removal list.
+  const emptyKeys = (await bucket.usage()).keys + 8;
   const compact = async () => {
     await retain(0);
     for (const since = clock.monotonic(); (await bucket.usage()).keys > emptyKeys; await clock.sleep(500))
