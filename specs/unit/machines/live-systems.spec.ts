@@ -64,12 +64,12 @@ test('the system is restored only after a step that throws, is not committed, or
   const restore = jest.spyOn(System.prototype, 'restore');
   const send = (from: object, type: string) => stepper.step(from, { type }, 0);
   const state = ['add', 'x', 'later', 'tell', 'add'].reduce(send, stepper.start({}, 0, 'a'));
-  expect(restore).toHaveBeenCalledTimes(1);
+  expect(restore).toHaveBeenCalledTimes(0);
   expect(() => send(state, 'fail')).toThrow('failed');
   send(state, 'toggle');
   const next = send(state, 'add');
   expect([next.context.count, next.value]).toEqual([3, { open: { x: 'b', y: 'a' } }]);
-  expect(restore).toHaveBeenCalledTimes(3);
+  expect(restore).toHaveBeenCalledTimes(2);
   send(send(next, 'act'), 'add');
-  expect(restore).toHaveBeenCalledTimes(4);
+  expect(restore).toHaveBeenCalledTimes(3);
 });
