@@ -51,11 +51,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   checkDefinition(KIND_OPTIONS, options, options?.kind ?? 'defineKind');
   const { kind, spec, events, status, upgrades, limits, [HANDLERS]: handlers } = options;
   const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
-  const resolve = (related: RelatedKind): Kind => {
-    const found = typeof related === 'string' ? findKind(related) : schemaOf(related);
-    if (!found) throw refuse(`"${related}" is no built-in kind; for a kind of your own, pass its definition`);
-    return found;
-  };
+  const resolve = (related: RelatedKind) => relatedKindOf(related, refuse);
   const rules = rulesOf(options.compatibility, spec);
   const owns = (options.owns ?? []).map(resolve);
   const watches = (options.watches ?? []).map((watch): SelectorWatch | ReferenceWatch => {
@@ -69,7 +65,6 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   const effects = Object.entries((options.effects ?? {}) as Record<string, UserEffect>).map(
     ([name, run]) => [name, wrapUserEffect(name, run, owns, resultDecoderFor(options, rules))] as const,
   );
-  if (options.publicLog && !options.log) throw refuse('publicLog needs the option log');
   const crd = crdFor(options, scalePathsOf(options.scale, refuse));
   const prepared = prepareMachine(
     kind,
@@ -101,9 +96,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     // The commit has stored the deletion as a timer, so nothing is left to do.
     effects: { [DELETE_SELF]: async () => undefined, ...Object.fromEntries(effects) },
     status: statusFor(options, layout, rules),
-    publicContext: options.publicContext as ActorDefinition['publicContext'],
-    publicLog: options.publicLog,
-    publicProgress: options.publicProgress,
+    ...publicPartsOf(options, refuse),
     handlers,
     log: options.log,
     eventCodec: events,
@@ -120,6 +113,19 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
     crd,
     isHosted: true,
   };
+}
+
+function relatedKindOf(related: RelatedKind, refuse: (text: string) => Error): Kind {
+  const found = typeof related === 'string' ? findKind(related) : schemaOf(related);
+  if (!found) throw refuse(`"${related}" is no built-in kind; for a kind of your own, pass its definition`);
+  return found;
+}
+
+/** What the HTTP handler may show. */
+function publicPartsOf(options: Options, refuse: (text: string) => Error) {
+  const { publicContext, publicLog, publicProgress } = options;
+  if (publicLog && !options.log) throw refuse('publicLog needs the option log');
+  return { publicContext: publicContext as ActorDefinition['publicContext'], publicLog, publicProgress };
 }
 
 function statusFor({ spec, status }: Options, layout: Layout, rules: KindRules): ActorDefinition['status'] {

@@ -49,14 +49,9 @@ type Returned = {
 };
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 
-export function handlersMachine(
-  initial: object,
-  handlers: Handlers,
-  retry?: RetryPolicy,
-  declaredLog?: Log<unknown>,
-): AnyStateMachine {
+function handlerLogic(initial: object, handlers: Handlers, declaredLog: Log<unknown> | undefined) {
   // The input names the actor in place of its state, because an invocation's input is stored.
-  const handler = fromPromise<Returned, Run>(async ({ input, self, signal }) => {
+  return fromPromise<Returned, Run>(async ({ input, self, signal }) => {
     const { actor, event } = input;
     if (!Object.hasOwn(handlers, event.type))
       throw new HandlerRemoved('NOT_FOUND', `a deploy has removed the handler "${event.type}"`);
@@ -89,6 +84,15 @@ export function handlersMachine(
       output: storable(plainJson(output), 'the result'),
     };
   });
+}
+
+export function handlersMachine(
+  initial: object,
+  handlers: Handlers,
+  retry?: RetryPolicy,
+  declaredLog?: Log<unknown>,
+): AnyStateMachine {
+  const handler = handlerLogic(initial, handlers, declaredLog);
   const on = (transition: object) =>
     Object.fromEntries(Object.keys(handlers).map((name) => [name, transition]));
   return setup({
