@@ -155,7 +155,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     });
     this.hosts = hosts;
     this.releases = new MixedReleases(hosts, name, clock);
-    this.leases = new Leases({ ...shared, bucket: options.leases, hosts, view, shardGroup });
+    const objects = view.isSelective ? this.objects : undefined;
+    this.leases = new Leases({ ...shared, bucket: options.leases, hosts, view, objects, shardGroup });
     this.newerRecords = new NewerRecords({ ...shared, hosts, versions: this.versions, shardGroup });
     this.departures = new Departures(shared);
     this.shards = this.createShards();

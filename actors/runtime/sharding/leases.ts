@@ -30,6 +30,8 @@ export interface LeasesOptions {
   readonly incarnation: string;
   readonly hosts: HostMembership;
   readonly view: { readonly revision: number; readonly epoch: number };
+  /** Needed with a selective view, which does not show this host's last commits. */
+  readonly objects?: { readonly knownRevision: number };
   readonly onChange: () => void;
 }
 
@@ -95,7 +97,8 @@ export class Leases {
   }
 
   private async write(shard: number, holder: Omit<ShardLease, 'revision'>): Promise<boolean> {
-    const value = { ...holder, seen: this.options.view.revision };
+    const { view, objects } = this.options;
+    const value = { ...holder, seen: Math.max(view.revision, objects?.knownRevision ?? 0) };
     const expected = this.byShard.get(shard)?.revision ?? 0;
     try {
       const revision = await this.options.bucket.update(

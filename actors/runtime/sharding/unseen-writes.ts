@@ -1,5 +1,5 @@
 // Finds the writes to this host's actors that their activations do not know of, for the kinds that the view does not
-// follow: those of an operator, and commits whose outcome was unknown. It reads the record again when there is a sign of
+// follow: those of an operator, and commits whose outcome was unknown. It reads the record again at a sign of
 // one. The compare-and-set protects the record meanwhile, but timers and invocations would not follow it.
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';

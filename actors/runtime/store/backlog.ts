@@ -79,7 +79,7 @@ export class Backlog {
     this.queues.set(plural, { changes: [], head: 0, bytes: 0, floor: revision });
   }
 
-  /** @internal Adds the changes from after `revision` up to the floor, unless a later one shows that some are missing. */
+  /** @internal Adds the changes from after `revision` up to the floor, unless a later one shows a gap in them. */
   prepend(plural: string, revision: number, earlier: readonly Change[], atMs: number): void {
     const floor = this.floorOf(plural);
     const later = this.since(plural, floor);

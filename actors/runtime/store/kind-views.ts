@@ -1,4 +1,4 @@
-// Temporary views of the kinds that a replica does not follow, for lists and watches. Each follows one kind with its own
+// Temporary views of the kinds that a replica does not follow, for lists and watches. Each has one kind and its own
 // consumer, loads records only when a reader asks for them, and stops a minute after its last reader.
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';

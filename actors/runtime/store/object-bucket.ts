@@ -109,6 +109,11 @@ export class ObjectBucket implements Bucket {
       });
   }
 
+  /** The newest revision that this process has read or written. */
+  get knownRevision(): number {
+    return this.newest.revision;
+  }
+
   /** Makes the next operation check the store first. With `loss`, that begins a new epoch for this reason. */
   doubt(loss?: string): void {
     this.doubts += 1;
