@@ -17,6 +17,7 @@ import {
   watchedKinds,
 } from '../resources/index.ts';
 import {
+  allowsSelection,
   Compactor,
   checkedFactRetention,
   checkedRetention,
@@ -38,7 +39,12 @@ import { OwnerKinds } from './owner-kinds.ts';
 export type StandaloneOptions = Pick<
   HostOptions,
   'world' | 'cluster' | 'name' | 'definitions' | 'isStoreExternal' | 'limits' | 'replicas'
-> & { readonly historyRetention?: Retention; readonly factRetention?: Retention | false };
+> & {
+  readonly historyRetention?: Retention;
+  readonly factRetention?: Retention | false;
+  /** Set if the clock can skip hours at any moment. A selective view could not tell that from missing a compaction. */
+  readonly skipsTime?: boolean;
+};
 
 export interface Standalone extends Omit<KindHosts, 'crash'> {
   /** The host of the built-in kinds. */
@@ -96,7 +102,12 @@ async function startKernel(
   const collector = new HostedCollector(owners.rule);
   const own = { definitions: BUILT_IN, sharedRule: collector.rule, prepare: registerCustomKinds };
   const keptKinds = reconciledKinds(options.definitions);
-  const kernel = await Host.start({ ...options, ...own, keptKinds, omitsWaiting: true }, opened);
+  const isSelective = !options.skipsTime && (await allowsSelection(opened.buckets.objects));
+  const followedKinds = isSelective ? BUILT_IN.map(({ kind }) => kind.plural) : undefined;
+  const kernel = await Host.start(
+    { ...options, ...own, keptKinds, followedKinds, omitsWaiting: true },
+    opened,
+  );
   const compactor = new Compactor(kernel, checkedRetention(options.historyRetention));
   kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();

@@ -4,7 +4,7 @@ import { connectService } from '../../actors/cluster/hosting/service-connection.
 import { findObjects } from '../../actors/cluster/same-store.ts';
 import { digestIfIdle } from '../../actors/machines/index.ts';
 import { KERNEL_LIMITS } from '../../actors/resources/index.ts';
-import { hostView, objectBucket } from '../../actors/runtime/index.ts';
+import { allowsSelection, hostView, objectBucket } from '../../actors/runtime/index.ts';
 import { type Family, processFamilies } from '../../messaging/telemetry/metrics.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { RecordSource } from '../http/records.ts';
@@ -66,8 +66,16 @@ async function sourceOf(options: ReplicaOptions): Promise<RecordSource> {
   if (!(await findObjects(world.store, cluster)))
     throw new TroupeError('UNAVAILABLE', `no replica has run under the cluster name "${cluster}" yet`);
   const bucket = await objectBucket(options, { create: false });
+  const followedKinds = (await allowsSelection(bucket)) ? [] : undefined;
   return {
     bucket,
-    view: hostView(bucket, { world, cluster, limits: KERNEL_LIMITS, digestIfIdle, omitsWaiting: true }),
+    view: hostView(bucket, {
+      world,
+      cluster,
+      limits: KERNEL_LIMITS,
+      followedKinds,
+      digestIfIdle,
+      omitsWaiting: true,
+    }),
   };
 }

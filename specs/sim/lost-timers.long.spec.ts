@@ -4,7 +4,6 @@ import { assign, createMachine, fromPromise } from 'xstate';
 import { type Standalone, startStandalone } from '../../actors/cluster/standalone.ts';
 import { Waker } from '../../actors/runtime/index.ts';
 import { Compactor } from '../../actors/runtime/store/compactor.ts';
-import { View } from '../../actors/runtime/store/view.ts';
 import { defineKind } from '../../index.ts';
 import { SimCluster } from '../../lab/sim/cluster.ts';
 import type { SimProcess } from '../../lab/sim/process.ts';
@@ -115,16 +114,8 @@ async function violationOf(seed: number): Promise<string | undefined> {
 
 /** Every fourth run has no indexer, as while a replica of 0.4.0 is the compactor. */
 function run(seed: number, ...bugs: { remove(): void }[]) {
-  const blind = replaceMethod(
-    View,
-    'readChange',
-    (read) =>
-      function (this: View, plural: string, entry: unknown) {
-        return plural === PLURAL ? undefined : read.call(this, plural, entry);
-      },
-  );
   if (seed % 4 === 3) bugs.push(replaceMethod(Compactor, 'pass', () => () => false));
-  return violationOf(seed).finally(combineBugs(blind, ...bugs).remove);
+  return violationOf(seed).finally(combineBugs(...bugs).remove);
 }
 
 test.each(SEEDS)('seed %i: every timer fires, and every invocation finishes', async (seed) => {
