@@ -33,7 +33,9 @@ export interface Log<Entry> {
  * const Room = defineKind({
  *   kind: 'Room',
  *   log: Messages,
- *   machine: createMachine({ on: { post: { actions: Messages.append(({ event }) => ({ text: event.text })) } } }),
+ *   machine: setup({ types: { events: {} as { type: 'post'; text: string } } }).createMachine({
+ *     on: { post: { actions: Messages.append(({ event }) => ({ text: event.text })) } },
+ *   }),
  * });
  * const { entries } = await app.actor(Room, 'lobby').readLog({ last: 50 });
  */
