@@ -102,7 +102,7 @@ const machine = setup({
       ],
     },
     approving: {
-      entry: assign({ call: ({ context }) => context.call + 1 }),
+      entry: assign(({ context }) => ({ call: context.call + 1 })),
       on: {
         approve: { guard: 'isThisCall', target: 'mailing' },
         decline: {
