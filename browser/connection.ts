@@ -116,9 +116,7 @@ class Stream {
       this.#heard();
       const response = await request(channel, this.#closed.signal);
       if (!isStream(response)) return buffered(response);
-      // Another request has been faster.
-      if (mayJoin && shared.has(base)) return MISSED;
-      return this.#read(response, channel.id);
+      return this.#read(response, channel.id, mayJoin);
     };
     read().then(
       (result) => this.#close(result),
@@ -181,11 +179,15 @@ class Stream {
   }
 
   /** The handler writes each field on one line. */
-  async #read(response: Response, firstId: string): Promise<undefined> {
+  async #read(response: Response, firstId: string, mayJoin: boolean): Promise<Result> {
     const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
     let rest = '';
+    let isFirst = true;
     for (let part = await reader.read(); !part.done; part = await reader.read()) {
       if (this.#closed.signal.aborted) return void reader.cancel().catch(() => {});
+      // Another request has been faster.
+      if (mayJoin && isFirst && shared.has(this.#base)) return MISSED;
+      isFirst = false;
       this.#heard();
       const texts = (rest + part.value).split('\n\n');
       rest = texts.pop()!;

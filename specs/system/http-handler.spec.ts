@@ -106,7 +106,10 @@ test('a service with a limited credential serves events, snapshots, streams, pro
     await eventually(() => expect(snapshots.at(-1)?.progress).toEqual({ text: 'draft' }));
     finish();
     await eventually(() => expect(logs.at(-1)?.entries).toEqual([{ position: 1, value: 'final' }]));
-    expect(site).toMatchObject({ requests: 2, open: 1 });
+    await eventually(() => expect(site.open).toBe(1));
+    // If the reply to a join had been refused, this would open another stream.
+    const later = follow(remoteActor(`${site.url}/carts/a`, options));
+    await eventually(() => expect([later.length, site.open]).toEqual([1, 1]));
   } finally {
     unfollowAll();
     expect(await cluster.remove()).toEqual([]);
