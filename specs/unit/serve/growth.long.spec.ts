@@ -1,7 +1,9 @@
 // Runs each public operation at 1 and 10 times each size. Its counts may grow only as its job does.
+import { CHECKPOINT_LIMITS } from '../../../actors/runtime/store/indexer.ts';
 import { SIZES, type Sizes, startApplication } from '../../support/growth/application.ts';
 import type { Counts } from '../../support/growth/meter.ts';
 import { OPERATIONS } from '../../support/growth/operations.ts';
+import { injectLimits } from '../../support/limits.ts';
 
 const FACTOR = 10;
 const TOLERANCE = 1.5;
@@ -10,22 +12,14 @@ const SLACK: Counts = { messages: 25, bytes: 14_000, writes: 3 };
 
 /** The sizes with which an operation still grows too fast. `KNOWN=none` reports these too. */
 const KNOWN: Record<string, (keyof Sizes)[]> = {
-  'send from many actors': ['senders'],
-  'resume a follower': ['age'],
-  'list by a declared field': ['actors', 'context', 'senders', 'age'],
-  'list by name': ['age'],
-  'list stuck actors': ['actors', 'context', 'senders', 'age'],
-  'list one page': ['actors', 'context', 'senders', 'age'],
-  'list by label': ['senders', 'age'],
-  'list in pages': ['actors', 'senders', 'age'],
-  'start a replica': ['actors', 'senders'],
-  'take over after a crash': ['actors', 'context', 'senders', 'age'],
-  'deploy a field': ['actors', 'context', 'senders'],
-  'deploy a state': ['actors', 'context', 'senders'],
-  'deploy a timer': ['senders'],
+  // They read the headers of replaced versions until those are compacted.
+  'list by label': ['age'],
+  'list in pages': ['age'],
 };
 
 async function measure(sizes: Sizes) {
+  // Readers take the headers after the checkpoint, whose number would otherwise exceed the sizes.
+  injectLimits(CHECKPOINT_LIMITS, { writes: 4 });
   const app = await startApplication(sizes);
   const costs: Record<string, Counts> = {};
   for (const [name, { run }] of Object.entries(OPERATIONS))
