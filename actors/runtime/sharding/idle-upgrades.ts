@@ -48,16 +48,26 @@ export class IdleUpgrades {
 
   /** Shards that are added during a pass share the next one. */
   add(shards: Iterable<number>): void {
-    const { view, catalog, shardGroup: plural } = this.host;
-    const release = plural && catalog.behavior(plural)?.release;
-    if (!release || view.idle.isWhole(plural)) return;
-    const digests = view.idle.summaryIfLarge(plural)?.digests;
-    if (digests && [...digests].every((digest) => digest === release.digest())) return;
+    if (this.outdatedKinds().length === 0) return;
     for (const shard of shards) this.pending.add(shard);
-    if (!this.isRunning) void this.run(plural, release);
+    if (!this.isRunning) void this.run();
   }
 
-  private async run(plural: string, release: Release): Promise<void> {
+  /** The kinds of which the view may omit records of another release. */
+  private outdatedKinds(): [plural: string, Release][] {
+    const { view, catalog, shardGroup } = this.host;
+    return (shardGroup ? [shardGroup] : view.idle.largeKinds).flatMap((plural): [string, Release][] => {
+      const release = catalog.behavior(plural)?.release;
+      if (!release || view.idle.isWhole(plural)) return [];
+      const digests = view.idle.summaryIfLarge(plural)?.digests;
+      return digests && [...digests].every((digest) => digest === release.digest())
+        ? []
+        : [[plural, release]];
+    });
+  }
+
+  private async run(): Promise<void> {
+    const kinds = this.outdatedKinds();
     const { world, signal } = this.host;
     this.isRunning = true;
     // Not retry(): one back-off spans all shards, including those that arrive meanwhile.
@@ -65,7 +75,7 @@ export class IdleUpgrades {
       const shards = [...this.pending];
       this.pending.clear();
       try {
-        await this.upgradeShards(plural, release, shards);
+        for (const [plural, release] of kinds) await this.upgradeShards(plural, release, shards);
       } catch (error) {
         if (signal.aborted) break;
         world.trace.log('warn', 'failed to upgrade idle actors', { message: String(error) });

@@ -6,6 +6,7 @@
 // when it meets a later commit with the shape. So a pass that is still in its sample has seen every record of the
 // shape, apart from those after the checkpoint. If it has seen none, it deletes the sample.
 
+import { isCustomPlural } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { updateWithRetry } from '../../../messaging/retry.ts';
@@ -137,6 +138,7 @@ export class ShapeSamples {
   }
 
   private async isUsable(index: IndexReader): Promise<boolean> {
+    if (!isCustomPlural(this.plural)) return false;
     try {
       return (await this.bucket.usage()).entries <= FEW_ENTRIES || (await index.isBuilt());
     } catch (error) {
