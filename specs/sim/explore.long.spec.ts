@@ -349,9 +349,9 @@ describe('simulate', () => {
 
 test('an invariant sees the log, with the entries that have left the record', async () => {
   const note = ({ state, log }: any) => log.append(`${++state.count}`.padEnd(1_600));
-  const options = { kinds: [till({ note }, { log: defineLog() })], ...few };
+  const kinds = [till({ note }, { log: defineLog() })];
   const checking = (holds: (actor: any) => boolean) =>
-    explore({ ...options, always: ({ actors }) => actors('Till').every(holds) });
+    explore({ kinds, always: ({ actors }) => actors('Till').every(holds) }, few);
   await checking(({ log, context }) => log.filter(Boolean).length === context.count);
   await expect(checking(({ log }) => log.length < 2)).rejects.toThrow('log += ');
 });

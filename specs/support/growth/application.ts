@@ -16,6 +16,8 @@ export const SIZES = {
   followers: 5,
   /** The request IDs that it retains. */
   requestIds: 30,
+  /** The entries in the log of the actor `chat`. */
+  entries: 160,
   /** Other kinds of the same service. */
   kinds: 1,
   /** The past commits of the actor `aged`, and the actors that were deleted. */
@@ -74,6 +76,8 @@ const storyKind = (pause: () => Promise<unknown>) =>
     publicLog: (text) => text,
     publicProgress: true,
     handlers: {
+      post: ({ log }, count: number) => log.append(...range(count).map(() => 'x'.repeat(200))),
+      trim: ({ log }, through: number) => log.trim({ through }),
       async tell({ progress, log }, text: string) {
         for (const letter of text) progress('text').append(letter);
         await pause();
@@ -98,6 +102,7 @@ export async function startApplication(sizes: Sizes) {
   await run(start().then(() => start()));
   const note = (id: string): any => client.actor(Note, id);
   const [main, tally] = [note('main'), Tally.of(client, 'main')];
+  const chat = { ...Story.of(client, 'chat'), actor: client.actor(Story, 'chat') };
   const closing = new AbortController();
   const parts = {
     client,
@@ -121,6 +126,7 @@ export async function startApplication(sizes: Sizes) {
       await Promise.all([note('aged').send({ type: 'add' }), tally.add(), set(`gone${at}`, 'ann')]);
       await note(`gone${at}`).delete();
     }
+    for (const _ of range(sizes.entries / 80)) await chat.post(80);
     const text = 'x'.repeat(sizes.context);
     await Promise.all([set('main', 'me', text), tally.write(text)]);
     for (const _ of range(sizes.followers)) void (await http('main/watch')).text();
@@ -134,6 +140,7 @@ export async function startApplication(sizes: Sizes) {
   const notes = client.resource(Note, { namespace: 'default' });
   return {
     ...service,
+    chat,
     sizes,
     start,
     note,

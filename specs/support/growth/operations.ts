@@ -85,6 +85,20 @@ export const OPERATIONS: Record<string, Operation> = {
     run: async (app) => expect(await app.tally.add()).toBe(app.sizes.age + 1),
   },
   query: { grows: RECORD, run: async (app) => expect(await app.tally.count()).toBe(app.sizes.age + 1) },
+  'append to a log': { run: ({ chat }) => chat.post(1) },
+  'read a log': {
+    run: async ({ chat, sizes }) =>
+      expect((await chat.actor.readLog({ after: sizes.entries / 2, limit: 20 })).entries).toHaveLength(20),
+  },
+  'follow a log': {
+    async run({ chat, sizes }) {
+      const ranges = chat.actor.followLog({ last: 0 });
+      await ranges.next();
+      const [{ value }] = await Promise.all([ranges.next(), chat.post(1)]);
+      expect(value.entries).toMatchObject([{ position: sizes.entries + 2 }]);
+    },
+  },
+  'trim a log': { run: ({ chat }) => chat.trim(32) },
   'send over HTTP': {
     grows: RECORD,
     async run({ http }) {
