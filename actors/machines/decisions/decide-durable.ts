@@ -123,8 +123,12 @@ export function* eventsDueBefore(
   message: ActorMessage,
   { actor, definition, host }: DurableOwner,
 ): Iterable<ActorEvent> {
-  if (actor.current && isOutdated(actor.current.record, definition)) yield { type: UPGRADE };
-  if (!actor.current || Object.keys(actor.current.record.actor.deadlines).length === 0) return;
+  let { current } = actor;
+  if (current && isOutdated(current.record, definition)) {
+    yield { type: UPGRADE };
+    current = actor.current;
+  }
+  if (!current || Object.keys(current.record.actor.deadlines).length === 0) return;
   // A new event does not overtake the deferred ones. A recall that fails ends the loop.
   for (
     let revision = 0;
