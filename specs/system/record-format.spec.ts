@@ -52,12 +52,18 @@ test('[long] format 5 starts when 0.4.0 has gone, and 0.4.0 starts again after t
     return record.shared && record;
   });
   expect(shared).toMatchObject({ object: { status: { context: { views } } }, actor: { context: null } });
-  const refusal = await replica(LAST, nats.url, 'Page').catch(({ message }) => message);
+  // A running replica could hear 0.4.0, and rewrite the record before that checks it.
+  await current.close();
+  const refusal = await replica(LAST, nats.url, 'Page').then(
+    (one) => one[Symbol.asyncDispose](),
+    ({ message }) => message,
+  );
   const [, command] = /run `troupe (actor rollback .*?)`/.exec(refusal)!;
+  await using again = await replica('.', nats.url, 'Page');
   const { stdout } = await troupe([...command!.split(' '), '--server', nats.url]);
   expect(stdout).toContain('is ready for the earlier release');
-  await current.call(...VIEW);
-  await current.close();
+  await again.call(...VIEW);
+  await again.close();
   await using back = await replica(LAST, nats.url, 'Page');
   expect(await back.call(...VIEW)).toEqual([9_000, views + 2]);
 });
