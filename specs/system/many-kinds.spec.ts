@@ -43,8 +43,11 @@ test('a replica of serve runs 50 kinds in an account that allows 10 consumers', 
   await using app = await serve({ nats: server.url, kinds });
   expect(await addToEach(app, kinds)).toEqual([1]);
   expect(await consumers(connection, 'troupe_dev_leases')).toBe(1);
-  // The view, and for a moment a compaction.
-  expect(await consumers(connection, 'troupe_dev')).toBeLessThanOrEqual(2);
+  // Compaction and the index take more for a moment.
+  await until(
+    'only the view has one',
+    async () => (await consumers(connection, 'troupe_dev')) === 1 || undefined,
+  );
 });
 
 test('each replica of hostKinds adds one consumer, and hands over all of its kinds', async () => {
