@@ -62,8 +62,8 @@ interface Data {
 
 const sum = (numbers: number[]) => numbers.reduce((total, one) => total + one, 0);
 
-async function totals({ troupe }: Round, plural: string) {
-  const { items } = await troupe.list(`${plural}.actors.troupe.dev`);
+async function totals({ troupe }: Round, plural: string, options = {}) {
+  const { items } = await troupe.list(`${plural}.actors.troupe.dev`, options);
   return Object.fromEntries(items.map(({ metadata, status }: any) => [metadata.name, status.context.total]));
 }
 
@@ -169,6 +169,12 @@ export const DATA: Record<string, Data> = {
     },
     async compare(round) {
       expect(await eventually(() => totals(round, 'accounts'))).toEqual(round.model.records.accounts);
+      const accounts = Object.entries(round.model.records.accounts);
+      for (const total of new Set(accounts.map(([, one]) => one))) {
+        const options = { fieldSelector: `status.context.total=${total}` };
+        const expected = Object.fromEntries(accounts.filter(([, one]) => one === total));
+        expect(await eventually(() => totals(round, 'accounts', options))).toEqual(expected);
+      }
     },
   },
 

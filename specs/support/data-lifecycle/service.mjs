@@ -22,6 +22,7 @@ const Meter = defineKind({
 });
 const Account = defineKind({
   kind: 'Account',
+  selectableFields: ['status.context.total'],
   requestIds: { retention: '24h' },
   machine: counter({
     save: {
