@@ -136,6 +136,8 @@ class Stream {
         return MISSED;
       }
       const answer = await buffered(response);
+      // Middleware may refuse the Content-Type of a GET, which a request for a new stream does not have.
+      if (answer.status === 400 || answer.status === 415) return MISSED;
       const { joined } = answer.status === 202 ? ((await answer.clone().json()) as { joined?: boolean }) : {};
       if (joined === undefined) return answer;
       if (joined) return undefined;
