@@ -30,7 +30,10 @@ async function openChats(request: Request): Promise<Response> {
   const user = userOf(request) ?? crypto.randomUUID();
   const { items } = await app.resource(Chat).list({ fieldSelector: `status.owner=${user},state!=closed` });
   const chats = items.map((chat) => ({ id: idOf(chat), title: chat.status.title }));
-  const headers = { 'set-cookie': `user=${user}; Path=/; Max-Age=31536000; HttpOnly; SameSite=Lax` };
+  const headers = {
+    'cache-control': 'no-store',
+    'set-cookie': `user=${user}; Path=/; Max-Age=31536000; HttpOnly; SameSite=Lax`,
+  };
   return Response.json({ user, chats } satisfies OpenChats, { headers });
 }
 

@@ -47,7 +47,7 @@ export class Channels {
     return counted(() => {
       this.#admit(outlet);
       if (topic.type === 'log')
-        return new LogChannel(this.#services, target, outlet).open(this.#tails, topic.query);
+        return new LogChannel(this.#services, target, outlet, isAllowed).open(this.#tails, topic.query);
       const progress = target.definition.publicProgress
         ? this.#progress.use(target, outlet.signal, outlet.wake)
         : undefined;

@@ -74,16 +74,18 @@ export class LogChannel implements Channel {
   readonly #services: Services;
   readonly #target: Target;
   readonly #outlet: Outlet;
+  readonly #isAllowed: () => Promise<boolean>;
   #tail!: LogTail;
   /** Of the last range that the reader has, or that waits for it. */
   #position = { uid: '', through: 0, last: 0 };
   #waiting: string[] = [];
   #isReading = false;
 
-  constructor(services: Services, target: Target, outlet: Outlet) {
+  constructor(services: Services, target: Target, outlet: Outlet, isAllowed: () => Promise<boolean>) {
     this.#services = services;
     this.#target = target;
     this.#outlet = outlet;
+    this.#isAllowed = isAllowed;
   }
 
   /** Errors: those of `readPublicLog`; `GONE` for a position beyond the end. */
@@ -106,14 +108,20 @@ export class LogChannel implements Channel {
     if (uid && range && range.uid !== uid) this.#outlet.end();
     else if (uid && range?.from === through + 1 && range.through > through) this.#hold(range, message!);
     else if (through < Math.max(last, range?.last ?? 0))
-      this.#read({ after: through, uid: uid || range!.uid }).then(this.#outlet.wake, (error: unknown) => {
+      this.#catchUp(uid || range!.uid).then(this.#outlet.wake, (error: unknown) => {
         this.#services.logFailure(error);
         this.#outlet.end();
       });
   }
 
-  async #read(query: LogQuery): Promise<void> {
+  async #catchUp(uid: string): Promise<void> {
     this.#isReading = true;
+    // A page resumes right after a deletion, so it was authorized before the ID had its next owner.
+    if (uid !== this.#position.uid && !(await this.#isAllowed())) return this.#outlet.end();
+    await this.#read({ after: this.#position.through, uid });
+  }
+
+  async #read(query: LogQuery): Promise<void> {
     const range = await readPublicLog(this.#services, this.#target, query);
     if (range.last < (query.after ?? 0)) throw new TroupeError('GONE', `the log ends at ${range.last}`);
     this.#isReading = false;

@@ -99,8 +99,9 @@ export class SnapshotChannel implements Channel, Follower {
   }
 
   #newProgress(): ProgressUpdate['texts'] | undefined {
-    const { progress } = this.#options;
-    if (!progress) return undefined;
+    const { progress, outlet } = this.#options;
+    // The texts still grow for other followers after this one's authorization has ended.
+    if (!progress || outlet.signal.aborted) return undefined;
     const sent = this.#lengths;
     const found = progress.textsAt(this.#version.revision, this.#version.record);
     // A reader that resumes keeps its texts until they are known here.

@@ -23,6 +23,12 @@ interface Change {
   readonly topic?: Topic;
 }
 
+/** With the settings of the handler that has authorized it. */
+interface AuthorizedChange extends Change {
+  readonly basePath: string;
+  readonly streamMs: number;
+}
+
 const joined = (isJoined: boolean) => new JsonResponse({ joined: isJoined }, 202);
 
 export class Streams {
@@ -71,10 +77,11 @@ export class Streams {
   }
 
   /** Changes a stream of any replica. */
-  async change(change: Change): Promise<JsonResponse> {
+  async change(wanted: Change): Promise<JsonResponse> {
+    const { client, settings, counted, logFailure } = this.#services;
+    const change = { ...wanted, basePath: settings.basePath, streamMs: settings.limits.streamMs };
     const [holder] = change.address.split('.');
     if (holder === this.#id) return this.#apply(change);
-    const { client, counted, logFailure } = this.#services;
     const { bus, subjects } = client.raw.requester;
     return counted(async () => {
       try {
@@ -89,12 +96,14 @@ export class Streams {
     });
   }
 
-  async #apply({ address, channel, id, topic }: Change): Promise<JsonResponse> {
+  async #apply({ address, channel, id, topic, basePath, streamMs }: AuthorizedChange): Promise<JsonResponse> {
     const { settings, terminating, logFailure } = this.#services;
     const stream = this.#shared.get(address);
     const definition = settings.kinds.find(({ kind }) => kind.plural === id.plural);
     if (!topic) stream?.leave(channel);
     if (!topic || !definition || terminating.aborted || !stream?.accepts(channel)) return joined(false);
+    // This handler decides what the channel shows and for how long.
+    if (basePath !== settings.basePath || streamMs < settings.limits.streamMs) return joined(false);
     if (topic.type === 'log' && !definition.publicLog) return joined(false);
     try {
       // The request has ended, so for another actor with the ID the page has to make a new one.
@@ -113,7 +122,7 @@ export class Streams {
     const { bus, subjects } = client.raw.requester;
     // A credential may use only the subjects of its kinds, so the subject decides the kind.
     const answer = async (plural: string, message: Message) => {
-      const change = decode(message.data) as Change;
+      const change = decode(message.data) as AuthorizedChange;
       const { status, body } = await this.#apply({ ...change, id: { ...change.id, plural } });
       message.respond(encode({ status, body } satisfies CarriedResponse));
     };

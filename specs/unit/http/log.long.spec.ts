@@ -157,6 +157,21 @@ test('the log of the next actor with the ID replaces the entries, if the page is
   expect(JSON.stringify(seen)).not.toContain('secret');
 });
 
+test('a page that has seen the deletion is authorized again before it gets the next log', async () => {
+  await post('vacant', 'a');
+  const first = pageOf('vacant');
+  const pages = [first, pageOf('vacant', {}, first.site)];
+  for (const { shows } of pages) await shows(['a']);
+  await app.actor(Board, 'vacant').delete();
+  for (const { shows } of pages) await shows([]);
+  refused.add('vacant');
+  await post('vacant', 'secret');
+  for (const { log } of pages)
+    await eventually(() =>
+      expect(log.getSnapshot()).toMatchObject({ entries: [], error: { code: 'FORBIDDEN' } }),
+    );
+});
+
 test('entries are typed from publicLog', () => {
   const Wall = defineKind({
     kind: 'Wall',

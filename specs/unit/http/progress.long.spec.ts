@@ -11,6 +11,7 @@ import {
 } from 'troupe/actors';
 import { remoteActor } from 'troupe/browser';
 import { assign, createActor, fromPromise, setup, toPromise } from 'xstate';
+import { systemClock } from '../../../messaging/system/index.ts';
 import { answer, call } from './cart.ts';
 import { eventually, follow, SILENT, siteOf, unfollowAll } from './site.ts';
 
@@ -149,6 +150,22 @@ test('nothing is queued for a slow follower, and a text is limited', async () =>
   await slow.cancel();
   await app.actor(Writer, 'e').send({ type: 'stop' });
   fail(new Error('stopped'));
+});
+
+test('a slow follower gets no text that is written after its streamMs', async () => {
+  const brief = app.handler({ authorize: () => true, limits: { streamMs: 1_000 } });
+  const { text, finish } = await nextRun('writers/f');
+  const slow = await call(brief, 'writers/f/watch');
+  const expired = (await call(brief, 'writers/other/watch')).text();
+  // A later follower keeps the handler's subscription open.
+  await systemClock().sleep(700);
+  const site = siteOf(brief);
+  const seen = follow(remoteActor(`${site.url}/writers/f`, { fetch: site.fetch }));
+  await expired;
+  text.append('secret');
+  await eventually(() => expect(seen.at(-1)!.progress).toEqual({ answer: 'secret' }));
+  finish();
+  expect(await slow.text()).not.toContain('secret');
 });
 
 test('it works under createActor, and takes only text', async () => {

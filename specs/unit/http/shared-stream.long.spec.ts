@@ -91,6 +91,40 @@ test('a joined follower is authorized again before it sees the next actor with t
   expect(seen.map(({ context }) => context.cents)).toEqual([100, 0, 0]);
 });
 
+test('a follower does not get the longer streamMs of the handler that has the stream', async () => {
+  let isLoggedIn = true;
+  const [lax] = two() as [Handler];
+  const strict = app.handler({ authorize: () => isLoggedIn, limits: { streamMs: 200 } });
+  const site = siteOf((request) => (request.url.includes('/vault/') ? strict : lax)(request));
+  const carts = [cartOf(site, 'lobby'), cartOf(site, 'vault')];
+  for (const cart of carts) follow(cart);
+  await shows(carts, 0);
+  isLoggedIn = false;
+  await eventually(() => expect(carts[1]!.getSnapshot().error).toMatchObject({ code: 'FORBIDDEN' }));
+});
+
+test('a channel does not join the stream of a handler at another path', async () => {
+  const staff = app.handler({ authorize: () => true, basePath: '/staff' });
+  const headers = { accept: `${PAGE};channel=1` };
+  const reader = (await staff(new Request(`${ORIGIN}/staff/carts/a/watch`, { headers }))).body!.getReader();
+  const [, address] = `${Buffer.from((await reader.read()).value!)}`.split('"');
+  const accept = `${PAGE};channel=2;join=${address}`;
+  expect(await answer(two()[0]!, 'carts/b/watch', undefined, { accept })).toEqual([202, { joined: false }]);
+  await reader.cancel();
+});
+
+test.each<[string, Handler]>([
+  ['CORS', () => Promise.reject(new TypeError('Failed to fetch'))],
+  ['a body parser', async () => new Response('empty body', { status: 400 })],
+  ['a proxy', async () => new Response('unsupported type', { status: 415 })],
+])('each actor gets its own stream if %s refuses a GET with a Content-Type', async (_, refuse) => {
+  const [handler] = two() as [Handler];
+  const site = siteOf((request) => (request.headers.has('content-type') ? refuse : handler)(request));
+  const carts = ids('own', 3).map((id) => cartOf(site, id));
+  for (const cart of carts) follow(cart);
+  await shows(carts, 0);
+});
+
 test('followers and waits recover after a 500', async () => {
   let failures = 0;
   const site = siteOf(
