@@ -3,9 +3,9 @@
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import type { Bucket, Clock, Entry, Timer, Trace } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { RecentVersions } from './recent-versions.ts';
 import { type ActorRecord, recordIn } from './record.ts';
-import type { View } from './view.ts';
-import { pluralOf } from './view-entry.ts';
+import { type Change, pluralOf } from './view-entry.ts';
 
 /** A consumer outlives the last follower of its kind by this long, since followers reconnect. */
 const LINGER_MS = 30_000;
@@ -30,8 +30,18 @@ interface FollowedKind {
   lingering?: Timer;
 }
 
+interface FollowedView {
+  readonly revision: number;
+  readonly isSynced: boolean;
+  readonly stopped: AbortSignal;
+  readonly recent: RecentVersions;
+  follows(plural: string): boolean;
+  onChange(listener: (change: Change) => void, plurals: readonly string[]): () => void;
+  onGap(listener: () => void): unknown;
+}
+
 interface FollowersOptions {
-  readonly view: View;
+  readonly view: FollowedView;
   readonly clock: Clock;
   readonly trace: Trace;
   /** Needed unless the view follows every kind. */

@@ -233,7 +233,9 @@ test('expired pages of receipts are removed, also behind those of a kind that ke
   ] as const) {
     const id = pageId({ plural, namespace: 'default', name: 'a' }, 0);
     keys.push(keyOf(id));
-    await run(bucket.put(keyOf(id), encode(pageRecord(id, [['k', clock.now() + hours * 3_600_000, 1]]))));
+    await run(
+      bucket.put(keyOf(id), encode(pageRecord(id, [['k', clock.now() + hours * 3_600_000, 1, null]]))),
+    );
   }
   await run(replicas[0]!.stop());
   await add();
