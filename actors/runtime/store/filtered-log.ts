@@ -22,7 +22,7 @@ const MAX_RECEIVED = 10_000;
 
 export interface FilteredLogOptions {
   /** It must have `next`. */
-  readonly bucket: Bucket;
+  readonly bucket: Bucket & { readonly knownRevision?: number };
   readonly clock: Clock;
   readonly plurals: Iterable<string>;
   /** Without it, the log starts at the bucket's end. With it, the log loads its kinds and checks the epoch there. */
@@ -204,10 +204,13 @@ class Reader {
     const { gaps } = position;
     const { wanted, confirmed } = revisions;
     const isKnown = !isPeriodic && gaps === 0 && wanted <= confirmed;
-    const target = isKnown ? confirmed : await lastRevision();
+    const { knownRevision: own = 0 } = bucket;
+    const last = isKnown ? confirmed : await lastRevision();
+    // A busy process goes as far as its own last commit, which saves the read below.
+    const target = isPeriodic && gaps === 0 && own > position.cursor ? Math.min(own, last) : last;
     const hasMoved = target > position.complete;
     // The bucket remembers the newest entry that it has read, and so notices a store that goes back behind the cursor.
-    if (target > position.cursor) await bucket.next!('>', target);
+    if (target > Math.max(position.cursor, own)) await bucket.next!('>', target);
     // The consumer does not go back with its stream, so it can miss the record of an epoch that another process began.
     if (hasMoved && clusterKey && (isPeriodic || this.isMarkDue)) await bucket.get(clusterKey);
     while (position.cursor < target && !this.ending.signal.aborted) {
