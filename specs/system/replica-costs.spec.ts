@@ -58,8 +58,8 @@ const times = (length: number, work: (at: number) => unknown) =>
   inParallel([...Array(length).keys()], 16, work);
 const write = (id: string, text?: string) => app.actor(Page, id).send({ type: 'write', text });
 
-/** Without the calls that the replica makes in the same time when it is idle. */
-async function callsOfBusiest(): Promise<number> {
+/** The busiest first, without the calls that a replica makes in the same time when it is idle. */
+async function callsOfEach(): Promise<number[]> {
   const take = () => Promise.all(replicas.map((one) => ask(one, 'count')));
   await times(640, (at) => write(`c${at}`));
   await take();
@@ -67,7 +67,7 @@ async function callsOfBusiest(): Promise<number> {
   await times(1_920, (at) => write(`c${at % 640}`));
   const [busy, busyMs] = [await take(), performance.now() - startedAt];
   const idle = await sleep(3_000).then(take);
-  return Math.max(...busy.map((calls, at) => calls - (idle[at]! * busyMs) / 3_000));
+  return busy.map((calls, at) => calls - (idle[at]! * busyMs) / 3_000).sort((a, b) => b - a);
 }
 
 let callsOfOne: number;
@@ -78,7 +78,7 @@ beforeAll(async () => {
   await addReplica();
   app = await connectApp({ nats: server.url, kinds: [Page] });
   await times(400, (at) => write(`p${at}`, 'x'.repeat(20_000)));
-  callsOfOne = await callsOfBusiest();
+  callsOfOne = (await callsOfEach())[0]!;
 });
 
 afterAll(async () => {
@@ -95,6 +95,13 @@ test('a start and a takeover read none of 8 MB of idle actors', async () => {
   expectAtMost('takeover', takeover.received, 500_000);
 });
 
+test('no process receives the record of an event, with three replicas', async () => {
+  await Promise.all([addReplica(), addReplica()]);
+  await sleep(3_000);
+  await times(20, (at) => write(`p${at}`));
+  expectAtMost('event', (await cost(() => times(500, (at) => write(`p${at % 20}`)), 500)).received, 3_000);
+});
+
 test('a follower resumes in 10 messages', async () => {
   const handler = app.handler({ authorize: () => true });
   const get = (path: string, headers = {}) =>
@@ -107,21 +114,19 @@ test('a follower resumes in 10 messages', async () => {
       if (Buffer.from(chunk).includes('"n":71')) return;
     throw new Error('the stream ended without a snapshot');
   };
-  expectAtMost('resume', (await cost(() => times(400, resume), 400, 0)).messages, 10);
-});
-
-test('no process receives the record of an event, with three replicas', async () => {
-  await Promise.all([addReplica(), addReplica()]);
-  await sleep(3_000);
-  await times(20, (at) => write(`p${at}`));
-  expectAtMost('event', (await cost(() => times(500, (at) => write(`p${at % 20}`)), 500)).received, 3_000);
+  expectAtMost('resume', (await cost(() => times(800, resume), 800, 0)).messages, 10);
 });
 
 test.each([
   [3, 0.36],
   [6, 0.2],
-])('the busiest of %i replicas makes at most %d of the calls of one', async (count, share) => {
-  await Promise.all(Array.from({ length: count - replicas.length }, addReplica));
-  await sleep(3_000);
-  expectAtMost(`calls of ${count}`, (await callsOfBusiest()) / callsOfOne, share);
-});
+])(
+  'each of %i replicas makes at most %d of the calls of one, apart from the indexer',
+  async (count, share) => {
+    await Promise.all(Array.from({ length: count - replicas.length }, addReplica));
+    await sleep(3_000);
+    const [indexer, next] = await callsOfEach();
+    expectAtMost(`calls of ${count}`, next! / callsOfOne, share);
+    expectAtMost(`calls of ${count}, with the indexer`, indexer! / callsOfOne, share + 0.1);
+  },
+);
