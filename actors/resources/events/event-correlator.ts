@@ -8,6 +8,9 @@ const SIMILAR_WITHIN_MS = 600_000;
 /** The token bucket for one object's Events: its burst size, and the time to refill one token. */
 const BURST = 25;
 const REFILL_MS = 300_000;
+/** The rate limit of `AttemptFailed` for each kind. Any request can cause one, and NATS keeps Events in memory. */
+const KIND_BURST = 100;
+const KIND_REFILL_MS = 1_000;
 /** The size of each cache. The least recently used entry is evicted. */
 const MAX_CACHE_ENTRIES = 4_096;
 
@@ -41,11 +44,17 @@ export class EventCorrelator {
   }
 
   /** Takes a token for the object. Returns false if its rate limit is exceeded. */
-  takeToken({ kind, namespace, name, uid }: InvolvedObject, now: number): boolean {
+  takeToken({ kind, namespace, name, uid }: InvolvedObject, now: number, reason?: string): boolean {
     const key = [kind, namespace, name, uid].join('/');
-    const bucket = this.buckets.get(key) ?? { tokens: BURST, filledAt: now };
+    if (reason !== 'AttemptFailed') return this.take(key, now);
+    // Failed attempts have their own tokens, so that they do not displace the object's other Events.
+    return this.take(`${key}/${reason}`, now) && this.take(kind, now, KIND_BURST, KIND_REFILL_MS);
+  }
+
+  private take(key: string, now: number, burst = BURST, refillMs = REFILL_MS): boolean {
+    const bucket = this.buckets.get(key) ?? { tokens: burst, filledAt: now };
     setInLru(this.buckets, key, bucket);
-    bucket.tokens = Math.min(BURST, bucket.tokens + Math.max(0, now - bucket.filledAt) / REFILL_MS);
+    bucket.tokens = Math.min(burst, bucket.tokens + Math.max(0, now - bucket.filledAt) / refillMs);
     bucket.filledAt = now;
     if (bucket.tokens < 1) return false;
     bucket.tokens -= 1;

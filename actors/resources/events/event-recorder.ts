@@ -55,7 +55,7 @@ export class EventRecorder {
   private readonly correlator = new EventCorrelator();
   private pendingWrites = 0;
   private stamp = 0;
-  /** Events dropped because too many writes were in flight, or by the per-object rate limit. */
+  /** Events dropped because too many writes were in flight, or by a rate limit. */
   dropped = 0;
 
   constructor(options: EventRecorderOptions) {
@@ -85,7 +85,7 @@ export class EventRecorder {
       firstTimestamp: first,
       count,
     };
-    if (!this.correlator.takeToken(involved, now)) this.dropped += 1;
+    if (!this.correlator.takeToken(involved, now, details.reason)) this.dropped += 1;
     else if (series.isWriting) series.newer = event;
     else if (this.pendingWrites >= inFlight) this.dropped += 1;
     else void this.write(series, event);

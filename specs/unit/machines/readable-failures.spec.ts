@@ -1,8 +1,11 @@
 // The failure of a handler or an invocation can be read in the log, Events, history and the dashboard.
 import { defineHandlers, defineKind, type RetryPolicy, serve, withRetry } from 'troupe/actors';
 import { assign, createMachine, fromPromise, setup } from 'xstate';
+import { EventRecorder } from '../../../actors/resources/events/event-recorder.ts';
 import { command } from '../../../cli/commands/history.ts';
 import { conversationLines, isRoutine } from '../../../dashboard/model/conversation.ts';
+import { ManualClock } from '../../../messaging/memory/index.ts';
+import { silentTrace } from '../../../messaging/system/index.ts';
 import { MachineHost } from '../../support/machine-host.ts';
 
 const shipping = (ship: () => Promise<unknown>, policy: RetryPolicy) =>
@@ -53,6 +56,34 @@ test('each attempt is named with its message, and history keeps its event types'
     (one) => one.failure && !isRoutine(one),
   );
   expect(lines.map(({ name, failure }) => `${name}: ${failure}`)).toEqual(expected);
+});
+
+test('the Events of failed attempts are limited for a kind, and displace no others', async () => {
+  const [clock, sink] = [new ManualClock(), jest.fn(async () => {})];
+  const recorder = new EventRecorder({
+    sink,
+    clock,
+    trace: silentTrace,
+    component: 'c',
+    instance: 'i',
+    inFlight: 8,
+  });
+  const writes = async (names: unknown[], reason = 'AttemptFailed', kind = 'Cart') => {
+    sink.mockClear();
+    for (const name of names.map(String)) {
+      const object = { kind, apiVersion: 'v1', namespace: 'default', name, uid: name };
+      recorder.record(object, { type: 'Warning', reason, message: 'no' });
+      await Promise.resolve();
+    }
+    return sink.mock.calls.length;
+  };
+  const many = [...Array(300).keys()];
+  expect([await writes(many.map(() => 'a')), await writes(many)]).toEqual([25, 75]);
+  expect([await writes(['a'], 'MachineFailed'), await writes(['a'], 'AttemptFailed', 'Order')]).toEqual([
+    1, 1,
+  ]);
+  await clock.advance(5_000);
+  expect(await writes(many)).toBe(5);
 });
 
 const bug = new TypeError('a bug');

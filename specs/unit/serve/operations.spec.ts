@@ -108,6 +108,25 @@ describe('a repeated warning', () => {
     expect(logger.error).toHaveBeenCalledTimes(90);
   });
 
+  test('from one line of code is counted for all actors, and hides no other exception', async () => {
+    const take = async ({ id }: { id: string }) => {
+      if (id === 'bug') throw new TypeError('a bug');
+      throw new Error(`${id} is over the limit`);
+    };
+    const Limiter = defineHandlers({ kind: 'Limiter', state: {}, handlers: { take } });
+    const [logger, onError] = [newLogger(), jest.fn()];
+    const app = await serve({ kinds: [Limiter], time: 'virtual', logger, onError });
+    for (const id of [...Array(30).keys(), 'bug'])
+      await expect(Limiter.of(app, `${id}`).take()).rejects.toThrow();
+    await app.close();
+    expect(logger.warn.mock.calls.slice(9).map(([fields]) => fields)).toMatchObject([
+      { message: '9 is over the limit' },
+      { message: 'a bug' },
+      { message: '29 is over the limit', repeats: 20 },
+    ]);
+    expect(onError).toHaveBeenCalledTimes(31);
+  });
+
   test('is reported when newer ones replace it', () => {
     const logger = newLogger();
     const trace = new FoldedLog(traceOf({ logger }), new ManualClock()).with({});
