@@ -2,14 +2,17 @@
 // were created, such as that of one HTTP request, and would pass it to the work of every later request.
 import { AsyncResource } from 'node:async_hooks';
 
-/** Where a resource keeps the stores of `AsyncLocalStorage`: before Node.js 24, and from then on. */
-const STORES = ['kResourceStore', 'context_frame'];
+/** Where a resource keeps the stores of `AsyncLocalStorage`, in different versions of Node.js. */
+const STORES = ['kResourceStore', 'kAsyncLocalStorageContext', 'context_frame'];
 
-/** Node.js has no API for an empty context, and a request can also be what imports this module. */
+/**
+ * Node.js has no API for an empty context, and a request can also be what imports this module. If a version has none of
+ * these symbols, `detached` gives the context of that import, and still never that of its caller.
+ */
 export function emptyResource(): AsyncResource {
   const resource = new AsyncResource('troupe');
   for (const symbol of Object.getOwnPropertySymbols(resource))
-    if (STORES.includes(symbol.description!)) Reflect.set(resource, symbol, undefined);
+    if (STORES.includes(symbol.description!)) Reflect.deleteProperty(resource, symbol);
   return resource;
 }
 
