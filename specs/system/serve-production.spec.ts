@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { hostKinds, startCluster } from 'troupe';
 import { connectApp, defineHandlers, serve } from 'troupe/actors';
 import { freePort } from '../../daemon/nats-server/process.ts';
 import { startRealCluster, until } from '../support/real-cluster.ts';
@@ -53,6 +54,27 @@ test('stored facts are replayed', async () => {
   await Counter.of(app, 'a').add();
   await using facts = app.facts(Counter, { since: '1' });
   expect((await facts.next()).value.subject).toMatch(/counters.*a$/);
+});
+
+test('hostKinds passes an exception to onError, and waits for a handler with drain', async () => {
+  const [bug, onError] = [new TypeError('a bug'), jest.fn()];
+  const work = jest.fn(async ({ signal }: { signal: AbortSignal }) => {
+    await new Promise((resolve) => setTimeout(resolve, 4_000));
+    return signal.aborted;
+  });
+  const Job = defineHandlers({
+    kind: 'Job',
+    state: {},
+    handlers: { work: (scope) => work(scope), fail: () => Promise.reject(bug) },
+  });
+  const nats = { servers: server.url };
+  await using _cluster = await startCluster({ nats });
+  await using service = await hostKinds({ ...nats, definitions: [Job], drain: '1m', onError });
+  await expect(Job.of(service, 'a').fail()).rejects.toThrow('a bug');
+  expect(onError.mock.calls).toEqual([[bug, expect.objectContaining({ id: 'a', name: 'fail' })]]);
+  await service.actor(Job, 'a').send({ type: 'work' });
+  await service.close();
+  expect(await Promise.all(work.mock.results.map(({ value }) => value))).toEqual([false]);
 });
 
 test('an error names the option, and no flag', async () => {
