@@ -120,7 +120,7 @@ export interface HandlersOptions<
   readonly retry?: RetryPolicy;
   /** How long a call's `requestId` prevents a second run, and returns the first outcome. Default: two minutes. */
   readonly requestIds?: NonNullable<KindOptions['requestIds']>;
-  /** What callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
+  /** Gets the state, and returns what callers of `app.handler()` see as the snapshot's context. Default: `{}`. */
   readonly publicState?: (state: NoInfer<State>) => Public;
 }
 
