@@ -11,7 +11,8 @@ const COMMENT = String.raw`/\*\*((?:(?!\*/).)*)\*/\n(?: *//[^\n]*\n)*`;
 
 const INTRODUCTION = `# \`troupe/actors\`
 
-In the examples, \`app\` is a result of \`serve\`, \`Booking\` and \`Wallet\` are kinds, \`server\` is an HTTP server, and \`userOf\` is your own login check.
+In the examples, \`app\` is a result of \`serve\`, \`Booking\` and \`Wallet\` are kinds, \`server\` is an HTTP server,
+and \`userOf\` is your own login check.
 `;
 
 /** Follows re-exports to the declaration. */
