@@ -46,6 +46,7 @@ export { failureOf, replyToCallWait } from './handlers/call-outcomes.ts';
 export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
 export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
+export { shapeText } from './lifecycle/shape-text.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';
 export { defineLog, type Log } from './log/define-log.ts';

@@ -3,8 +3,8 @@
 import { stuckConditionOf } from '../../schemas/custom/stuck.ts';
 import { fieldText } from '../../schemas/field-selector.ts';
 import type { ObjectMeta } from '../../schemas/object.ts';
-import { needsActivation } from '../machines/index.ts';
-import { type IndexRules, shapeDigest, type View, wakeTerms } from '../runtime/index.ts';
+import { needsActivation, shapeText } from '../machines/index.ts';
+import { type IndexRules, type View, wakeTerms } from '../runtime/index.ts';
 import { fieldTerm, indexedFields, STUCK_TERM } from './definition/indexed-fields.ts';
 import { PROPAGATION } from './verbs/verbs.ts';
 
@@ -24,7 +24,7 @@ export function indexRules(view: View): IndexRules {
       return terms;
     },
     schemas: () => indexed.schemas,
-    shapeOf: shapeDigest,
+    shapeText,
   };
 }
 

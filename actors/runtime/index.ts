@@ -142,7 +142,7 @@ export {
   type Retention,
   retentionIn,
 } from './store/retention.ts';
-export { EDITED, type MachineShape, type Shape, shapeDigest } from './store/shape.ts';
+export type { MachineShape, Shape } from './store/shape.ts';
 export { ShapeSamples } from './store/shape-samples.ts';
 export { type SharedForm, wasShared } from './store/shared-values.ts';
 export {

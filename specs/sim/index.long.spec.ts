@@ -31,6 +31,7 @@ class Run extends SimCluster {
   bucket!: Bucket;
   readonly rules = {
     termsOf: (_plural: string, record: unknown) => termsOf(record, this.field),
+    shapeText: () => '{}',
     schemas: (): Record<string, string> => (this.field ? { [PLURAL]: this.field } : {}),
   };
 

@@ -3,7 +3,7 @@
 
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
-import { type ActorRecord, type ActorState, EDITED } from '../../runtime/index.ts';
+import type { ActorRecord, ActorState } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
 import { outboxOf, type State } from '../record/stored-machine.ts';
 import { outlineOf, reactionOf, reactionTo } from '../upgrades/outline.ts';
@@ -48,7 +48,8 @@ function deferralsOf(node: AnyStateNode): unknown[] {
     .map(([type, transitions]) => [type, transitions.map(({ guard }) => guards[guard as string] ?? guard)]);
 }
 
-export { EDITED };
+/** The deadline of a record that an operator has edited. It wakes the actor, and the upgrade removes it. */
+export const EDITED = 'troupe.edited';
 
 /** True if the record must be upgraded before its machine runs. */
 export function isOutdated(record: ActorRecord, { release }: DurableDefinition): boolean {

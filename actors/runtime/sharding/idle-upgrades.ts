@@ -133,7 +133,7 @@ export class IdleUpgrades {
     await view.freshness.confirm();
     for await (const entry of view.idle.records(plural, signal)) {
       signal.throwIfAborted();
-      const [id, digest] = [idOfKey(entry.key), shapeDigest(entry.record)];
+      const [id, digest] = [idOfKey(entry.key), shapeDigest(this.host.index.rules, entry.record)];
       // A paused actor is upgraded when it is resumed.
       const urgent = entry.record.actor.isPaused ? undefined : id;
       if (!release.needsUpgradeNow(entry.record, world.clock.now())) keep(digest);

@@ -1,6 +1,7 @@
 // The terms under which the index finds an actor, and the header in which each commit names them. Pure.
 import { isCustomPlural } from '../../../messaging/identity.ts';
 import { type ActorRecord, isPending } from './record.ts';
+import { type ShapeRules, shapeDigest } from './shape.ts';
 import { pluralOf } from './view-entry.ts';
 
 /** By term, the time from which it applies, or 0. A term has up to 64 letters, digits and dashes. */
@@ -11,12 +12,10 @@ export const WAKE_TERM = 'wake';
 export const NO_TERMS: Terms = {};
 
 /** Every host must be able to apply them to every record, so they run no code of a kind. */
-export interface IndexRules {
+export interface IndexRules extends ShapeRules {
   termsOf(plural: string, record: ActorRecord): Terms;
   /** By plural, a digest of the settings on which the kind's terms depend, if any. A change reindexes the kind. */
   schemas(): Readonly<Record<string, string>>;
-  /** A digest that the header carries, and that gets no entry. */
-  shapeOf?(record: ActorRecord): string | undefined;
 }
 
 /** What the index knows of one version of an actor. */
@@ -44,6 +43,7 @@ const ACTOR_KEY = /^[\w-]{1,320}\.[\w-]{1,128}\.[\w=-]{1,2500}$/;
 export const WAKE_RULES: IndexRules = {
   termsOf: (_plural, record) => wakeTerms(record, false),
   schemas: () => ({}),
+  shapeText: () => '{}',
 };
 
 export function wakeTerms({ actor }: ActorRecord, hasRunningWork: boolean): Terms {
@@ -65,7 +65,7 @@ export function indexedOf(rules: IndexRules, plural: string, record: ActorRecord
   if (!record) return { schema, terms: NO_TERMS };
   try {
     const { storedAt } = record.actor;
-    return { schema, terms: rules.termsOf(plural, record), storedAt, shape: rules.shapeOf?.(record) };
+    return { schema, terms: rules.termsOf(plural, record), storedAt, shape: shapeDigest(rules, record) };
   } catch {
     return { schema, terms: { [WAKE_TERM]: 0 } };
   }

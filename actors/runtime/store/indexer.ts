@@ -67,7 +67,7 @@ export class Indexer {
     this.revision = stored.checkpoint?.revision ?? 0;
     this.rebuiltTo = stored.checkpoint ? 0 : lastRevision;
     this.writer = new IndexWriter(bucket, world.clock, rules);
-    this.sampler = new ShapeSampler(bucket);
+    this.sampler = new ShapeSampler(bucket, rules);
     this.writer.distrust(lastRevision);
     const clock = backgroundOf(world.clock);
     const onError = (error: unknown) => this.fail(error, true);

@@ -3,7 +3,7 @@ import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { groupBy } from '../../../schemas/group-by.ts';
 import { decodeTerms, isIndexed } from './index-terms.ts';
-import { type Shape, shapeDigest, shapeOf } from './shape.ts';
+import { type Shape, type ShapeRules, shapeDigest, shapeOf } from './shape.ts';
 import { covers, OTHERS, recordSince, SAMPLE_LIMITS, ShapeSamples } from './shape-samples.ts';
 import { pluralOf } from './view-entry.ts';
 
@@ -18,10 +18,12 @@ interface Group {
 
 export class ShapeSampler {
   private readonly bucket: Bucket;
+  private readonly rules: ShapeRules;
   /** By key, the last header of each actor that was written since the last flush. */
   private readonly writes = new Map<string, Entry>();
 
-  constructor(bucket: Bucket) {
+  constructor(bucket: Bucket, rules: ShapeRules) {
+    this.rules = rules;
     this.bucket = bucket;
   }
 
@@ -47,9 +49,10 @@ export class ShapeSampler {
     await inParallel(writes, Math.min(writes.length, PARALLEL_READS), async (write) => {
       const given = decodeTerms(write.terms)?.shape?.match(/^\w{1,64}$/)?.[0];
       const record = given ? undefined : await recordSince(this.bucket, write.key, write.revision);
-      const digest = record ? shapeDigest(record) : given;
+      const digest = record ? shapeDigest(this.rules, record) : given;
       if (!digest) return;
-      if (!groups.has(digest)) groups.set(digest, { writes: [], shape: record && shapeOf(record) });
+      if (!groups.has(digest))
+        groups.set(digest, { writes: [], shape: record && shapeOf(this.rules, record) });
       groups.get(digest)!.writes.push(write);
     });
     return groups;
@@ -80,7 +83,7 @@ export class ShapeSampler {
   private async readShape(digest: string, { writes }: Group): Promise<Shape | undefined> {
     for (const { key, revision } of writes) {
       const record = await recordSince(this.bucket, key, revision);
-      if (record && shapeDigest(record) === digest) return shapeOf(record);
+      if (record && shapeDigest(this.rules, record) === digest) return shapeOf(this.rules, record);
     }
     return undefined;
   }

@@ -82,9 +82,9 @@ export class ShapeSamples {
         const record =
           !covers(samples.get(shape), revision) && (await recordSince(this.bucket, key, revision));
         if (!record) continue;
-        const digest = shapeDigest(record);
+        const digest = shapeDigest(index.rules, record);
         if (!covers(samples.get(digest), revision))
-          samples.set(digest, { shape: shapeOf(record), writtenAt: revision });
+          samples.set(digest, { shape: shapeOf(index.rules, record), writtenAt: revision });
       }
     });
     return samples;

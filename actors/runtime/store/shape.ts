@@ -2,19 +2,9 @@
 // values, times, refs or IDs of spawned children, so the actors of a kind share a few shapes. Pure.
 
 import { sha256 } from '../../../messaging/system/digest.ts';
-import type { ActorRecord, ActorState, Ref, StoredChild } from './record.ts';
+import type { ActorRecord, StoredChild } from './record.ts';
 
-/** Stands for the fields whose names may be data, as in a context that is a map. */
-const OTHER_FIELDS = '*';
-const FIELD_NAME = /^[a-z_$]{1,40}\d?$/i;
-const MAX_FIELDS = 64;
-const MAX_CHILDREN = 256;
-const MAX_LENGTH = 8_192;
 const CACHED_DIGESTS = 256;
-const AFTER = 'xstate.after.';
-
-/** The deadline of a record that an operator has edited. It wakes the actor, and the upgrade removes it. */
-export const EDITED = 'troupe.edited';
 
 export interface MachineShape
   extends Partial<Pick<StoredChild, 'id' | 'src' | 'code' | 'isInvocation' | 'status' | 'value'>> {
@@ -38,93 +28,22 @@ export interface Shape {
   readonly root?: MachineShape;
 }
 
-/** Any client can write a record, so it does not throw. */
-export function shapeOf(record: ActorRecord): Shape {
-  return JSON.parse(textOf(record));
+export interface ShapeRules {
+  /** The record's shape as JSON. It does not throw. */
+  shapeText(record: ActorRecord): string;
+}
+
+export function shapeOf(rules: ShapeRules, record: ActorRecord): Shape {
+  return JSON.parse(rules.shapeText(record));
 }
 
 const digests = new Map<string, string>();
 
-export function shapeDigest(record: ActorRecord): string {
-  const text = textOf(record);
+export function shapeDigest(rules: ShapeRules, record: ActorRecord): string {
+  const text = rules.shapeText(record);
   if (!digests.has(text)) {
     if (digests.size >= CACHED_DIGESTS) digests.clear();
     digests.set(text, sha256(text).slice(0, 12));
   }
   return digests.get(text)!;
-}
-
-function textOf({ object, actor }: ActorRecord): string {
-  try {
-    const { release, version, machine, value, context } = actor;
-    const isEdited = EDITED in actor.deadlines;
-    // An edited record is outdated for every release.
-    if (!release || isEdited) return '{}';
-    const isOrdinary = !machine?.stopped && !('renamings' in release) && hasOrdinaryChildren(actor);
-    const own = {
-      value,
-      context,
-      status: machine?.status,
-      unset: machine?.unset,
-      children: machine?.children,
-    };
-    const text = JSON.stringify({
-      release: release.digest,
-      version,
-      hasSpec: Object.keys((object as { spec?: object }).spec ?? {}).length > 0,
-      hasDeferred: actor.deferred !== undefined,
-      root: isOrdinary ? machineShape(actor, 0, own) : undefined,
-    } satisfies Shape);
-    return text.length <= MAX_LENGTH ? text : JSON.stringify({ release: release.digest, version });
-  } catch {
-    return '{}';
-  }
-}
-
-/** The `systemId` of a spawned child can be data, and can collide with that of an invoke. */
-function hasOrdinaryChildren({ machine }: ActorState): boolean {
-  if (!machine?.actors) return true;
-  const children = Object.values(machine.actors);
-  return children.length <= MAX_CHILDREN && children.every(({ systemId, code }) => !systemId || code);
-}
-
-function machineShape(actor: ActorState, ref: Ref, own: Partial<StoredChild>, id?: string): MachineShape {
-  const { src, code, isInvocation, status, value } = own;
-  const [declared, pending]: [string[], string[]] = [[], []];
-  if (value === undefined)
-    return { id, src, code, isInvocation, status, fields: [], declared, pending, children: [] };
-  const prefix = `${ref}/`;
-  for (const key of actor.release!.declared ?? [])
-    if (key.startsWith(prefix)) declared.push(key.slice(prefix.length));
-  for (const deadline in actor.deadlines) {
-    const { from = 0, id: type = deadline } = actor.machine?.timers?.[deadline] ?? {};
-    if (from === ref && type.startsWith(AFTER)) pending.push(type);
-  }
-  const children = actor.machine?.actors ? childShapes(actor, ref, own, declared) : [];
-  return { id, src, code, status, value, fields: fieldsOf(own), declared, pending, children };
-}
-
-function childShapes(
-  actor: ActorState,
-  parent: Ref,
-  own: Partial<StoredChild>,
-  declared: string[],
-): MachineShape[] {
-  const shapes = new Map<string, MachineShape>();
-  for (const [key, child] of Object.entries(actor.machine!.actors!)) {
-    if (child.parent !== parent) continue;
-    const isInvoked = own.children?.[child.id] === Number(key) && declared.includes(`invoke/${child.id}`);
-    const shape = machineShape(actor, Number(key), child, isInvoked ? child.id : undefined);
-    shapes.set(JSON.stringify(shape), shape);
-  }
-  return [...shapes.keys()].sort().map((text) => shapes.get(text)!);
-}
-
-/** A field that is left out counts as missing, which can only make the upgrade of the shape fail. */
-function fieldsOf({ context, unset = [] }: Partial<StoredChild>): string[] {
-  const all = Object.keys(context ?? {}).concat(unset);
-  if (all.length > MAX_FIELDS) return [OTHER_FIELDS];
-  const fields = new Set<string>();
-  for (const field of all) fields.add(FIELD_NAME.test(field) ? field : OTHER_FIELDS);
-  return [...fields].sort();
 }

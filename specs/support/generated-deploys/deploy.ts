@@ -1,5 +1,5 @@
 // One generated deploy: actors at random points of a chart, an edit, and the upgrades that the refusals ask for.
-import { UpgradeNeeded } from '../../../actors/machines/index.ts';
+import { shapeText, UpgradeNeeded } from '../../../actors/machines/index.ts';
 import { canAllWait, canUpgradeAll } from '../../../actors/machines/lifecycle/upgrade-shape.ts';
 import { publishedRelease } from '../../../actors/resources/kinds/published-release.ts';
 import { shapeOf } from '../../../actors/runtime/store/shape.ts';
@@ -109,7 +109,7 @@ function deploy(before: Actor, next: Release, releases: any, author: Author) {
   // Work that was stopped with its state has no key to keep.
   for (const uid of before.keys.keys())
     if (!before.ended.has(uid) && !open.includes(uid)) upgraded.keys.delete(uid);
-  const shape = shapeOf(before.record);
+  const shape = shapeOf({ shapeText }, before.record);
   const [isAccepted, mayWait] = [canUpgradeAll, canAllWait].map((test) => test(shape, next.kind, releases));
   byShape.accepted += Number(isAccepted);
   byShape.waiting += Number(mayWait);

@@ -1,5 +1,6 @@
 // generated-deploys compares the upgrade of each shape with that of its record.
 import { isSelfContained } from '../../../actors/machines/definition/kind-functions.ts';
+import { shapeText } from '../../../actors/machines/index.ts';
 import { shapeDigest, shapeOf } from '../../../actors/runtime/store/shape.ts';
 
 function recordOf(secret: string, refs: number[], value = 'open'): any {
@@ -23,13 +24,17 @@ function recordOf(secret: string, refs: number[], value = 'open'): any {
 }
 
 test('a shape has no values, times or names of actors', () => {
-  expect(JSON.stringify(shapeOf(recordOf('ann', [1])))).not.toContain('ann');
-  expect(shapeDigest(recordOf('ann', [1]))).toBe(shapeDigest(recordOf('bob', [7.5, 9])));
-  expect(shapeDigest(recordOf('ann', [1]))).not.toBe(shapeDigest(recordOf('ann', [1], 'paid')));
+  expect(JSON.stringify(shapeOf({ shapeText }, recordOf('ann', [1])))).not.toContain('ann');
+  expect(shapeDigest({ shapeText }, recordOf('ann', [1]))).toBe(
+    shapeDigest({ shapeText }, recordOf('bob', [7.5, 9])),
+  );
+  expect(shapeDigest({ shapeText }, recordOf('ann', [1]))).not.toBe(
+    shapeDigest({ shapeText }, recordOf('ann', [1], 'paid')),
+  );
 });
 
 test('nothing follows from the shape of a malformed record', () => {
-  expect(shapeOf({ object: {}, actor: { release: { digest: 'r' } } } as any)).toEqual({});
+  expect(shapeOf({ shapeText }, { object: {}, actor: { release: { digest: 'r' } } } as any)).toEqual({});
 });
 
 test.each([
