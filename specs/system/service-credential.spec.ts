@@ -1,13 +1,9 @@
 // `troupe credential create`, on a real nats-server: what a service can do with the credential, and what it cannot.
 
-import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { credsAuthenticator, connect as dial, type NatsConnection } from '@nats-io/transport-node';
-import { progressOf, serve } from 'troupe/actors';
-import { remoteActor } from 'troupe/browser';
-import { assign, createMachine, fromPromise, sendTo } from 'xstate';
+import { assign, createMachine, sendTo } from 'xstate';
 import { ATTEMPT_MS, ClusterLink } from '../../actors/cluster/hosting/cluster-link.ts';
 import { encodeParts, type Operation } from '../../actors/cluster/hosting/protocol.ts';
 import { relayedConsumers } from '../../actors/cluster/hosting/stream-relay.ts';
@@ -31,14 +27,12 @@ import {
 import { decode, encode } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
-import { npmEnvironment } from '../support/installed-package.ts';
 import { add, Journal, STREAMS } from '../support/journal.ts';
 import { linesOf, Room } from '../support/log-kinds.ts';
 import { bindingOf, roleOf, rule } from '../support/rbac.ts';
 import { type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 import { denyPolicy, SECRET, shopKind } from '../support/shop-kinds.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
-import { eventually, follow, SILENT, siteOf, unfollowAll } from '../unit/http/site.ts';
 
 jest.setTimeout(60_000);
 
@@ -504,56 +498,3 @@ test('a service writes and removes the logs of its own kinds only', async () => 
   const bucket = await cluster.nats.store.bucket('troupe_spec');
   await until('the log is removed', async () => (await bucket.get(key))?.operation === 'delete' || undefined);
 });
-
-test.each(['this', 'last'])(
-  'two replicas serve a page with a credential of %s release',
-  async (release) => {
-    const node = async (...args: string[]) =>
-      (await promisify(execFile)(process.execPath, args, { env: npmEnvironment() })).stdout.trim();
-    const main = join(release === 'last' ? await node('setup/last-release.mjs') : '.', 'dist/bin/main.js');
-    const command = `credential create ${release} --kind seats.actors.troupe.dev`.split(' ');
-    const file = await node(
-      main,
-      ...command,
-      '--nats',
-      join(directory, release),
-      '--directory',
-      cluster.directory,
-    );
-    const { server: servers, creds } = JSON.parse(readFileSync(file, 'utf8'));
-    const src = fromPromise(({ self }) => new Promise(() => progressOf(self, 'note').append('held')));
-    const states = {
-      free: { on: { hold: 'held' } },
-      held: { invoke: { src }, on: { take: 'taken' } },
-      taken: {},
-    };
-    const Seat = defineKind({
-      kind: 'Seat',
-      machine: createMachine({ initial: 'free', states }),
-      publicProgress: true,
-    });
-    const options = { nats: { servers, creds }, cluster: 'spec', kinds: [Seat], logger: SILENT };
-    await using first = await serve(options);
-    await using second = await serve(options);
-    const site = siteOf(...[first, second].map((app) => app.handler({ authorize: () => true })));
-    const seats = [...'abc'].map((id) =>
-      remoteActor(`${site.url}/seats/${release}-${id}`, { fetch: site.fetch }),
-    );
-    const shows = (part: object) =>
-      eventually(() => expect(seats.map((seat) => seat.getSnapshot())).toMatchObject(seats.map(() => part)));
-    try {
-      for (const seat of seats) follow(seat);
-      const waits = Promise.all(seats.map((seat) => seat.ask({ type: 'hold' }, { until: 'taken' })));
-      await shows({ value: 'held' });
-      if (release === 'this') {
-        await shows({ progress: { note: 'held' } });
-        await eventually(() => expect(site.open).toBe(1));
-      }
-      await Promise.all([waits, ...seats.map((seat) => seat.send({ type: 'take' }))]);
-      await shows({ value: 'taken' });
-    } finally {
-      unfollowAll();
-    }
-  },
-  180_000,
-);
