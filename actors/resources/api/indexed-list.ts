@@ -13,6 +13,7 @@ import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
 import { pageBytes, parseContinueToken, SNAPSHOT_MS } from './paging.ts';
 import type { ApiReply } from './reads.ts';
+import { allowsStale } from './reads.ts';
 import type { GatedRequest } from './request-gate.ts';
 import type { Options } from './requests.ts';
 import { isStorePosition, pageFromMatches } from './store-list.ts';
@@ -68,6 +69,8 @@ export class IndexedLists {
     const match = options.resourceVersionMatch;
     if (position ? version > 0 || match || !isStorePosition(position.after) : match === 'Exact')
       return undefined;
+    // Unlike the index, the view of a small kind can answer while the store has no leader.
+    if (!position && allowsStale(options) && !(await this.isLarge(kind))) return undefined;
     const limit = Number(options.limit ?? 0);
     await gated.startPage();
     const matches = position

@@ -52,8 +52,10 @@ export class ReadHandler {
     const bucket = this.bucketOf(id.plural);
     const key = keyOf(id);
     const revision = Number(options.resourceVersion ?? 0);
-    if (allowsStale(options) && (id.plural === 'events' || this.host.view.follows(id.plural))) {
+    if (allowsStale(options)) {
       const { view, headers } = await this.viewFor(id.plural, 0, true);
+      // This read need not wait for the load, which lets later ones succeed without the store.
+      view.idle.loadIfSmall(id.plural).catch(() => {});
       const seen = view.get(key);
       if (seen) return { value: presentRecord(seen.record, seen.revision), headers };
       if (view.idle.isWhole(id.plural)) throw notFound(id);
@@ -235,7 +237,7 @@ interface WatchOrigin {
 
 const STORE_UNAVAILABLE = new TroupeError('UNAVAILABLE', 'the store is not responding');
 
-function allowsStale({ resourceVersion }: Options): boolean {
+export function allowsStale({ resourceVersion }: Options): boolean {
   return String(resourceVersion) === '0';
 }
 

@@ -88,6 +88,26 @@ test('a small kind is listed by name and a large one completely, and both are fo
   expect(replicas.map(({ kernel }) => kernel.view.count(CARTS))).toEqual([0, 0]);
 });
 
+test.each([
+  ['get', 'a', {}],
+  ['list', '', {}],
+  ['list', '', { fieldSelector: 'state=open' }],
+  ['list', '', { fieldSelector: 'metadata.name=a' }],
+])('resourceVersion=0 needs no store while the view is recent: %s %s %j', async (verb, name, selector) => {
+  const { api, run, send, clock, network } = await start([Cart], 1);
+  await send('a', 'add');
+  const options = { ...selector, resourceVersion: '0' };
+  const read = () => run(api.raw.ask(verb, { plural: CARTS, namespace: 'default', name }, { options }));
+  await read();
+  await send('a', 'add');
+  const current = await run(api.get('carts', 'a'));
+  network.faults = { onRead: () => 'lose' };
+  const { value, warnings } = await read();
+  expect([value.items ?? [value], warnings.length]).toEqual([[current], 1]);
+  await clock.advance(5_000);
+  await expect(read()).rejects.toMatchObject({ code: expect.stringMatching(/UNAVAILABLE|TIMEOUT/) });
+});
+
 test('a watch resumes from a revision at which no replica followed the kind', async () => {
   const { api, run, send, clock, bucket, watch } = await start();
   for (const name of 'abc') await send(name, 'add');
