@@ -91,12 +91,7 @@ export class NatsBucket implements Bucket {
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
     if (options?.confirmed && (this.#quorum.isReplicated || this.#hasGrown)) await this.lastRevision();
-    let entry = await this.#newest(key);
-    if (options?.confirmed && this.#quorum.hasAbsentReplica) {
-      // A former leader that has just come back can reply first, until it hears from its successor.
-      const again = await this.#newest(key);
-      if ((again?.revision ?? 0) > (entry?.revision ?? 0)) entry = again;
-    }
+    const entry = await this.#newest(key, options?.confirmed);
     if (!entry || !(await this.#removalList()).has(entry)) return entry;
     // The cached list may be from before the stream was restored, and would then name a current value.
     this.#input.removals!.expire();
@@ -115,17 +110,21 @@ export class NatsBucket implements Bucket {
   async history(key: string, fromRevision = 1): Promise<Entry[]> {
     checkKey(key);
     const entries: Entry[] = [];
-    for (let entry = await this.next(key, fromRevision); entry; ) {
+    for (let entry = await this.#next(key, fromRevision); entry; ) {
       entries.push(entry);
-      entry = await this.next(key, entry.revision + 1);
+      entry = await this.#next(key, entry.revision + 1);
     }
     return entries;
   }
 
   async next(filter: string, fromRevision: number): Promise<Entry | undefined> {
     checkFilter(filter);
+    return this.#next(filter, fromRevision, true);
+  }
+
+  async #next(filter: string, fromRevision: number, mustBeCurrent = false): Promise<Entry | undefined> {
     for (let seq = Math.max(fromRevision, 1); ; ) {
-      const entry = await this.#getEntry({ seq, next_by_subj: this.#prefix + filter });
+      const entry = await this.#getEntry({ seq, next_by_subj: this.#prefix + filter }, mustBeCurrent);
       if (!entry || !(await this.#removalList()).has(entry)) return entry;
       seq = entry.revision + 1;
     }
@@ -263,8 +262,8 @@ export class NatsBucket implements Bucket {
     });
   }
 
-  async #newest(key: string): Promise<Entry | undefined> {
-    const entry = await this.#getEntry({ last_by_subj: this.#prefix + key });
+  async #newest(key: string, mustBeCurrent = false): Promise<Entry | undefined> {
+    const entry = await this.#getEntry({ last_by_subj: this.#prefix + key }, mustBeCurrent);
     // An old server can report no value after it has rejected a write for the quota.
     return entry ?? (this.#input.quota.hasSeenQuota ? (await this.history(key)).at(-1) : undefined);
   }
@@ -324,8 +323,13 @@ export class NatsBucket implements Bucket {
     return staleRevision(this.name, key, expected, actual === undefined ? undefined : Number(actual));
   }
 
-  async #getEntry(query: object): Promise<Entry | undefined> {
-    const stored = await this.#read(() => this.#input.api.message(this.#input.stream, query));
+  async #getEntry(query: object, mustBeCurrent = false): Promise<Entry | undefined> {
+    const { api, stream } = this.#input;
+    const stored = await this.#read(() =>
+      mustBeCurrent && this.#quorum.hasAbsentReplica
+        ? api.agreedMessage(stream, query, () => this.#quorum.lastSequence())
+        : api.message(stream, query),
+    );
     return stored && entryOf(this.#prefix, stored);
   }
 

@@ -16,7 +16,7 @@ import { ControlLine } from './control-line.ts';
 import type { NatsOptions } from './options.ts';
 import { PeerMonitor } from './peer-monitor.ts';
 import { PingMonitor } from './ping-monitor.ts';
-import { type NoReply, ReplyMux } from './reply-mux.ts';
+import { type AllReplies, type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
 import { SubscriptionErrors } from './subscription-errors.ts';
 import { forbidden } from './wire.ts';
@@ -176,11 +176,12 @@ export class Link {
     data: Uint8Array,
     headers: Headers | undefined,
     timeoutMs: number,
+    all?: AllReplies,
   ): Promise<Msg> {
     if (this.status !== 'connected') throw offline(subject);
     this.controlLine.check(subject);
     try {
-      return await this.#mux.request(this.route(subject), data, headers, timeoutMs);
+      return await this.#mux.request(this.route(subject), data, headers, timeoutMs, all);
     } catch (error) {
       if (error instanceof errors.ClosedConnectionError) throw offline(subject);
       throw error;
@@ -195,9 +196,10 @@ export class Link {
     data: Uint8Array,
     headers: Headers | undefined,
     timeoutMs: number,
+    all?: AllReplies,
   ): Promise<Msg> {
     try {
-      return await this.rawRequest(subject, data, headers, timeoutMs);
+      return await this.rawRequest(subject, data, headers, timeoutMs, all);
     } catch (why) {
       throw this.subscriptionErrors.explain(requestFailure(this.route(subject), why, timeoutMs));
     }

@@ -18,6 +18,12 @@ import { controlStatusOf, forbidden, toWire } from './wire.ts';
  */
 export type NoReply = 'noResponders' | 'timeout' | 'disconnected' | 'closed' | 'denied';
 
+/** Collects every reply to one request, also after the first, until the signal is aborted. */
+export interface AllReplies {
+  readonly messages: Msg[];
+  readonly signal: AbortSignal;
+}
+
 interface PendingRequest {
   readonly subject: string;
   readonly headers: Headers | undefined;
@@ -48,6 +54,7 @@ export class ReplyMux {
   /** The requests that wait for the subscription to be accepted, by ID. */
   readonly #unsent = new Map<string, Uint8Array>();
   readonly #pending = new Map<string, PendingRequest>();
+  readonly #collected = new Map<string, Msg[]>();
   /** Request IDs by the tick in which they time out. */
   readonly #wheel = new Map<number, string[]>();
   #wheelTimer: Timer | undefined;
@@ -102,8 +109,18 @@ export class ReplyMux {
   }
 
   /** Rejects with a {@link NoReply} or FORBIDDEN; throws what the client throws for a message that cannot be sent. */
-  request(subject: string, data: Uint8Array, headers: Headers | undefined, timeoutMs: number): Promise<Msg> {
+  request(
+    subject: string,
+    data: Uint8Array,
+    headers: Headers | undefined,
+    timeoutMs: number,
+    all?: AllReplies,
+  ): Promise<Msg> {
     const id = secretToken();
+    if (all) {
+      this.#collected.set(id, all.messages);
+      all.signal.addEventListener('abort', () => this.#collected.delete(id));
+    }
     return new Promise((resolve, reject) => {
       this.#pending.set(id, { subject, headers, sentAt: this.#now(), timeoutMs, resolve, reject });
       this.#arm(id, timeoutMs);
@@ -148,6 +165,7 @@ export class ReplyMux {
   #onReply(message: Msg): void {
     const id = message.subject.slice(this.#prefix.length);
     const one = this.#pending.get(id);
+    this.#collected.get(id)?.push(message);
     const sent = one ?? this.#timedOut.get(id);
     if (sent) this.latency.observe(sent.subject, this.#now() - sent.sentAt);
     if (!one || isStrayAck(message, one.subject, one.headers)) return;

@@ -1,5 +1,5 @@
 // The JetStream API requests that a bucket needs, sent as JSON. Error responses are thrown as {@link JetStreamError}.
-import { hasCode } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { checkSize } from '../checks.ts';
 import { decode, encode } from '../envelope.ts';
 import { fromToken } from '../identity.ts';
@@ -12,6 +12,7 @@ import {
   JS_ERROR,
 } from './jetstream-errors.ts';
 import type { Link } from './link.ts';
+import type { AllReplies } from './reply-mux.ts';
 
 /** The default number of replicas of a new stream in a NATS cluster. It tolerates the loss of any one server. */
 export const CLUSTER_REPLICAS = 3;
@@ -134,13 +135,40 @@ export class StreamApi {
   }
 
   /** Reads a message from the stream's leader. Undefined if it does not exist. */
-  async message(stream: string, query: object): Promise<StoredMessage | undefined> {
+  async message(stream: string, query: object, all?: AllReplies): Promise<StoredMessage | undefined> {
     try {
-      const response = await this.#read(`STREAM.MSG.GET.${stream}`, query);
+      const response = await this.#request(`STREAM.MSG.GET.${stream}`, query, this.#readMs, all);
       return (response as { message: StoredMessage }).message;
     } catch (error) {
       if (isJetStreamError(error, JS_ERROR.messageNotFound)) return undefined;
       throw error;
+    }
+  }
+
+  /**
+   * Like {@link StreamApi.message}, for a stream whose former leader may reply first. The leader gets the same request,
+   * and has time to reply while `confirm` goes through its Raft log. Errors: `UNAVAILABLE` if the replies differ.
+   */
+  async agreedMessage(
+    stream: string,
+    query: object,
+    confirm: () => Promise<unknown>,
+  ): Promise<StoredMessage | undefined> {
+    const done = new AbortController();
+    const all: AllReplies = { messages: [], signal: done.signal };
+    try {
+      const first = await this.message(stream, query, all);
+      await confirm();
+      for (const { data } of all.messages.slice(1)) {
+        if (data.length === 0) continue;
+        const { message, error } = decode(data) as { message?: StoredMessage; error?: ApiError };
+        const isAnswer = message !== undefined || error?.err_code === JS_ERROR.messageNotFound;
+        if (isAnswer && message?.seq !== first?.seq)
+          throw new TroupeError('UNAVAILABLE', `stream ${stream}: two servers reply as its leader`);
+      }
+      return first;
+    } finally {
+      done.abort();
     }
   }
 
@@ -217,10 +245,15 @@ export class StreamApi {
     return this.#request(verb, body, this.#readMs);
   }
 
-  async #request(verb: string, body: object | undefined, timeoutMs: number): Promise<object> {
+  async #request(
+    verb: string,
+    body: object | undefined,
+    timeoutMs: number,
+    all?: AllReplies,
+  ): Promise<object> {
     const data = body === undefined ? new Uint8Array(0) : encode(body);
     checkSize(data, undefined, this.#link.maxPayloadBytes, verb);
-    const message = await this.#link.request(`$JS.API.${verb}`, data, undefined, timeoutMs);
+    const message = await this.#link.request(`$JS.API.${verb}`, data, undefined, timeoutMs, all);
     const response = decode(message.data) as { error?: ApiError };
     if (response.error) throw new JetStreamError(response.error);
     return response;

@@ -19,7 +19,7 @@ let socket: Socket;
 let nats: NatsWorld;
 /** The subjects of the messages that the server received. */
 let received: Arrivals<string>;
-/** Replies by subject, each used once. */
+/** Replies by subject, each used once. The second of a pair arrives just before the reply to the next request. */
 let script: Record<string, Reply[]>;
 let deniesInbox: boolean;
 let inbox: string;
@@ -32,6 +32,7 @@ function serve(accepted: Socket): void {
   const info = { server_id: 'S', version: '2.11.0', max_payload: 1_048_576, headers: true, cluster: 'c' };
   socket.write(`INFO ${JSON.stringify(info)}\r\n`);
   let sid = '';
+  let late = '';
   createInterface({ input: socket })
     .on('error', () => {})
     .on('line', (line) => {
@@ -41,7 +42,10 @@ function serve(accepted: Socket): void {
       if (verb === 'SUB' && deniesInbox) deny('Subscription', subject);
       if (verb !== 'PUB' && verb !== 'HPUB') return;
       received.add(subject);
-      const reply = script[subject]?.shift() ?? (subject.includes('STREAM.INFO') ? STREAM : SILENCE);
+      const next = script[subject]?.shift() ?? (subject.includes('STREAM.INFO') ? STREAM : SILENCE);
+      const [reply, second] = Array.isArray(next) ? [next[0], JSON.stringify(next[1])] : [next];
+      if (late) socket.write(late);
+      late = second ? `MSG ${third} ${sid} ${second.length}\r\n${second}\r\n` : '';
       const body = typeof reply === 'string' ? reply : JSON.stringify(reply);
       if (reply === NO_RESPONDERS) socket.write(`HMSG ${third} ${sid} 16 16\r\nNATS/1.0 503\r\n\r\n\r\n`);
       else if (reply !== SILENCE) socket.write(`MSG ${third} ${sid} ${body.length}\r\n${body}\r\n`);
@@ -178,4 +182,51 @@ test('reconnection tries each server in turn and then waits', () => {
   ]);
   nowMs += 100;
   expect(policy.reconnectDelayHandler!()).toBeLessThan(0);
+});
+
+describe('a read of a replicated bucket', () => {
+  const GET = '$JS.API.STREAM.MSG.GET.KV_r';
+  const at = (seq: number) => ({ message: { subject: '$KV.r.k', seq, time: '2026-01-01T00:00:00Z' } });
+  const none = apiError(404, 10037, 'no message found');
+
+  /** One of the three replicas has been silent for `silentMs`. */
+  async function replicated(silentMs: number, replies: Reply[]) {
+    script['$JS.API.STREAM.INFO.KV_r'] = Array(20).fill({
+      config: { ...STREAM.config, storage: 'memory', num_replicas: 3 },
+      state: { last_seq: 9 },
+      cluster: { leader: 'a', replicas: [{ active: 1, current: true }, { active: silentMs * 1e6 }] },
+    });
+    script['$JS.API.STREAM.MSG.DELETE.KV_r'] = Array(20).fill({});
+    script[GET] = replies;
+    await open();
+    return nats.store.bucket('r');
+  }
+
+  test.each([
+    ['an old value', at(3)],
+    ['no value', none],
+  ])('is repeated while a former leader replies first with %s', async (_, stale) => {
+    const bucket = await replicated(8_000, [...Array(3).fill([stale, at(9)]), at(9)]);
+    expect((await bucket.get('k', { confirmed: true }))?.revision).toBe(9);
+  });
+
+  test('finds the next entry that a former leader lacks', async () => {
+    const bucket = await replicated(8_000, [[none, at(9)], at(9)]);
+    await bucket.lastRevision();
+    expect((await bucket.next!('>', 4))?.revision).toBe(9);
+  });
+
+  test.each([
+    ['the same entry', at(9)],
+    ['an error', apiError(503, 10008, 'JetStream system temporarily unavailable')],
+  ])('is not repeated if another server replies with %s', async (_, second) => {
+    const bucket = await replicated(8_000, [[at(9), second]]);
+    expect((await bucket.get('k', { confirmed: true }))?.revision).toBe(9);
+  });
+
+  test('needs one barrier while every replica is in contact', async () => {
+    const bucket = await replicated(1, [at(9)]);
+    await bucket.get('k', { confirmed: true });
+    expect(script['$JS.API.STREAM.MSG.DELETE.KV_r']).toHaveLength(19);
+  });
 });
