@@ -85,6 +85,10 @@ export const OPERATIONS: Record<string, Operation> = {
     run: async (app) => expect(await app.tally.add()).toBe(app.sizes.age + 1),
   },
   query: { grows: RECORD, run: async (app) => expect(await app.tally.count()).toBe(app.sizes.age + 1) },
+  'check health': { run: ({ replicas }) => replicas[0]!.replica.confirm() },
+  'collect metrics': {
+    run: async ({ replicas }) => expect(await replicas[0]!.replica.families()).not.toEqual([]),
+  },
   'append to a log': { run: ({ chat }) => chat.post(1) },
   'read a log': {
     run: async ({ chat, sizes }) =>
