@@ -113,9 +113,10 @@ async function deleteObjects(force: boolean, scope: EffectScope): Promise<boolea
   const isRunning = isHosted && (await hasHost(world.bus, subjectsOf(cluster), plural));
   if (force || (isHosted && !isRunning)) {
     for (const { key, revision, record } of entries) {
-      await view.reach(await bucket.delete(key, revision));
+      const deletedAt = await bucket.delete(key, revision);
       if (record.actor.outgoing?.log)
         await removeLog({ bucket, world: scope.world }, committedLog(idOfKey(key), record));
+      await view.reach(deletedAt);
       if (isRunning && scope.view.isSelective) await scope.ask(idOfKey(key), OUTSIDE_WRITE).catch(() => {});
     }
   } else {

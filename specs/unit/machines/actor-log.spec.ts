@@ -2,6 +2,7 @@
 import { createMachine } from 'xstate';
 import { isLogKey } from '../../../actors/runtime/index.ts';
 import { LogSweep } from '../../../actors/runtime/store/log-removal.ts';
+import { ObjectBucket } from '../../../actors/runtime/store/object-bucket.ts';
 import { defineLog } from '../../../index.ts';
 import { seededRandom } from '../../../messaging/memory/seeded-random.ts';
 import { Journal, Lines, linesOf, Room } from '../../support/log-kinds.ts';
@@ -183,6 +184,27 @@ test.each(['delete', 'forceDelete'] as const)('pages go with a trim, and with %s
   expect(await pages()).toEqual([]);
   await post(['again']);
   expect(await read()).toEqual(['again']);
+});
+
+test.each(['trim', 'delete', 'forceDelete'] as const)('pages stay if the store loses a %s', async (verb) => {
+  const { host, room, post, read, pages } = await start();
+  const { network } = host.world;
+  await post(linesOf(64));
+  await post(linesOf(1, 200, 65));
+  const goBack = network.buckets.get('troupe_spec')!.mark();
+  const { get } = ObjectBucket.prototype;
+  const spy = jest.spyOn(ObjectBucket.prototype, 'get');
+  spy.mockImplementation(async function (this: ObjectBucket, key, options) {
+    if (isLogKey(key)) await host.clock.sleep(5_000);
+    return get.call(this, key, options);
+  });
+  await host.run<unknown>(verb === 'trim' ? room.send({ type: 'trim', how: { keep: 0 } }) : room[verb]());
+  spy.mockRestore();
+  goBack();
+  network.restart();
+  await host.clock.advance(10_000);
+  expect(await read()).toEqual(linesOf(65));
+  expect(await pages()).toHaveLength(1 + 8);
 });
 
 test('pages go with a kind that no replica runs', async () => {
