@@ -68,8 +68,14 @@ test('hostKinds passes an exception to onError, and waits for a handler with dra
     handlers: { work: (scope) => work(scope), fail: () => Promise.reject(bug) },
   });
   const nats = { servers: server.url };
-  await using _cluster = await startCluster({ nats });
-  await using service = await hostKinds({ ...nats, definitions: [Job], drain: '1m', onError });
+  await using _cluster = await startCluster({ nats, cluster: 'hosted' });
+  await using service = await hostKinds({
+    ...nats,
+    cluster: 'hosted',
+    definitions: [Job],
+    drain: '1m',
+    onError,
+  });
   await expect(Job.of(service, 'a').fail()).rejects.toThrow('a bug');
   expect(onError.mock.calls).toEqual([[bug, expect.objectContaining({ id: 'a', name: 'fail' })]]);
   await service.actor(Job, 'a').send({ type: 'work' });
