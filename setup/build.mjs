@@ -51,6 +51,7 @@ function sourcesDigest(root) {
     'setup/debian.json',
     'setup/dist.mjs',
     'setup/bundle.mjs',
+    'setup/bundle-declarations.mjs',
     'setup/bundle-library.mjs',
     'setup/bundle-vendor.mjs',
     'setup/bundle-links.mjs',

@@ -1,9 +1,10 @@
 // Bundles the command into dist/bin, the library into dist/lib, and the dashboard's page into dist/web. The package
 // ships these instead of the compiler's output.
 // See docs/decisions/0045-bundling.md.
-import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { bundleLibrary, LIBRARY_ENTRIES } from './bundle-library.mjs';
+import { copyDeclarations } from './bundle-declarations.mjs';
+import { bundleLibrary } from './bundle-library.mjs';
 import { licenses } from './bundle-licenses.mjs';
 import { links, wholeLink } from './bundle-links.mjs';
 import { bundledValidators, loadVendor } from './bundle-vendor.mjs';
@@ -46,6 +47,19 @@ const NARROW_INDEXES = {
   },
 };
 
+/** Only from the ES modules of OpenTelemetry's SDK can esbuild leave out the unused three quarters. */
+const TELEMETRY_MODULES = {
+  name: 'telemetry-modules',
+  setup(build) {
+    build.onResolve({ filter: /^@opentelemetry\// }, async ({ path, kind, resolveDir, pluginData }) => {
+      if (pluginData === TELEMETRY_MODULES) return undefined;
+      const found = await build.resolve(path, { kind, resolveDir, pluginData: TELEMETRY_MODULES });
+      const module = found.path.replace(join('build', 'src'), join('build', 'esm'));
+      return existsSync(module) ? { path: module, sideEffects: found.sideEffects } : undefined;
+    });
+  },
+};
+
 /** Bundles the sources. Call it after they have compiled. */
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
@@ -62,22 +76,6 @@ export async function bundle(root) {
   await stop();
   copyDeclarations(root);
   writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [...inCommand, ...vendor.inputs]));
-}
-
-/** Copies the declarations that the library's entry points reach from dist/types to dist/lib/types. */
-function copyDeclarations(root) {
-  const outdir = join(root, 'dist/lib/types');
-  const modules = new Set([...Object.values(LIBRARY_ENTRIES), 'browser/index']);
-  for (const path of modules) {
-    const text = readFileSync(join(root, 'dist/types', `${path}.d.ts`), 'utf8');
-    mkdirSync(join(outdir, dirname(path)), { recursive: true });
-    writeFileSync(join(outdir, `${path}.d.ts`), text.replace(/^ +(?![ *])/gm, ''));
-    const code = text.replace(/^\s*\/\*\*.*?\*\//gms, '');
-    for (const [, imported] of code.matchAll(/['"](\.\.?\/[^'"]+)\.[jt]sx?['"]/g)) {
-      modules.add(join(dirname(path), imported));
-    }
-  }
-  writeFileSync(join(outdir, 'package.json'), '{ "type": "commonjs" }\n');
 }
 
 /** dagre ships with this package bundled in, so the page's inputs do not name it. */
@@ -125,7 +123,7 @@ async function bundleCommand(root, build, { specifiers }) {
     splitting: true,
     format: 'esm',
     banner: { js: REQUIRE },
-    plugins: [NARROW_INDEXES, bundledValidators('../lib/vendor'), vendorLinks],
+    plugins: [NARROW_INDEXES, bundledValidators('../lib/vendor'), vendorLinks, TELEMETRY_MODULES],
   });
   chmodSync(join(outdir, 'main.js'), 0o755);
   for (const [name, path] of Object.entries(EXAMPLES)) {

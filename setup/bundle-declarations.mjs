@@ -1,0 +1,40 @@
+// Copies the declarations that the library's entry points reach from dist/types to dist/lib/types.
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { LIBRARY_ENTRIES } from './bundle-library.mjs';
+
+/** The index of a kernel layer keeps only the statements with a name that one of its importers mentions. */
+const LAYER_INDEX = /^actors[\\/](runtime|machines|resources)[\\/]index$/;
+const EXPORT = /^export (?:type )?\{([^}]*)\} from .*\n/gm;
+
+export function copyDeclarations(root) {
+  const outdir = join(root, 'dist/lib/types');
+  for (const [path, text] of reachedDeclarations(root)) {
+    mkdirSync(join(outdir, dirname(path)), { recursive: true });
+    writeFileSync(join(outdir, `${path}.d.ts`), text.replace(/^ +(?![ *])/gm, ''));
+  }
+  writeFileSync(join(outdir, 'package.json'), '{ "type": "commonjs" }\n');
+}
+
+function reachedDeclarations(root) {
+  const texts = new Map();
+  const mentioned = new Set();
+  const ifUsed = (statement, list) =>
+    list.split(',').some((name) => mentioned.has(name.trim().split(' ').at(-1))) ? statement : '';
+  const queue = [...Object.values(LIBRARY_ENTRIES), 'browser/index'];
+  for (const path of queue) {
+    const isIndex = LAYER_INDEX.test(path);
+    if (texts.has(path) && !isIndex) continue;
+    const whole = readFileSync(join(root, 'dist/types', `${path}.d.ts`), 'utf8');
+    const text = isIndex ? whole.replace(EXPORT, ifUsed) : whole;
+    if (texts.get(path) === text) continue;
+    texts.set(path, text);
+    const code = text.replace(/^\s*\/\*\*.*?\*\//gms, '');
+    const imports = [...code.matchAll(/['"](\.\.?\/[^'"]+)\.[jt]sx?['"]/g)];
+    const imported = imports.map(([, relative]) => join(dirname(path), relative));
+    if (imported.some((one) => LAYER_INDEX.test(one)))
+      for (const word of code.match(/\w+/g)) mentioned.add(word);
+    queue.push(...imported);
+  }
+  return texts;
+}
