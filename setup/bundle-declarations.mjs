@@ -9,24 +9,30 @@ const EXPORT = /^export (?:type )?\{([^}]*)\} from .*\n/gm;
 
 export function copyDeclarations(root) {
   const outdir = join(root, 'dist/lib/types');
-  for (const [path, text] of reachedDeclarations(root)) {
+  const entries = [...Object.values(LIBRARY_ENTRIES), 'browser/index'];
+  // A file that adds to another module's types has an effect although nothing names it.
+  const augmenting = [...reachedDeclarations(root, entries)].flatMap(([path, text]) =>
+    text.includes('declare module') ? path : [],
+  );
+  for (const [path, text] of reachedDeclarations(root, entries, augmenting)) {
     mkdirSync(join(outdir, dirname(path)), { recursive: true });
     writeFileSync(join(outdir, `${path}.d.ts`), text.replace(/^ +(?![ *])/gm, ''));
   }
   writeFileSync(join(outdir, 'package.json'), '{ "type": "commonjs" }\n');
 }
 
-function reachedDeclarations(root) {
+/** With `kept`, each layer's index is narrowed, and imports those of these files that are in its layer. */
+function reachedDeclarations(root, entries, kept) {
   const texts = new Map();
   const mentioned = new Set();
   const ifUsed = (statement, list) =>
     list.split(',').some((name) => mentioned.has(name.trim().split(' ').at(-1))) ? statement : '';
-  const queue = [...Object.values(LIBRARY_ENTRIES), 'browser/index'];
+  const queue = [...entries];
   for (const path of queue) {
-    const isIndex = LAYER_INDEX.test(path);
+    const isIndex = kept && LAYER_INDEX.test(path);
     if (texts.has(path) && !isIndex) continue;
     const whole = readFileSync(join(root, 'dist/types', `${path}.d.ts`), 'utf8');
-    const text = isIndex ? whole.replace(EXPORT, ifUsed) : whole;
+    const text = isIndex ? whole.replace(EXPORT, ifUsed) + importsOf(dirname(path), kept) : whole;
     if (texts.get(path) === text) continue;
     texts.set(path, text);
     const code = text.replace(/^\s*\/\*\*.*?\*\//gms, '');
@@ -37,4 +43,9 @@ function reachedDeclarations(root) {
     queue.push(...imported);
   }
   return texts;
+}
+
+function importsOf(folder, paths) {
+  const own = paths.filter((path) => path.startsWith(folder));
+  return own.map((path) => `import '.${path.slice(folder.length).replaceAll('\\', '/')}.ts';\n`).join('');
 }
