@@ -15,6 +15,7 @@ const scenario = parseScenario({
     { type: 'invocation-delay', kind: 'Payer', delay: '15s', at: '0s', duration: '40s' },
     { type: 'host-crash', target: { kind: 'Bank', state: 'running' }, at: '4s', duration: '12s' },
     { type: 'host-restart', at: '20s', duration: '3s' },
+    { type: 'host-crash', target: { kind: 'Payer', state: 'running' }, at: '12s', duration: '4s' },
     { type: 'host-crash', at: '28s', duration: '10s' },
     { type: 'message-duplication', percent: 5, at: '0s', duration: '40s' },
     { type: 'message-loss', percent: 2, at: '0s', duration: '40s' },
