@@ -12,10 +12,12 @@ import { uidOf, type Version } from './snapshots.ts';
 
 export interface RecordSource {
   readonly view: View;
-  readonly bucket: Bucket;
+  readonly bucket: Bucket & { readonly epoch?: { readonly revision: number } };
 }
 
 export type { Follower };
+
+const RELOAD_MS = 2_000;
 
 const versionOf = (entry: Entry): Version => ({ revision: entry.revision, record: recordIn(entry) });
 
@@ -37,9 +39,10 @@ export class Records {
     return entry ? versionOf(entry) : { revision: 0 };
   }
 
-  /** A lower revision is from before the store went back. */
+  /** A lower revision is from before the store went back. A read can find that before the view does. */
   get epoch(): number {
-    return this.#source.view.epoch;
+    const { bucket, view } = this.#source;
+    return Math.max(view.epoch, bucket.epoch?.revision ?? 0);
   }
 
   /** The retained versions from `from` to before `current`, without those of deleted actors. Errors: `UNAVAILABLE`. */
@@ -65,6 +68,11 @@ export class Records {
   /** Rejects if this replica is cut off from the store, so that it would miss changes. */
   confirm(): Promise<void> {
     return this.#source.view.freshness.ensureRecent();
+  }
+
+  /** Waits briefly while the view reloads, during which {@link follow} fails. */
+  async untilLoaded(): Promise<void> {
+    await this.#source.view.reach(this.epoch, RELOAD_MS).catch(() => {});
   }
 
   /** Passes on each later change of the key. Returns the function that stops. Errors: `UNAVAILABLE`. */

@@ -52,6 +52,7 @@ export class SnapshotChannel implements Channel, Follower {
 
   /** Starts with the current snapshot, or with the retained ones after a revision. Errors: `UNAVAILABLE`. */
   async open(records: Records, after: number | undefined): Promise<Channel> {
+    await records.untilLoaded();
     const { target, outlet } = this.#options;
     const key = keyOf(target.id);
     const unfollow = records.follow(key, this);
