@@ -10,13 +10,13 @@ import { startStandalone } from '../actors/cluster/standalone.ts';
 import { startHost } from '../actors/host.ts';
 import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { KERNEL_LIMITS } from '../actors/resources/index.ts';
-import { DEFAULT_RETENTION } from '../actors/runtime/index.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
 import { workerThread } from '../daemon/worker/worker-thread.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { withLocalCalls } from '../messaging/local-bus.ts';
 import { Cart } from './cart-machine.ts';
 import { Counter } from './restate/counter-machine.ts';
+import { SHORT_HISTORY } from './retention.ts';
 import { CLUSTER, connectTo, type Target } from './testbed.ts';
 import { Visit } from './visit-machine.ts';
 
@@ -58,7 +58,7 @@ if (part === 'host') {
 } else if (part === 'retaining-host') {
   limitHeapGrowth();
   const world = await connectTo(target, argument);
-  await startHost({ world, cluster: CLUSTER, name: argument, historyRetention: DEFAULT_RETENTION });
+  await startHost({ world, cluster: CLUSTER, name: argument, historyRetention: SHORT_HISTORY });
   reportLiveBytes();
 } else if (part === 'soak-replica') {
   const world = await connectTo(target, argument);

@@ -9,6 +9,7 @@ import { Tally } from './restate/counter-handlers.ts';
 import { Counter } from './restate/counter-machine.ts';
 import { Order } from './restate/order-machine.ts';
 import { Page } from './restate/page-machine.ts';
+import { SHORT_HISTORY } from './retention.ts';
 
 const KINDS = { Cart, Chat, Counter, Order, Page, Tally };
 
@@ -55,7 +56,12 @@ const READINGS = {
 process.once('disconnect', () => process.exit(1));
 const { kinds, port, ...names } = JSON.parse(process.argv[2]!) as ReplicaOptions;
 const nats = JSON.parse(process.env.BENCH_TARGET!);
-const app = await serve({ ...names, nats, kinds: kinds.map((kind) => KINDS[kind]) });
+const app = await serve({
+  ...names,
+  nats,
+  historyRetention: SHORT_HISTORY,
+  kinds: kinds.map((kind) => KINDS[kind]),
+});
 if (port) {
   const listener = toNodeListener(app.handler({ authorize: () => true }));
   // A timeout could close an idle connection just as the next round uses it.

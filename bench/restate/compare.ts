@@ -1,4 +1,5 @@
 // The program that `versus-restate` runs in its network namespace. It prints each figure as soon as it has it.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { formatFigure, quantile, rounded, scaled } from '../figures.ts';
 import { repeat } from '../repeat.ts';
 import { startRestate } from './restate-side.ts';
@@ -8,6 +9,8 @@ import { type Setup, startTroupe } from './troupe-side.ts';
 const ROUNDS = 3;
 const WARM_ROUND_MS = scaled(2_000);
 const COLD_ROUND_MS = scaled(3_000);
+/** Longer than the interval of compaction, so that no turn pays for the previous one. */
+const REST_MS = scaled(1_200);
 
 type SideName = Setup | 'restate';
 
@@ -126,6 +129,7 @@ async function perSecond(
     if (count !== expected) throw new Error(`${name} counted ${count} of ${expected}`);
   };
   await Promise.all([...acknowledged].map(check));
+  await sleep(REST_MS);
   return rate;
 }
 

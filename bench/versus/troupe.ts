@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { loadContext } from '../../daemon/context.ts';
 import { programPath, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { statePaths } from '../../daemon/state-directory.ts';
+import { SHORT_HISTORY } from '../retention.ts';
 import { CLUSTER, createProcessGroup, withNewerServer } from '../testbed.ts';
 import { Api, endpointIn } from './api.ts';
 import { NODES, type Side, untilAccepted } from './side.ts';
@@ -22,7 +23,8 @@ export async function startTroupe(): Promise<Side> {
     rmSync(home, { recursive: true, force: true });
   };
   process.once('exit', stop);
-  troupe('up', '--detach', '--runtime=simulated', '--node=local', '--sync-always');
+  const history = `--history-max-bytes=${SHORT_HISTORY.maxBytes}`;
+  troupe('up', '--detach', '--runtime=simulated', '--node=local', '--sync-always', history);
   // It is much larger than the other nodes, and would get most pods.
   troupe('cordon', 'local');
   const context = (await loadContext(stateDirectory.context))!;
