@@ -6,6 +6,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import {
   describeStream,
   isSameStream,
+  isUserStream,
   type StoreAccounts,
   type StoredConsumer,
   type StoredStream,
@@ -33,12 +34,23 @@ export async function handOver(
         const text = `cannot remove member "${name}": ${describeStream(stream)} was not handed over`;
         throw new TroupeError('SETUP', `${text}: ${cause.message}`, { cause });
       });
-    if (stream.config.num_replicas < MAX_REPLICAS)
+    if (stream.config.num_replicas < MAX_REPLICAS) {
       await untilDone((now) => moveStream(admin, stream, now, server));
-    else
-      for (const consumer of stream.consumers.filter((one) => dependsOn(one, server)))
-        await untilDone((now) => moveConsumer(admin, consumer, now, server));
+      continue;
+    }
+    // The health check before a removal compares the replicas of Troupe's own streams.
+    if (isUserStream(stream) && !isCopied(stream, stream, server))
+      await untilDone(async (now) => isCopied(stream, now, server));
+    for (const consumer of stream.consumers.filter((one) => dependsOn(one, server)))
+      await untilDone((now) => moveConsumer(admin, consumer, now, server));
   }
+}
+
+/** A leader reports a follower as current while it still copies the stream, so each must report its own sequence. */
+function isCopied(before: StoredStream, now: StoredStream, leaving: string): boolean {
+  const assigned = now.cluster?.leader ? peersOf(now) : now.holders;
+  const staying = now.holders.filter((server) => server !== leaving && assigned.includes(server));
+  return staying.every((server) => now.sequences[server]! >= before.state.last_seq);
 }
 
 const dependsOn = ({ holders }: StoredConsumer, server: string): boolean =>

@@ -83,7 +83,7 @@ export function peersOf({ cluster }: Pick<StreamInfo, 'cluster'>): string[] {
   return cluster?.leader ? [cluster.leader, ...(cluster.replicas ?? []).map(({ name }) => name)] : [];
 }
 
-/** The servers that have all of a stream but the writes in flight, according to its leader. */
+/** The leader of a stream or consumer, and the followers that keep up with it. */
 export function currentReplicas({ cluster }: Pick<StreamInfo, 'cluster'>): string[] {
   if (!cluster?.leader) return [];
   const followers = (cluster.replicas ?? []).filter(keepsUp);

@@ -16,6 +16,8 @@ import type { HolderRequests, HolderStatus } from './key-holder.ts';
 const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_DELAY_MS = 200;
 const PING_MS = 250;
+/** The time that a follower gets to copy the few entries that it lacked. */
+const CATCH_UP_MS = 3_000;
 /** How long a computer may take to respond before it counts as absent. */
 export const ABSENT_AFTER_MS = 5_000;
 /** How long one step of a rotation may take, including the restart of a server. */
@@ -124,12 +126,18 @@ interface StreamInfo {
 /**
  * Resolves when every replica of the cluster's buckets is current, so that one server can be restarted. A leader
  * reports a stopped replica as current for some seconds, so it must also have heard from it since this call.
+ * One report does not tell the end of a copy from writes in flight, so a follower that lags must keep up for a while.
  */
 export function waitForReplicas(connection: KeysConnection): Promise<void> {
   const { world, cluster } = connection;
   const since = world.clock.monotonic();
+  let keptUpSince: number | undefined;
   return persist(connection, STEP_MS, async () => {
-    const waitedNs = (world.clock.monotonic() - since) * 1e6;
+    const now = world.clock.monotonic();
+    const waitedNs = (now - since) * 1e6;
+    const healthySince = keptUpSince ?? now;
+    keptUpSince = undefined;
+    let lagging: string | undefined;
     const { objects, leases } = bucketsOf(cluster);
     for (const bucket of [objects, leases]) {
       const subject = `$JS.API.STREAM.INFO.KV_${bucket}`;
@@ -140,6 +148,10 @@ export function waitForReplicas(connection: KeysConnection): Promise<void> {
       const problem =
         error?.description ?? leaderless ?? (behind && `its replica on ${behind.name} is behind`);
       if (problem) throw new TroupeError('UNAVAILABLE', `the bucket ${bucket} is not healthy: ${problem}`);
+      lagging ??= group?.replicas?.find(({ current }) => !current)?.name;
     }
+    keptUpSince = healthySince;
+    if (lagging && now - healthySince < CATCH_UP_MS)
+      throw new TroupeError('UNAVAILABLE', `the replicas on ${lagging} are behind`);
   });
 }

@@ -4,6 +4,7 @@
 import { type Account, subjectsOverlap } from '../../messaging/jetstream.ts';
 import { NatsAdmin } from '../../messaging/nats/admin.ts';
 import { compareVersions } from '../../messaging/nats/features.ts';
+import { completeReplicas } from '../../messaging/nats/followers.ts';
 import { isJetStreamError, isNoLeaderError, JS_ERROR } from '../../messaging/nats/jetstream-errors.ts';
 import type { ConsumerInfo, StreamConfig, StreamInfo } from '../../messaging/nats/stream-api.ts';
 import { resumedSubjects } from '../../messaging/paused-subjects.ts';
@@ -11,7 +12,6 @@ import { poll, type RetryPolicy, retry } from '../../messaging/retry.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { quorumOf } from '../members/list.ts';
-import { currentReplicas } from '../members/replication.ts';
 import { diskSpace } from '../nats-server/disk-space.ts';
 import { startNatsServer } from '../nats-server/index.ts';
 import { checkHasRoom } from './copy.ts';
@@ -242,7 +242,7 @@ async function load(
     transfer.step?.update(`replicating ${describeStream(stream)}`);
     const withinMs = ELECTION.withinMs + state.bytes / CATCH_UP_BYTES_PER_MS;
     await retry({ ...policy, withinMs }, signal, async () => {
-      if (currentReplicas(await admin.info(name)).length < quorumOf(replicas))
+      if (completeReplicas((await admin.info(name)).cluster) < quorumOf(replicas))
         throw new TroupeError('TIMEOUT', 'its replicas did not catch up');
     });
   }

@@ -89,7 +89,7 @@ export interface Follower {
   readonly offline?: boolean;
   /** Nanoseconds since the leader's last contact with it. */
   readonly active?: number;
-  /** The number of committed Raft entries that it lacks. */
+  /** The number of committed Raft entries that it lacks, or of messages while it copies the stream. */
   readonly lag?: number;
 }
 
