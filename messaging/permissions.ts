@@ -86,11 +86,13 @@ export function servicePermissions(
 ): Permissions {
   const subjects = subjectsOf(cluster);
   const inbox = `${userInbox(credential)}.>`;
+  const requests = [subjects.user(credential), subjects.hosting(credential, '*')];
+  // A pod that only calls or watches kinds receives no request.
+  if (plurals.length === 0) return { publish: [...requests, inbox], subscribe: [inbox] };
   const hosted = plurals.map((plural) => ({ plural, ...subjects.hosted(plural) }));
   return {
     publish: [
-      subjects.user(credential),
-      subjects.hosting(credential, '*'),
+      ...requests,
       ...hosted.map(({ hostBeats }) => hostBeats),
       ...plurals.map(subjects.live),
       inbox,

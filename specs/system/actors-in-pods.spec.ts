@@ -204,8 +204,9 @@ describe("the README's program", () => {
     const { connection, request, subject } = await asPod(caller);
     for (const path of ['ask.bookings.default.b', 'delete.bookings.shop.seat-14C'])
       expect(await request(`${subject}.${path}`, '{"type":"pay"}')).toMatchObject({ code: 403 });
-    const mail = connection.subscribe('troupe.spec.mail.*.bookings_actors_troupe_dev.>');
-    expect(String(await mail.closed)).toMatch(DENIED);
+    for (const denied of ['troupe.spec.mail.*.bookings_actors_troupe_dev.>', 'troupe.spec.metrics.hosts'])
+      expect(String(await connection.subscribe(denied).closed)).toMatch(DENIED);
+    await expect(request('_INBOX.host')).rejects.toThrow(DENIED);
   });
 
   test('fails with the name of the annotation in a pod that may not host its kind', async () => {
