@@ -19,9 +19,9 @@ import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../messagin
 import type { Bucket, World } from '../messaging/ports.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { sameJson } from '../schemas/json.ts';
+import { keepAccountsCurrent } from './account-keeper.ts';
 import { publicConnection, readSigningKey, startApplicationSigning } from './application-signing.ts';
 import type { Context } from './context.ts';
-import { keepGuarded } from './guard-keeper.ts';
 import { readMembership, serverUrls } from './members/list.ts';
 import { ensureSystemCreds, readSeeds, serverPaths } from './nats-server/index.ts';
 import { readKeyFiles } from './nats-server/key-files.ts';
@@ -151,15 +151,15 @@ function startAccounts(
     publishRevocations: (isClusterChanged) =>
       publish(isClusterChanged ? ['applicationAccount', 'account'] : ['applicationAccount']),
   });
-  const guard = keepGuarded(world, cluster, publish);
+  const keeper = keepAccountsCurrent(world, publish);
   const stop = () => {
-    guard.stop();
+    keeper.stop();
     signing.stop();
   };
   return { publishRevocations, stop };
 }
 
-/** The JWTs of these accounts, with the revocations and with the guard turned on. */
+/** The JWTs of these accounts, with the revocations. */
 async function accountsRevoking(
   seeds: Seeds,
   cluster: string,
@@ -172,7 +172,7 @@ async function accountsRevoking(
     seeds,
     cluster,
     { ...upTo, ...pods.revocations('Cluster') },
-    { podRevocations: pods.revocations(), isGuarded: true },
+    pods.revocations(),
   );
   return accounts.map((name) => config.accounts[config[name]!]!);
 }

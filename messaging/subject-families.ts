@@ -88,10 +88,6 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.join.<token>',
     about: 'Requests a credential; the only subject a join token may publish to. Served by signing hosts.',
   },
-  jetStreamGuard: {
-    form: 'troupe.<cluster>.guard.<request>',
-    about: 'JetStream requests of the application account, which signing hosts check and forward.',
-  },
   trust: {
     form: 'troupe.<cluster>.trust.<verb>',
     about:

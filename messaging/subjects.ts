@@ -134,8 +134,6 @@ export function subjectsOf(cluster: string) {
     /** A Service that is exposed as a NATS subject. */
     service: (namespace: string, name: string) => `${root}.svc.${toToken(namespace)}.${toToken(name)}`,
     services: `${root}.svc.>`,
-    /** The prefix under which hosts receive JetStream requests of the application account. */
-    jetStreamGuard: `${root}.guard`,
     dead: (id: ActorId) => `${root}.dead.${path(id)}`,
     audit: `${root}.audit`,
     deadAll: `${root}.dead.>`,

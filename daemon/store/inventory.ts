@@ -187,7 +187,7 @@ export class StoreAccounts implements AsyncDisposable {
     const connect = (api?: string) => connectAdmin(this.#store, this.#urls, { jwt, seed }, api);
     const admin = await connect(privateApplicationApi(this.#seeds));
     if (await admin.hasResponders()) return admin;
-    // COMPAT(0.4.0): the accounts of its servers have neither that prefix nor a guard.
+    // COMPAT(0.4.0): the accounts of its servers manage streams without that prefix.
     await admin[Symbol.asyncDispose]();
     return connect();
   }

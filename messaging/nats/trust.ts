@@ -19,10 +19,9 @@ import {
   type User,
 } from '@nats-io/jwt';
 import { TroupeError } from '../../schemas/errors.ts';
-import { APPLICATION_API } from '../application-account.ts';
 import type { Permissions } from '../permissions.ts';
 import { subjectsOf } from '../subjects.ts';
-import { GUARD_IMPORT, guardClaims } from './guard-claims.ts';
+import { applicationApiClaims } from './application-api.ts';
 import { derivedSeed, isKeyPair, privateKeyOf, withNativeCrypto } from './user-key.ts';
 
 /** The keys that sign JWTs, as NKey seeds. A rotation replaces them together. */
@@ -161,26 +160,20 @@ export function accountKeys(seeds: Seeds): { readonly Cluster: string; readonly 
 }
 
 /**
- * The prefix under which an administrator of the application account reaches JetStream while no host runs. Servers
- * refuse a reply subject in `$JS.ACK`. The last token is unguessable, so no grant or header can name it either.
+ * The prefix under which streams are managed in the application account. Servers refuse a reply subject in `$JS.ACK`.
+ * One token is unguessable, so no deliver subject or header can name it either.
  */
 export function privateApplicationApi({ account }: Seeds): string {
-  return `$JS.ACK.api.${keysOf(derivedSeed('U', account, 'private API'))
-    .getPublicKey()
-    .slice(-24)}`;
+  const secret = keysOf(derivedSeed('U', account, 'private API')).getPublicKey();
+  return `$JS.ACK.api.${secret.slice(-24)}.API`;
 }
 
-/** What only a running host adds to the application account. */
-export interface HostClaims {
-  readonly podRevocations?: Revocations;
-  readonly isGuarded?: boolean;
-}
-
+/** `podRevocations` apply to the application account only. */
 export async function buildTrustConfig(
   seeds: Seeds,
   cluster: string,
   revocations: Revocations = {},
-  { podRevocations, isGuarded = false }: HostClaims = {},
+  podRevocations: Revocations = {},
 ): Promise<TrustConfig> {
   const [operator, system, account] = [seeds.operator, seeds.system, seeds.account].map(keysOf);
   const trusted = (name: keyof SigningSeeds, derive = (seed: string) => seed) =>
@@ -190,34 +183,30 @@ export async function buildTrustConfig(
   const application = keysOf(applicationSeed(seeds.account));
   const applicationKey = application.getPublicKey();
   const keys = { system: systemKey, cluster: accountKey, application: applicationKey };
-  const guard = guardClaims({ cluster, keys, privateApi: privateApplicationApi(seeds), isGuarded });
+  const api = applicationApiClaims(keys, privateApplicationApi(seeds));
   // Revocations apply to both accounts, because hosts are users of both.
   const systemClaims = {
     limits: ACCOUNT,
     signing_keys: trusted('systemSigner'),
     revocations,
-    ...guard.system,
+    ...api.system,
   };
   const systemJwt = await encodeAccount('SYS', system!, systemClaims, options);
   const limits = { ...ACCOUNT, ...JETSTREAM };
-  const api = { name: 'JetStream', subject: '$JS.API.>', type: 'service' } as const;
   const services = { name: 'Services', subject: subjectsOf(cluster).services, type: 'service' } as const;
   const claims = {
     limits,
     signing_keys: trusted('signer'),
     revocations,
-    exports: [services, ...guard.cluster.exports],
-    imports: [
-      { ...api, account: applicationKey, local_subject: `${APPLICATION_API}.>` },
-      ...guard.cluster.imports,
-    ],
+    exports: [services, ...api.cluster.exports],
+    imports: api.cluster.imports,
   };
   const applicationClaims = {
     limits,
     signing_keys: trusted('signer', applicationSeed),
     revocations: { ...revocations, ...podRevocations },
-    exports: [{ ...api, response_type: 'Stream' as const }, ...guard.application.exports],
-    imports: [{ ...services, account: accountKey }, ...guard.application.imports],
+    exports: api.application.exports,
+    imports: [{ ...services, account: accountKey }, ...api.application.imports],
   };
   const appsJwt = await encodeAccount(`${cluster}-apps`, application, applicationClaims, options);
   const identity = seeds.operatorIdentity ? keysOf(seeds.operatorIdentity) : operator!;
@@ -243,11 +232,17 @@ export function operatorTrust(operatorJwt: string): string {
   return keys.sort().join();
 }
 
-/** Equal for two account JWTs that differ only in their issue time, their revocations and whether the guard is on. */
+/** Equal for two account JWTs that differ only in their issue time and revocations. */
 export function accountTrust(accountJwt: string): string {
   const { iss, nats } = claimsIn<Account & { mappings?: object }>(accountJwt);
-  const imports = nats.imports?.filter(({ name }) => name !== GUARD_IMPORT);
-  return JSON.stringify([iss, nats.signing_keys ?? [], nats.limits, imports, nats.exports, nats.mappings]);
+  return JSON.stringify([
+    iss,
+    nats.signing_keys ?? [],
+    nats.limits,
+    nats.imports,
+    nats.exports,
+    nats.mappings,
+  ]);
 }
 
 /** Reads the revocations from an account JWT. */

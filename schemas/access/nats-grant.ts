@@ -37,6 +37,7 @@ export const ACTOR_ANNOTATIONS = {
   watches: `${NATS_GROUP}/watches`,
 } as const;
 
+export const ISOLATED_ANNOTATION = `${NATS_GROUP}/isolated`;
 const LIFETIME_ANNOTATION = `${NATS_GROUP}/lifetime`;
 const DEFAULT_LIFETIME_MS = 3_600_000;
 const MIN_LIFETIME_MS = 10_000;
@@ -78,6 +79,11 @@ export function declaredGrant(
 
 export function declaredLifetimeMs(annotations: Annotations = {}): number {
   return parseDuration(annotations[LIFETIME_ANNOTATION] ?? '') ?? DEFAULT_LIFETIME_MS;
+}
+
+/** Whether the account's pods reach NATS only through their node, which checks reply and deliver subjects. */
+export function declaresIsolation(annotations: Annotations = {}): boolean {
+  return annotations[ISOLATED_ANNOTATION] === 'true';
 }
 
 export interface GrantProblem {
@@ -128,10 +134,13 @@ export function annotationProblems(metadata: { namespace?: string; annotations?:
     ...Object.values(GRANT_ANNOTATIONS),
     ...Object.values(ACTOR_ANNOTATIONS),
     LIFETIME_ANNOTATION,
+    ISOLATED_ANNOTATION,
   ];
   for (const [key, value] of Object.entries(metadata.annotations ?? {})) {
     if (key.startsWith(`${NATS_GROUP}/`) && !known.includes(key))
       problems.push(invalidAnnotation(key, value, `unknown annotation: use ${known.join(', ')}`));
+    if (key === ISOLATED_ANNOTATION && value !== 'true' && value !== 'false')
+      problems.push(invalidAnnotation(key, value, 'must be "true" or "false"'));
     if (key !== LIFETIME_ANNOTATION) continue;
     const ms = parseDuration(value) ?? 0;
     if (ms < MIN_LIFETIME_MS || ms > MAX_LIFETIME_MS)

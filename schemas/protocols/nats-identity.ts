@@ -14,6 +14,11 @@ export const PodCredentialRequest = t.type(
 );
 export type PodCredentialRequest = t.TypeOf<typeof PodCredentialRequest>;
 
+/** What a node adds to its request. One of 0.4.0 would give the credential of an isolated pod to that pod. */
+export interface NodeSupport {
+  readonly canIsolate?: boolean;
+}
+
 export interface PodCredential {
   /** The content of a `.creds` file. */
   readonly creds: string;
@@ -23,6 +28,8 @@ export interface PodCredential {
   readonly tlsFirst?: boolean;
   readonly inboxPrefix: string;
   readonly lifetimeMs: number;
+  /** If true, the node keeps this credential, and connects for the pod. */
+  readonly isIsolated?: boolean;
   /** A second credential, in the cluster's account. Set if the ServiceAccount names kinds. */
   readonly actors?: Pick<PodCredential, 'creds' | 'inboxPrefix'> & Pick<ActorsContext, 'cluster' | 'subject'>;
 }

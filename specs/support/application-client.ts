@@ -1,9 +1,16 @@
 // A plain NATS client in one of the accounts of a private store, as an application has.
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
+import { Kvm } from '@nats-io/kv';
 import { connect, jwtAuthenticator } from '@nats-io/transport-node';
 import { readSeeds } from '../../daemon/nats-server/index.ts';
 import type { Account } from '../../messaging/jetstream.ts';
-import { applicationJwt, applicationSigner, newUser, userJwt } from '../../messaging/nats/trust.ts';
+import {
+  applicationJwt,
+  applicationSigner,
+  newUser,
+  privateApplicationApi,
+  userJwt,
+} from '../../messaging/nats/trust.ts';
 
 export type AccountClient = Awaited<ReturnType<typeof accountClient>>;
 
@@ -16,13 +23,19 @@ export async function accountClient(directory: string, servers: string[], accoun
     : applicationJwt(applicationSigner(seeds), claims));
   const connection = await connect({ servers, authenticator: jwtAuthenticator(jwt, Buffer.from(seed)) });
   const js = jetstream(connection, { timeout: 20_000 });
-  const { streams, consumers } = await jetstreamManager(connection, { checkAPI: false, timeout: 20_000 });
+  const apiPrefix = account === 'Cluster' ? '$JS.API' : privateApplicationApi(seeds);
+  const { streams, consumers } = await jetstreamManager(connection, {
+    apiPrefix,
+    checkAPI: false,
+    timeout: 20_000,
+  });
   const publish = async (name: string, texts: string) => {
     // Other servers learn of a new stream's subjects a moment later.
     for (const text of texts) await js.publish(`${name}.x`, text, { retries: 5 });
   };
   return {
     js,
+    buckets: new Kvm(jetstream(connection, { apiPrefix, timeout: 20_000 })),
     streams,
     consumers,
     /** Publishes each letter as a message. */

@@ -3,7 +3,13 @@ import { readFileSync } from 'node:fs';
 import { connect, credsAuthenticator } from '@nats-io/transport-node';
 import { readSeeds, serverPaths } from '../../daemon/nats-server/index.ts';
 import type { Account } from '../../messaging/jetstream.ts';
-import { applicationJwt, applicationSigner, credsText, newUser } from '../../messaging/nats/trust.ts';
+import {
+  applicationJwt,
+  applicationSigner,
+  credsText,
+  newUser,
+  privateApplicationApi,
+} from '../../messaging/nats/trust.ts';
 
 export const ACCOUNTS = ['Cluster', 'Application'] as const;
 export const PLAINTEXT = 'a message of a user';
@@ -23,7 +29,8 @@ export async function connectUser(directory: string, url: string, account: Accou
       throw new Error(`${subject}: ${reply.error.description}`);
     return reply;
   };
-  const api = (verb: string, body?: object) => request(`$JS.API.${verb}`, body && JSON.stringify(body));
+  const prefix = account === 'Cluster' ? '$JS.API' : privateApplicationApi(readSeeds(directory)!);
+  const api = (verb: string, body?: object) => request(`${prefix}.${verb}`, body && JSON.stringify(body));
   const consume = async (stream: string, consumer: string, count: number) => {
     for (let n = 0; n < count; n += 1)
       await send((await send(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`)).reply!);

@@ -76,7 +76,8 @@ const fill =
     await apps.create('SEALED', 's', { num_replicas });
     await apps.streams.update('SEALED', { sealed: true } as object);
     await apps.streams.add({ name: 'MIRROR', num_replicas, mirror: { name: 'ORDERS' } });
-    const carts = await new Kvm(apps.js).create('carts', { replicas: num_replicas });
+    await apps.buckets.create('carts', { replicas: num_replicas });
+    const carts = await new Kvm(apps.js).open('carts');
     await carts.put('small', 'plaintext');
     await carts.put('large', LARGE);
     expect(await takeEach(apps, own)).toBe('aax');

@@ -291,13 +291,30 @@ describe("on Troupe's own server", () => {
     await expect(worker.request('$KV.cache.a')).rejects.toThrow(DENIED);
   });
 
-  test('the pod follows a rotation of the keys', async () => {
+  test('an isolated pod connects only through its node, which refuses a foreign reply subject', async () => {
+    await declare('isolated', { buckets: 'cache', isolated: 'true' });
+    await startPod('isolated', 'isolated');
+    const script = 'sleep 1 | nc $(echo $NATS_URL | cut -d/ -f3 | tr : " ") | head -c 4';
+    expect(await shell('isolated', script)).toBe('INFO');
+    await expect(dial(admin.getServer(), await shell('isolated', 'cat $NATS_CREDS'))).rejects.toThrow(
+      /Authorization Violation/,
+    );
+    const pod = await asPod('isolated');
+    pod.publish('$KV.cache.b', '2', { reply: 'payroll.forged' });
+    await (await new Kvm(pod).open('cache')).put('a', '3');
+    const { streams } = await jetstreamManager(admin, { apiPrefix: APPLICATION_API });
+    expect((await streams.info('PAYROLL')).state.messages).toBe(0);
+  });
+
+  test('pods follow a rotation of the keys', async () => {
     for (const step of ['rotate nats', 'retire nats --force'])
       expect(
         await cluster.troupe('keys', ...step.split(' '), '--directory', cluster.directory),
       ).toMatchObject({ code: 0 });
     worker = await until('the pod connects', () => asPod('worker').catch(() => undefined));
     expect((await jetstream(worker).publish('orders.new')).seq).toBe(3);
+    const isolated = await until('the isolated pod connects', () => asPod('isolated').catch(() => undefined));
+    expect((await (await new Kvm(isolated).open('cache')).get('a'))!.string()).toBe('3');
   });
 
   test('the credential ends with the pod', async () => {

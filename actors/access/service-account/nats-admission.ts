@@ -4,6 +4,7 @@ import {
   ACTOR_ANNOTATIONS,
   coversSubject,
   declaredGrant,
+  declaresIsolation,
   GRANT_PARTS,
   type GrantPart,
   invalidAnnotation,
@@ -48,11 +49,15 @@ export const natsGrantAdmission: AdmissionPlugin<ServiceAccount> = {
     const limited = user && !isAdministrator(user) && user;
     if (!service && !(grant && limited)) return undefined;
     const serviceBefore = oldObject && serviceGrantOf(oldObject);
+    // Without isolation, each value gives more than it did, and so counts as new.
+    const endsIsolation =
+      declaresIsolation(oldObject?.metadata.annotations) && !declaresIsolation(annotations);
+    const grantBefore = endsIsolation ? undefined : declaredGrant(oldObject);
     return waitForCurrentView(host).then(() => {
       const { view } = host;
       if (limited)
         refuseIfMissing(id, limited, [
-          ...(grant ? missingNatsRules(view, limited, id.namespace, grant, declaredGrant(oldObject)) : []),
+          ...(grant ? missingNatsRules(view, limited, id.namespace, grant, grantBefore) : []),
           ...(service ? missingKindRules(view, limited, service, serviceBefore) : []),
         ]);
       const conflict = service && hostedElsewhere(view, service, serviceBefore);

@@ -12,12 +12,18 @@ import { subjectsOf } from '../../../messaging/subjects.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { userInbox } from '../../../messaging/user-subjects.ts';
 import { declaredActorGrant } from '../../../schemas/access/actor-grant.ts';
-import { declaredGrant, declaredLifetimeMs } from '../../../schemas/access/nats-grant.ts';
+import {
+  declaredGrant,
+  declaredLifetimeMs,
+  declaresIsolation,
+  ISOLATED_ANNOTATION,
+} from '../../../schemas/access/nats-grant.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { decodeOrThrow } from '../../../schemas/or-throw.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import {
+  type NodeSupport,
   type PodCredential,
   type PodCredentialReply,
   PodCredentialRequest,
@@ -137,6 +143,9 @@ export class PodCredentials {
     const problem = identityProblem(account, cluster);
     if (problem)
       throw new TroupeError('INVALID', `ServiceAccount "${account.metadata.name}" is invalid: ${problem}`);
+    const isIsolated = declaresIsolation(account.metadata.annotations);
+    if (isIsolated && !(decode(data) as NodeSupport).canIsolate)
+      throw new TroupeError('SETUP', `node "${node}" does not support ${ISOLATED_ANNOTATION}: upgrade it`);
     const lifetimeMs = declaredLifetimeMs(account.metadata.annotations);
     const expiresAt = clock.now() + lifetimeMs;
     const keyName = `${uid}-${grant}`;
@@ -153,7 +162,7 @@ export class PodCredentials {
       return plainRecord({ apiVersion: 'troupe.dev/v1', kind: 'PodCredential', metadata, spec });
     });
     const inboxPrefix = applicationInbox(uid);
-    return { credential: { ...signer.connection(), creds, inboxPrefix, lifetimeMs, actors } };
+    return { credential: { ...signer.connection(), creds, inboxPrefix, lifetimeMs, actors, isIsolated } };
   }
 
   private async signForActors(
@@ -251,5 +260,7 @@ export class PodCredentials {
 function grantHashOf(account: KubeObject): string | undefined {
   const [grant, actors] = [declaredGrant(account), declaredActorGrant(account.metadata.annotations)];
   if (!grant && !actors) return undefined;
-  return sha256(JSON.stringify({ ...grant, kinds: actors?.kinds })).slice(0, 32);
+  // An isolated pod needs a key that it has never had.
+  const isIsolated = declaresIsolation(account.metadata.annotations) || undefined;
+  return sha256(JSON.stringify({ ...grant, kinds: actors?.kinds, isIsolated })).slice(0, 32);
 }

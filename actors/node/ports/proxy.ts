@@ -1,5 +1,6 @@
 // The Service routes of one node, and the port that installs them on the computer. Their addresses and names are
 // already validated and safe to use in packet filter rules.
+import type { PodCredential } from '../../../schemas/protocols/nats-identity.ts';
 
 /** The address and port of one endpoint, usually a pod. */
 export interface Target {
@@ -67,4 +68,11 @@ export interface ApiRelay {
 export interface NatsRelay {
   /** Resolves to the URL at which pods reach the server. Errors: `SETUP` if they cannot. */
   urlForPods(url: string): Promise<string>;
+  /**
+   * Connects for the pod with this UID, and resolves to the credential and server that the pod gets instead.
+   * Errors: `SETUP`. Without this method, isolated pods do not start.
+   */
+  isolate?(uid: string, credential: PodCredential): Promise<PodCredential>;
+  /** Forgets the pod's credential, if it has one. */
+  release?(uid: string): void;
 }

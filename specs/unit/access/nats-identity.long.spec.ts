@@ -114,6 +114,7 @@ test.each([
   ['watches', 'usercredentials', 'a built-in kind, or'],
   ['owns', 'pods', 'requires nats.troupe.dev/kinds'],
   ['lifetime', '1s', 'from 10s to 24h'],
+  ['isolated', 'yes', '"true" or "false"'],
   ['stream', 'ORDERS', 'unknown annotation'],
   ['streams', 'A,B,C,D,E,F,G,H,I,J', 'the limit is 2000'],
 ])('%s: %s is refused', async (key, value, reason) => {
@@ -275,6 +276,64 @@ test('a pod that started before its account gets the identity when its container
   await cluster.apply(account('brief-early', { publish: 'a' }));
   await cluster.advance('40s');
   expect(credential('brief-early').name).toBe('pod/default/brief-early');
+});
+
+describe('an isolated account', () => {
+  const values = { publish: 'a', isolated: 'true' };
+  const kept = new Map<string, any>();
+  const restart = async () => {
+    await settle(agent.stop({ leavePods: true }));
+    kept.clear();
+    const natsRelay: AgentOptions['natsRelay'] = {
+      ...options.natsRelay!,
+      isolate: async (uid, real) =>
+        kept.set(uid, JSON.parse(real.creds)) && { ...real, creds: '"substitute"', servers: ['proxy'] },
+      release: (uid) => kept.delete(uid),
+    };
+    agent = await settle(startAgent({ ...options, natsRelay }));
+  };
+
+  test('its pod waits on a node without the proxy', async () => {
+    await cluster.apply(account('early', values));
+    await createPod('early');
+    await cluster.advance('5s');
+    const { status } = await cluster.pod('early').until(() => true);
+    expect(status!.containerStatuses![0]!.state!.waiting!.message).toContain(
+      'does not support nats.troupe.dev/isolated',
+    );
+    await cluster.delete('pods', 'early');
+    await cluster.advance('40s');
+  });
+
+  test('the node keeps a new key from the pod, also across a restart while no host signs', async () => {
+    await restart();
+    const { uid = '' } = (await start('confined', { publish: 'a' })).metadata;
+    const { keyName } = credential('confined');
+    await cluster.apply(account('confined', values));
+    await cluster.advance('3s');
+    const real = kept.get(uid);
+    expect([credential('confined'), revoked.includes(keyName), revoked.includes(real.keyName)]).toEqual([
+      'substitute',
+      true,
+      false,
+    ]);
+    signing.stop();
+    await restart();
+    expect(kept.get(uid)).toEqual(real);
+    startSigning();
+    await cluster.delete('pods', 'confined');
+    await cluster.advance('40s');
+    expect(kept.has(uid)).toBe(false);
+  });
+
+  test('ending the isolation takes the rules for all of its values', async () => {
+    await cluster.apply(grantOf('bob', [rule('update', 'serviceaccounts')], 'default'));
+    const bob = clientOf({ ...kernel().world, cluster: 'dev', onBehalfOf: { username: 'bob', groups: [] } });
+    await settle(bob.replace(account('confined', { ...values, lifetime: '1m' })));
+    await expect(settle(bob.replace(account('confined', { publish: 'a' })))).rejects.toMatchObject({
+      code: 'FORBIDDEN',
+    });
+  });
 });
 
 describe('an account that names kinds', () => {

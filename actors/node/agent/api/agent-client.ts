@@ -9,6 +9,7 @@ import type { World } from '../../../../messaging/ports.ts';
 import { type Subjects, subjectsOf } from '../../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type {
+  NodeSupport,
   PodCredentialReply,
   PodCredentialRequest,
 } from '../../../../schemas/protocols/nats-identity.ts';
@@ -69,7 +70,7 @@ export class AgentClient {
   }
 
   /** Requests the NATS credential of one of this node's pods from a signing host. */
-  podCredential(pod: PodCredentialRequest): Promise<PodCredentialReply> {
+  podCredential(pod: PodCredentialRequest & NodeSupport): Promise<PodCredentialReply> {
     const subject = this.subjects.podCredential(this.node);
     return this.request(subject, pod, {}, CLIENT_LIMITS.writeHedgeMs) as Promise<PodCredentialReply>;
   }

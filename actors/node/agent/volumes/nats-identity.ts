@@ -1,5 +1,6 @@
 // The NATS identity of one pod: requests its credential, keeps the files up to date on tmpfs, and provides the mount
 // and the variables of its containers.
+import { encode } from '../../../../messaging/envelope.ts';
 import type { Subscription, Timer } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
@@ -24,6 +25,7 @@ const MOUNT_PATH = '/var/run/troupe.dev/nats';
 const RENEW_AT = 0.5;
 const RETRY_FIRST_MS = 500;
 const RETRY_MAX_MS = 30_000;
+const KEPT_FILE = 'credential.json';
 const PUBLIC_MODE = 0o644;
 const NO_SIGNER = 'no host with a signing key responds (on your own NATS servers, see --nats-signing-key)';
 
@@ -63,14 +65,16 @@ export class PodNatsIdentity {
   /** Takes over the files of a previous agent, so that containers can restart while no host responds. */
   resume(): void {
     if (this.declaration === undefined) return;
-    const { volumes } = this.options.node;
-    const read = async (name: string) => {
-      const stored = await volumes.readMachine(volumes.absolute(`${this.folder}/${name}`));
+    const { volumes, natsIdentities } = this.options.node;
+    const read = async (name: string, folder = this.folder) => {
+      const stored = await volumes.readMachine(volumes.absolute(`${folder}/${name}`));
       return stored && JSON.parse(new TextDecoder().decode(stored));
     };
     const restore = async () => {
       const [context, actors] = [await read('context.json'), await read('actors.json')];
       if (context) this.current ??= variablesOf({ context, actors });
+      const kept = await read(KEPT_FILE, this.keptFolder);
+      if (kept && !this.isStopped) await natsIdentities!.relay.isolate?.(this.uid, kept);
     };
     // A file that cannot be read is replaced by the renewal.
     this.restored = restore()
@@ -84,6 +88,11 @@ export class PodNatsIdentity {
     this.isStopped = true;
     this.timer?.cancel();
     this.subscription?.unsubscribe();
+    this.options.node.natsIdentities?.relay.release?.(this.uid);
+  }
+
+  private get uid(): string {
+    return this.options.pod().metadata.uid!;
   }
 
   private get declaration(): string | undefined {
@@ -93,7 +102,12 @@ export class PodNatsIdentity {
 
   /** No volume can have this name. */
   private get folder(): string {
-    return `${memoryFolder(this.options.pod().metadata.uid!)}/nats.identity`;
+    return `${memoryFolder(this.uid)}/nats.identity`;
+  }
+
+  /** Holds the credential of an isolated pod for the next agent. No container mounts it. */
+  private get keptFolder(): string {
+    return `${memoryFolder(this.uid)}/nats.isolated`;
   }
 
   private renewInBackground(): void {
@@ -123,7 +137,7 @@ export class PodNatsIdentity {
   private async request(): Promise<Variables> {
     if (this.isStopped) return new Map();
     const { node, pod } = this.options;
-    const { client, bus, relay } = node.natsIdentities!;
+    const { client, bus } = node.natsIdentities!;
     const { namespace = 'default', name, uid = '' } = pod().metadata;
     const changed = client.subjects.podCredentialChanged(node.node, uid);
     this.subscription ??= bus.subscribe(changed, () => this.renewInBackground());
@@ -135,15 +149,37 @@ export class PodNatsIdentity {
       this.current &&= new Map();
       return new Map();
     }
-    const url = (await Promise.all(credential.servers.map((server) => relay.urlForPods(server)))).join(',');
+    if (this.isStopped) return new Map();
+    const given = await this.forPod(credential);
     if (this.isStopped) return new Map();
     const group = pod().spec?.securityContext?.fsGroup;
-    const contexts = contextsOf(credential, url, namespace);
+    const contexts = contextsOf(given, namespace);
     await node.volumes.makeDirectory(this.folder, { mode: 0o755, group });
-    await node.volumes.publish(this.folder, this.filesOf(credential, contexts), group);
+    await node.volumes.publish(this.folder, this.filesOf(given, contexts), group);
     this.renewAfter(isSaved ? RETRY_FIRST_MS : credential.lifetimeMs * RENEW_AT);
     this.current = variablesOf(contexts);
     return this.current;
+  }
+
+  /** The credential and the addresses that the pod gets. */
+  private async forPod(credential: PodCredential): Promise<PodCredential> {
+    const { volumes, natsIdentities } = this.options.node;
+    const { relay } = natsIdentities!;
+    if (!credential.isIsolated) {
+      // The pod may have been isolated before.
+      relay.release?.(this.uid);
+      if (this.current) await volumes.remove(this.keptFolder);
+      const servers = await Promise.all(credential.servers.map((url) => relay.urlForPods(url)));
+      return { ...credential, servers };
+    }
+    const substitute = await relay.isolate!(this.uid, credential);
+    if (this.isStopped) return substitute;
+    await volumes.makeDirectory(this.keptFolder, { mode: 0o700 });
+    await volumes.publish(
+      this.keptFolder,
+      new Map([[KEPT_FILE, { content: encode(credential), mode: 0o600 }]]),
+    );
+    return substitute;
   }
 
   /** A pod that has no files yet, as after a reboot, gets its saved credential if no host responds. */
@@ -151,7 +187,8 @@ export class PodNatsIdentity {
     const { node, lastKnown } = this.options;
     const id = { plural: 'credentials', name: 'nats' } as const;
     try {
-      const { credential } = await node.natsIdentities!.client.podCredential(pod);
+      const { client, relay } = node.natsIdentities!;
+      const { credential } = await client.podCredential({ ...pod, canIsolate: relay.isolate !== undefined });
       await lastKnown.save(id, credential);
       return { credential };
     } catch (error) {
@@ -179,12 +216,11 @@ interface Contexts {
 }
 
 function contextsOf(
-  { ca, tlsFirst, inboxPrefix, actors }: PodCredential,
-  url: string,
+  { servers, ca, tlsFirst, inboxPrefix, actors }: PodCredential,
   namespace: string,
 ): Contexts {
   const paths = { creds: `${MOUNT_PATH}/user.creds`, ca: ca && `${MOUNT_PATH}/ca.pem` };
-  const context = { url, ...paths, inbox_prefix: inboxPrefix, tls_first: tlsFirst };
+  const context = { url: servers.join(','), ...paths, inbox_prefix: inboxPrefix, tls_first: tlsFirst };
   if (!actors) return { context };
   const { cluster, subject, inboxPrefix: inbox_prefix } = actors;
   const creds = `${MOUNT_PATH}/actors.creds`;

@@ -1,20 +1,27 @@
 // Lets pods reach a NATS server that listens only on loopback. The node listens on the same port of its bridge address,
 // so that the URL in a running container stays valid when the agent restarts, and copies bytes in both directions.
+// Isolated pods connect to another port of that address, wherever the servers are.
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type { PodCredential } from '../../../../schemas/protocols/nats-identity.ts';
 import type { NatsRelay } from '../../ports/proxy.ts';
 import { isOnThisNode } from './api-relay.ts';
 import { gatewayAddress } from './gateway.ts';
+import { IsolationProxy } from './nats-isolation/proxy.ts';
 
 const MAX_CONNECTIONS = 4_096;
 const MAX_POD_CONNECTIONS = 256;
 const DEFAULT_PORTS: Readonly<Record<string, number>> = { 'ws:': 80, 'wss:': 443 };
 const NATS_PORT = 4_222;
+const ISOLATION_PORT = 10_422;
+
+type Serve = (socket: Socket) => unknown;
 
 export class RealNatsRelay implements NatsRelay {
   private readonly signal: AbortSignal;
-  private readonly listeners = new Map<string, Promise<void>>();
+  private readonly proxy = new IsolationProxy();
+  private readonly listeners = new Map<number, Promise<void>>();
   /** Open connections and their source addresses. */
   private readonly sockets = new Map<Socket, string>();
   /** Pods are adopted before the bridge has its address. Undefined without a bridge. */
@@ -42,40 +49,64 @@ export class RealNatsRelay implements NatsRelay {
     }
     const port = Number(url.port) || (DEFAULT_PORTS[url.protocol] ?? NATS_PORT);
     url.hostname = gatewayAddress(podCIDR);
-    const key = `${url.hostname}:${port}`;
-    const listening = this.listeners.get(key) ?? this.listen(podCIDR, { host, port });
-    this.listeners.set(key, listening);
-    await listening.catch((error: NodeJS.ErrnoException) => {
-      this.listeners.delete(key);
+    await this.listenOnce(podCIDR, port, (socket) => relay(socket, { host, port })).catch((error) => {
       // The server has this port on loopback, so the port is taken if it listens on all addresses.
       if (error.code !== 'EADDRINUSE')
-        throw new TroupeError('SETUP', `cannot listen on ${key}: ${error.code}`);
+        throw new TroupeError('SETUP', `cannot listen on ${url.hostname}:${port}: ${error.code}`);
     });
     return url.href;
   }
 
-  private async listen(podCIDR: string, target: { host: string; port: number }): Promise<void> {
-    const server = createServer({ noDelay: true }, (socket) => this.relay(socket, podCIDR, target));
+  async isolate(uid: string, credential: PodCredential): Promise<PodCredential> {
+    const substitute = await this.proxy.admit(uid, credential);
+    const podCIDR = await this.podCIDR;
+    if (podCIDR === undefined)
+      throw new TroupeError(
+        'SETUP',
+        'the pod is isolated, and this node has no bridge for the proxy to listen on',
+      );
+    const address = `${gatewayAddress(podCIDR)}:${ISOLATION_PORT}`;
+    await this.listenOnce(podCIDR, ISOLATION_PORT, (socket) => this.proxy.serve(socket)).catch((error) => {
+      throw new TroupeError('SETUP', `cannot listen on ${address}: ${error.code}`);
+    });
+    return { ...substitute, servers: [`nats://${address}`] };
+  }
+
+  release(uid: string): void {
+    this.proxy.release(uid);
+  }
+
+  private listenOnce(podCIDR: string, port: number, serve: Serve): Promise<void> {
+    const listening = this.listeners.get(port) ?? this.listen(podCIDR, port, serve);
+    this.listeners.set(port, listening);
+    listening.catch(() => this.listeners.delete(port));
+    return listening;
+  }
+
+  private async listen(podCIDR: string, port: number, serve: Serve): Promise<void> {
+    const server = createServer({ noDelay: true }, (socket) => this.accept(socket, podCIDR, serve));
     server.maxConnections = MAX_CONNECTIONS;
-    const address = { host: gatewayAddress(podCIDR), port: target.port, signal: this.signal };
+    const address = { host: gatewayAddress(podCIDR), port, signal: this.signal };
     await once(server.listen(address), 'listening', { signal: this.signal });
     server.on('error', () => {});
   }
 
   /** A deleted pod does not close its connections, but the server does when its pings get no reply. */
-  private relay(socket: Socket, podCIDR: string, target: { host: string; port: number }): void {
+  private accept(socket: Socket, podCIDR: string, serve: Serve): void {
     const source = socket.remoteAddress ?? '';
     socket.on('error', () => {});
     const open = [...this.sockets.values()].filter((other) => other === source).length;
     if (!isOnThisNode(source, podCIDR) || open >= MAX_POD_CONNECTIONS) return void socket.destroy();
     this.sockets.set(socket, source);
-    const server = connect({ ...target, noDelay: true });
-    server.on('error', () => {});
-    server.on('close', () => socket.destroySoon());
-    socket.on('close', () => {
-      this.sockets.delete(socket);
-      server.destroySoon();
-    });
-    socket.pipe(server).pipe(socket);
+    socket.on('close', () => this.sockets.delete(socket));
+    serve(socket);
   }
+}
+
+function relay(socket: Socket, target: { host: string; port: number }): void {
+  const server = connect({ ...target, noDelay: true });
+  server.on('error', () => {});
+  server.on('close', () => socket.destroySoon());
+  socket.on('close', () => server.destroySoon());
+  socket.pipe(server).pipe(socket);
 }
