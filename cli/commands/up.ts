@@ -4,6 +4,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
+import { REMOVAL_GRACE_SECONDS } from '../../actors/node/agent/real/real-removal.ts';
 import {
   type Context,
   DEFAULT_CLUSTER,
@@ -292,6 +293,12 @@ async function foreground(
 ): Promise<number> {
   const { io, clock } = session;
   const log = up.paths.log('up');
+  // A process manager follows SIGTERM with SIGKILL, which would leave the cluster running.
+  let maxGraceSeconds: number | undefined;
+  const onTerminate = () => {
+    maxGraceSeconds = REMOVAL_GRACE_SECONDS;
+  };
+  process.on('SIGTERM', onTerminate);
   let shown = await sizeOf(log);
   while (!signal.aborted && up.supervisor !== undefined && isAlive(up.supervisor)) {
     const size = await sizeOf(log);
@@ -301,12 +308,13 @@ async function foreground(
     shown = size;
     await clock.sleep(LOG_POLL_MS, signal);
   }
+  process.off('SIGTERM', onTerminate);
   if (!signal.aborted) {
     progress.log('the supervisor exited');
     return 1;
   }
   await withInterrupt(clock, signal, (interrupt) =>
-    stopCluster({ directory: up.paths.directory, clock, progress, interrupt }),
+    stopCluster({ directory: up.paths.directory, clock, progress, maxGraceSeconds, interrupt }),
   );
   progress.log('the cluster has stopped; the data is kept');
   return 0;

@@ -33,8 +33,8 @@ export function guardCleanup(signal: AbortSignal, repeated: () => void): Cleanup
 }
 
 /**
- * Runs `work` with a signal for the next Ctrl-C. The command's own signal will not do, because a closed pipe also
- * aborts it. If that one is already aborted, a duplicate of its Ctrl-C is ignored.
+ * Runs `work` with a signal for the next Ctrl-C or SIGTERM. The command's own signal will not do, because a closed pipe
+ * also aborts it. If that one is already aborted, a duplicate of its signal is ignored.
  */
 export async function withInterrupt<T>(
   clock: Clock,
@@ -48,6 +48,6 @@ export async function withInterrupt<T>(
     process.off('SIGINT', onSignal);
     controller.abort();
   };
-  process.on('SIGINT', onSignal);
-  return work(controller.signal).finally(() => process.off('SIGINT', onSignal));
+  process.on('SIGINT', onSignal).on('SIGTERM', onSignal);
+  return work(controller.signal).finally(() => process.off('SIGINT', onSignal).off('SIGTERM', onSignal));
 }

@@ -191,3 +191,19 @@ test('stop --grace-period shortens the wait', async () => {
   expect(await first.run('cat slow.log')).not.toContain('clean');
   expect((await first.attempt('grep -lzx "99[9]" /proc/[0-9]*/cmdline')).stdout).toBe('');
 });
+
+test.each([
+  [
+    'stop',
+    `${UP}; STARTED; troupe stop --directory state & until grep -q resolved slow.log; do sleep 0.1; done`,
+  ],
+  [
+    'up',
+    `${UP.replace(' --detach', '')} > up.out 2>&1 & STARTED; until grep -q Ctrl-C up.out; do sleep 0.1; done`,
+  ],
+])('after SIGTERM, %s does not wait for a long grace period', async (_command, start) => {
+  const started = 'until grep -q started slow.log; do sleep 0.1; done';
+  await first.run(`: > slow.log; ${start.replace('STARTED', started)}; kill $!; wait $!`);
+  expect(await first.run('cat slow.log')).toBe('started\nresolved');
+  expect((await first.attempt('cat /proc/[0-9]*/cmdline')).stdout).not.toMatch(/main\.js|containerd/);
+});
