@@ -108,7 +108,9 @@ function nodeChange(context: PodContext, view: View): NodeState | undefined {
 
 /** A user may pin a pod to a node that joins later, so the node affects the pod only once it has answered. */
 function awaitsPinnedNode({ object, scheduledAt }: PodContext): boolean {
-  return scheduledAt === undefined && !isTerminalPhase(object.status?.phase) && !hasOtherScheduler(object);
+  if (scheduledAt !== undefined || isTerminalPhase(object.status?.phase)) return false;
+  // A binding changes the spec, so a pod of the first generation was created with its node.
+  return !hasOtherScheduler(object) || object.metadata.generation === 1;
 }
 
 function missingClaims(pod: Pod, view: View): Write[] {

@@ -89,18 +89,20 @@ test('the pods of a deleted node fail and are deleted after 40 s [long]', async 
   await kill('n1');
   await cluster.resource('nodes').ref('n1').delete();
   await create('waiting');
-  await create('assigned', { schedulerName: 'other' });
+  await create('waiting-too', { schedulerName: 'other' });
+  await create('assigned', { schedulerName: 'other', nodeName: undefined });
+  await cluster.patch('pods', 'assigned', { target: { name: 'n1' } }, { subresource: 'binding' });
   await cluster.advance('35s');
-  expect(await names()).toHaveLength(5);
+  expect(await names()).toHaveLength(6);
   await cluster.advance('10s');
-  expect(await names()).toEqual(['held', 'rejected', 'waiting']);
+  expect(await names()).toEqual(['held', 'rejected', 'waiting', 'waiting-too']);
   for (const [name, reason] of [['held', 'DeletionByPodGC'], ['rejected']]) {
     const { metadata, status } = await cluster.pod(name!).get();
     expect([metadata.deletionGracePeriodSeconds, status!.phase]).toEqual([0, 'Failed']);
     expect(status!.conditions?.find(({ type }) => type === 'DisruptionTarget')?.reason).toBe(reason);
     await cluster.pod(name!).patch({ metadata: { finalizers: [] } });
   }
-  expect(await names()).toEqual(['waiting']);
+  expect(await names()).toEqual(['waiting', 'waiting-too']);
 });
 
 test('a deleted pod without a node fails while a finalizer keeps it', async () => {
