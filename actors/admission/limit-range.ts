@@ -1,9 +1,11 @@
 // The LimitRange kind. At admission it gives containers default resources and checks pods and claims against bounds.
 
+import { causesText } from '../../schemas/findings.ts';
 import { sameJson } from '../../schemas/json.ts';
 import { type LimitRangeItem, limitRangeKind } from '../../schemas/limit-range.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { resizeFindings } from '../../schemas/pod/resize-rules.ts';
 import { compareQuantities, nanosOf } from '../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import {
@@ -32,9 +34,8 @@ export const LimitRange = defineKind({
       name: 'LimitRangerResize',
       kinds: ['pods'],
       operations: ['UPDATE'],
-      // A resize cannot change metadata, so the annotation stays as it is.
       mutate(request, host) {
-        if (request.subresource === 'resize') fillContainers(request, host);
+        if (request.subresource === 'resize') setResizeDefaults(request, host);
       },
       validate: (request, host) => (request.subresource === 'resize' ? checkPod(request, host) : undefined),
     },
@@ -48,10 +49,9 @@ function itemsFor({ id }: AdmissionRequest, { view }: AdmissionHost): LimitRange
   );
 }
 
-function fillContainers(request: AdmissionRequest<Pod>, host: AdmissionHost): string[] {
-  const { spec } = request.object;
+function fillContainers({ spec }: Pod, items: readonly LimitRangeItem[]): string[] {
   const changes: string[] = [];
-  for (const item of itemsFor(request, host)) {
+  for (const item of items) {
     if (item.type !== 'Container') continue;
     for (const one of spec!.containers) changes.push(...fill(one, item, 'container'));
     for (const one of spec!.initContainers ?? []) changes.push(...fill(one, item, 'init container'));
@@ -61,12 +61,29 @@ function fillContainers(request: AdmissionRequest<Pod>, host: AdmissionHost): st
 
 function setDefaults(request: AdmissionRequest<Pod>, host: AdmissionHost): void {
   const { metadata } = request.object;
-  const changes = fillContainers(request, host);
+  const changes = fillContainers(request.object, itemsFor(request, host));
   if (changes.length === 0) return;
   metadata.annotations = {
     ...metadata.annotations,
     [ANNOTATION]: `LimitRanger plugin set: ${changes.join('; ')}`,
   };
+}
+
+/** Leaves out defaults that would make a valid resize invalid. The annotation cannot change in a resize. */
+function setResizeDefaults(request: AdmissionRequest<Pod>, host: AdmissionHost): void {
+  const items = itemsFor(request, host);
+  const filled = structuredClone(request.object);
+  if (fillContainers(filled, items).length === 0) return;
+  const review = (pod: Pod) => {
+    const { causes, warnings } = resizeFindings(request.oldObject!, pod);
+    const outside = items.flatMap((item) => podViolations(pod, item));
+    return { error: causes.length > 0 ? causesText(causes) : outside[0], warnings };
+  };
+  const { error, warnings } = review(filled);
+  const problem = error ?? warnings[0];
+  if (problem !== undefined && review(request.object).error === undefined)
+    request.warn(`LimitRange defaults are not set, because Kubernetes would reject the result: ${problem}`);
+  else fillContainers(request.object, items);
 }
 
 /** Sets a container's missing requests and limits. Returns descriptions of the changes, for the annotation. */
@@ -82,15 +99,17 @@ function fill(container: Container, item: LimitRangeItem, noun: string): string[
 }
 
 function checkPod(request: AdmissionRequest<Pod>, host: AdmissionHost): void {
-  const spec = request.object.spec!;
-  check(request, host, (item) => {
-    if (item.type === 'Pod')
-      return violations(item, { requests: podTotal(spec, 'requests'), limits: podTotal(spec, 'limits') });
-    if (item.type !== 'Container') return [];
-    return [...spec.containers, ...(spec.initContainers ?? [])].flatMap((one) =>
-      violations(item, one.resources ?? {}),
-    );
-  });
+  check(request, host, (item) => podViolations(request.object, item));
+}
+
+function podViolations(pod: Pod, item: LimitRangeItem): string[] {
+  const spec = pod.spec!;
+  if (item.type === 'Pod')
+    return violations(item, { requests: podTotal(spec, 'requests'), limits: podTotal(spec, 'limits') });
+  if (item.type !== 'Container') return [];
+  return [...spec.containers, ...(spec.initContainers ?? [])].flatMap((one) =>
+    violations(item, one.resources ?? {}),
+  );
 }
 
 function checkClaim(request: AdmissionRequest<VolumeClaim>, host: AdmissionHost): void {

@@ -2,6 +2,7 @@
 
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Pod as PodObject, podKind } from '../../schemas/pod/kind.ts';
+import { resizeFindings } from '../../schemas/pod/resize-rules.ts';
 import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts';
 import { admitPriority } from '../admission/priority/admission.ts';
 import type { MachineRecord } from '../machines/index.ts';
@@ -42,8 +43,11 @@ export const Pod = defineKind({
   admission: [
     { operations: ['CREATE'], mutate: admitPriority, validate: validateNewPod },
     {
-      validate: ({ subresource, object }) => {
+      validate: (request) => {
+        const { subresource, object } = request;
         if (subresource === 'status') checkPodConditions(object);
+        if (subresource === 'resize')
+          for (const text of resizeFindings(request.oldObject!, object).warnings) request.warn(text);
       },
     },
   ],

@@ -5,68 +5,34 @@ import { sameJson } from '../../schemas/json.ts';
 import { mergePatch } from '../../schemas/patch/merge-patch.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import { type Pod, podKind } from '../../schemas/pod/kind.ts';
-import { qosClassOf } from '../../schemas/pod/qos.ts';
-import { NO_RESTART_ON_RESIZE, needsRestart, RESIZABLE, resizedResources } from '../../schemas/pod/resize.ts';
-import { isSidecar } from '../../schemas/pod/resource-amounts.ts';
+import {
+  CONTAINER_LISTS,
+  hasPodLevelResources,
+  NO_POD_LEVEL_RESIZE,
+  resizeFindings,
+} from '../../schemas/pod/resize-rules.ts';
 import { checkPodUpdate } from '../../schemas/pod/update-rules.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { WriteSubresource } from '../resources/index.ts';
-
-const CONTAINER_LISTS = ['containers', 'initContainers'] as const;
 
 export const resize: WriteSubresource<Pod> = {
   update(pod, patch) {
     const wanted = mergePatch(pod, patch) as Pod;
     const findings = new Findings();
-    const { resources } = pod.spec!;
-    if (resources?.limits || resources?.requests)
-      findings.forbidden('spec', 'pods with pod-level resources cannot be resized');
+    if (hasPodLevelResources(pod) && !sameJson(pod.spec!.resources, wanted.spec?.resources))
+      findings.forbidden('spec', NO_POD_LEVEL_RESIZE);
     checkOrder(pod, wanted, findings);
     if (!findings.clean) throw invalid(podKind, pod.metadata.name, findings.causes);
     return withResources(pod, wanted);
   },
   validate(before, after) {
-    const findings = new Findings();
-    const qos = qosClassOf(before.spec!);
-    if (qos !== qosClassOf(after.spec!))
-      findings.invalid('spec', qos, 'Pod QOS Class may not change as a result of resizing');
-    // COMPAT(0.3.0): an agent of that release reports no resources, and would ignore the change.
-    if (before.status?.containerStatuses?.some((status) => status.state?.running && !status.resources))
-      findings.forbidden('spec', 'Pod running on node without support for resize');
-    for (const field of CONTAINER_LISTS) checkContainers(before, after, field, findings);
+    const findings = resizeFindings(before, after);
     checkPodUpdate(before, withResources(after, before), findings);
     if (!findings.clean) throw invalid(podKind, before.metadata.name, findings.causes);
   },
 };
 
-function checkContainers(
-  before: Pod,
-  after: Pod,
-  field: (typeof CONTAINER_LISTS)[number],
-  findings: Findings,
-): void {
-  const { nodeName, restartPolicy } = before.spec!;
-  for (const [index, old] of (before.spec![field] ?? []).entries()) {
-    const [container, path] = [after.spec![field]?.[index] ?? old, `spec.${field}[${index}]`];
-    for (const list of ['requests', 'limits'] as const) {
-      if (RESIZABLE.some((name) => old.resources?.[list]?.[name] && !container.resources?.[list]?.[name]))
-        findings.forbidden(`${path}.resources.${list}`, `resource ${list} cannot be removed`);
-    }
-    const hasOtherChange = !sameJson(immutablePart(old), immutablePart(container));
-    if (field === 'initContainers' && !isSidecar(old)) {
-      if (hasOtherChange || resizedResources(old, container).length > 0)
-        findings.forbidden('spec', 'resources for non-sidecar init containers are immutable');
-    } else if (hasOtherChange) {
-      const scope = field === 'containers' ? '' : ' for sidecar containers';
-      findings.forbidden('spec', `only cpu and memory resources${scope} are mutable`);
-    }
-    // Creating such a pod gives only a warning.
-    if (nodeName && restartPolicy === 'Never' && needsRestart(old, container))
-      findings.invalid(`${path}.resizePolicy`, 'RestartContainer', NO_RESTART_ON_RESIZE);
-  }
-}
-
-/** `wanted` is unvalidated, and may list only some of the containers. */
+/** `wanted` is unvalidated, and may list only some of the containers, in any order if the pod has no node. */
 function checkOrder(pod: Pod, wanted: Pod, findings: Findings): void {
   for (const field of CONTAINER_LISTS) {
     const names = (pod.spec![field] ?? []).map(({ name }) => name);
@@ -76,6 +42,7 @@ function checkOrder(pod: Pod, wanted: Pod, findings: Findings): void {
       continue;
     }
     const ordered = given.length === names.length ? names : names.filter((name) => given.includes(name));
+    if (!pod.spec!.nodeName && sameJson(given.toSorted(), ordered.toSorted())) continue;
     for (const [index, name] of given.entries()) {
       if (index >= ordered.length || name !== ordered[index])
         findings.forbidden(
@@ -99,9 +66,4 @@ function withResources(pod: Pod, from: Pod): Pod {
     if (spec[field]) spec[field] = spec[field].map(resized);
   }
   return { ...pod, spec };
-}
-
-function immutablePart({ resources, resizePolicy = [] }: Container): unknown {
-  const resizable = { cpu: null, memory: null };
-  return [resizePolicy, mergePatch(resources, { requests: resizable, limits: resizable })];
 }

@@ -86,6 +86,18 @@ test('docs/reference/kubernetes-api.md lists exactly the known differences', () 
         expect(theirs![request]).toMatchObject({ code: 200 });
         theirs![request] = { code: 422 };
       }
+      // Kubernetes stops at a rule that is only a warning here, before it checks the LimitRange.
+      for (const pod of ['pod-level-pending', 'unlimited-pending']) {
+        const request = `${pod}, LimitRange: exceed the maximum`;
+        expect(theirs![request]).toEqual({ code: 422 });
+        theirs![request] = { code: 403 };
+      }
+      // This patch changes nothing, so Troupe has nothing to refuse.
+      for (const round of ['LimitRange', 'no LimitRange']) {
+        const request = `pod-level-bound, ${round}: remove the policy`;
+        expect(theirs![request]).toEqual({ code: 422 });
+        theirs![request] = expect.objectContaining({ code: 200 });
+      }
       expect(ours).toEqual(theirs);
     }, 120_000);
 

@@ -63,7 +63,10 @@ const PATCHES = {
   reorder: [{ op: 'move', from: '/spec/containers/0', path: '/spec/containers/1' }],
 };
 
-/** The status code of each request, and the resources and annotations that an accepted one results in. */
+/**
+ * The status code of each request, and the resources and annotations that an accepted one results in. A warning that
+ * Kubernetes would reject the request counts as 422.
+ */
 export async function resizeTranscript(api: Api): Promise<Record<string, unknown>> {
   const verdicts: Record<string, unknown> = {};
   const root = '/api/v1/namespaces/resize';
@@ -82,8 +85,11 @@ export async function resizeTranscript(api: Api): Promise<Record<string, unknown
   }
   const resizeAll = async (round: string) => {
     for (const name of names) {
-      for (const [title, patch] of Object.entries(PATCHES))
+      for (const [title, patch] of Object.entries(PATCHES)) {
+        // Troupe matches the containers of a pending pod by name.
+        if (title === 'reorder' && name.endsWith('-pending')) continue;
         verdicts[`${name}, ${round}: ${title}`] = await verdictOn(api, `${root}/pods/${name}`, patch);
+      }
     }
   };
   await resizeAll('no LimitRange');
@@ -101,6 +107,7 @@ async function verdictOn(api: Api, pod: string, patch: object): Promise<object> 
   const response = await api.exchange('PATCH', `${pod}/resize?dryRun=All`, type, patch);
   const { metadata, spec } = JSON.parse(String(await bodyOf(response)));
   if (!spec) return { code: response.statusCode };
+  if (response.headers.warning?.includes('Kubernetes would reject')) return { code: 422 };
   const containers = [...spec.containers, ...(spec.initContainers ?? [])].map(
     ({ image, resources, resizePolicy }) => ({
       image,

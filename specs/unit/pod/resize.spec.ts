@@ -1,10 +1,12 @@
 // In-place resize in a cluster: the API's rules, and the room that a resized pod takes on its node.
+import { readFileSync } from 'node:fs';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { validate } from '../../../schemas/validate.ts';
 
 let cluster: Cluster;
+const warnings: string[] = [];
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1, time: 'virtual' });
+  cluster = await startCluster({ nodes: 1, time: 'virtual', onWarning: (text) => warnings.push(text) });
 });
 afterAll(() => cluster.close());
 
@@ -44,30 +46,67 @@ test("a bound pod's resize follows Kubernetes' rules", async () => {
   for (const [spec, message] of refusals) await expect(resize('rules', spec)).rejects.toThrow(message);
 });
 
-test('a pending pod has the same rules, and a partial container keeps its resizePolicy', async () => {
-  const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
-  const containers = [sized('a', '1m', { resizePolicy })];
-  await create('pending', {
-    nodeSelector: { no: 'node' },
-    containers,
-    initContainers: [sized('init', '1m')],
-  });
-  await expect(resize('pending', { initContainers: [sized('init', '2m')] })).rejects.toThrow('are immutable');
-  await expect(resize('pending', { containers: [sized('a', '2m')] })).rejects.toThrow('only cpu and memory');
-  await resize('pending', { containers: [sized('a', '2m', { image: undefined })] });
+const PENDING = { nodeSelector: { no: 'node' } };
+const resizePolicy = [{ resourceName: 'cpu', restartPolicy: 'RestartContainer' }];
+
+test("a pending pod's containers match by name, and a partial one keeps its resizePolicy", async () => {
+  await create('pending', { ...PENDING, containers: [sized('a', '1m', { resizePolicy }), sized('b', '1m')] });
+  await expect(resize('pending', { containers: [sized('c', '2m')] })).rejects.toThrow('may not be renamed');
+  await resize('pending', { containers: [sized('b', '3m'), sized('a', '2m', { image: undefined })] });
   expect((await cluster.pod('pending').get()).spec!.containers).toMatchObject([
     sized('a', '2m', { resizePolicy }),
+    sized('b', '3m'),
   ]);
+});
+
+test.each([
+  ['policy', { nodeName: 'n1' }, { containers: [sized('a', '2m', { resizePolicy })] }, 'only cpu and memory'],
+  ['init', PENDING, { initContainers: [sized('init', '2m')] }, 'init containers are immutable'],
+  ['removal', PENDING, { containers: [{ name: 'a', resources: {} }] }, 'cannot be removed'],
+  [
+    'pod-level',
+    { ...PENDING, resources: { limits: { cpu: '1' }, requests: { cpu: '10m' } } },
+    { containers: [sized('a', '2m')] },
+    'pod-level resources',
+  ],
+])(
+  'a resize that only Kubernetes rejects warns, unless the example policy refuses it: %s',
+  async (name, spec, change, text) => {
+    await create(name, { ...spec, containers: [sized('a', '1m')], initContainers: [sized('init', '1m')] });
+    await cluster.apply(readFileSync('examples/admission/strict-resize.yaml', 'utf8'));
+    await expect(resize(name, change)).rejects.toThrow(new RegExp(`strict-resize.*${text}`));
+    if (name !== 'pod-level') await resize(name, { containers: [sized('a', '3m')] });
+    await cluster.resource('validatingadmissionpolicybindings').ref('strict-resize').delete();
+    warnings.length = 0;
+    await cluster.patch('pods', name, { spec: change }, { subresource: 'resize', fieldValidation: 'Strict' });
+    expect((await cluster.pod(name).get()).spec).toMatchObject(change);
+    expect(warnings).toEqual([expect.stringMatching(`Kubernetes would reject.*${text}`)]);
+  },
+);
+
+test("a resize gets a newer LimitRange's defaults, unless they would make it invalid", async () => {
+  await create('older', { nodeName: 'n1', containers: [sized('a', '1m')] });
+  const spec = { limits: [{ type: 'Container', default: { cpu: '5m' } }] };
+  await cluster.create({ apiVersion: 'v1', kind: 'LimitRange', metadata: { name: 'newer' }, spec } as never);
+  const limitsAt = async (cpu: string) => {
+    await resize('older', { containers: [sized('a', cpu)] });
+    return (await cluster.pod('older').get()).spec!.containers[0]!.resources!.limits;
+  };
+  warnings.length = 0;
+  await expect(limitsAt('many')).rejects.toMatchObject({ code: 'INVALID' });
+  expect([await limitsAt('6m'), await limitsAt('2m')]).toEqual([undefined, { cpu: '5m' }]);
+  expect(warnings).toEqual([expect.stringMatching(/defaults are not set.*less than or equal to cpu limit/)]);
+  await cluster.resource('limitranges').ref('newer').delete();
 });
 
 test('a resizePolicy that Kubernetes rejects in a new pod gives warnings', () => {
   const policy = { resourceName: 'cpu', restartPolicy: 'RestartContainer' };
   const spec = { restartPolicy: 'Never', containers: [sized('a', '1m', { resizePolicy: [policy, policy] })] };
-  const warnings = ['a resource twice', "must be 'NotRequired'"].map((text) => expect.stringContaining(text));
+  const expected = ['a resource twice', "must be 'NotRequired'"].map((text) => expect.stringContaining(text));
   expect(
     validate({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'a' }, spec }, { strict: true }),
   ).toMatchObject({
-    right: { warnings },
+    right: { warnings: expected },
   });
 });
 
