@@ -44,6 +44,14 @@ setTimeout(() => client.actor(Agency, { namespace: 'shop', id: 'a' }).send({ typ
 for await (const { object } of watch) if (object.metadata.name === 'trip' && object.status.phase === 'paid') break;
 console.log('booked');`;
 
+const WEB_TIER = `
+import { connectApp, defineKind } from 'troupe/actors';
+import { createMachine } from 'xstate';
+const Booking = defineKind({ kind: 'Booking', machine: createMachine({}) });
+const app = await connectApp({ nats: process.env.NATS_URL, kinds: [Booking] });
+const pay = (id) => app.actor(Booking, id).ask({ type: 'pay' }).then(({ status }) => status.phase, String);
+require('node:http').createServer(async ({ url }, response) => response.end(await pay(url.slice(1)))).listen(3000);`;
+
 let cluster: RealCluster;
 let admin: { server: string; creds: string; ca: string };
 let directory: string;
@@ -165,11 +173,11 @@ beforeAll(async () => {
   admin = JSON.parse(readFileSync(join(cluster.directory, 'context.json'), 'utf8'));
   const readme = blocks('README.md', 'ts')[0]!;
   await bundle('readme', readme);
-  await bundle(
-    'bookings',
-    `${readme}await new Promise(() => require('node:net').createServer().listen(3000));`,
-  );
+  const replica = `${readme}await new Promise(() => require('node:net').createServer().listen(3000));`;
+  await bundle('bookings', replica);
+  await bundle('seats', replica.replace('seat-12A', 'seat-1A'));
   await bundle('agency', AGENCY);
+  await bundle('web', WEB_TIER);
   await bundle('caller', blocks(GUIDE, 'js')[0]!);
   await bundle('service', "import './specs/support/pod-service.ts'");
   await bundle('assistant', "import './examples/assistant/server.ts'");
@@ -399,4 +407,20 @@ test('the assistant example answers through one isolated pod, and a page follows
   const chats = await (await fetch(`${second}/chats`, { headers })).json();
   expect(chats).toEqual({ user: 'ada', chats: [{ id: 'ada:a', title: 'Hello' }] });
   expect((await fetch(`${second}/readyz`)).status).toBe(200);
+});
+
+// Last, because it ends the credential of the spec's own client.
+test('a replica and a web tier keep running when the NATS keys are rotated and retired', async () => {
+  await apply(account('seats', { kinds: kinds('bookings') }));
+  await apply(account('web', { calls: kinds('bookings') }));
+  const [, [web]] = await Promise.all([deploy('seats', 1, 'seats'), deploy('web', 1, 'web')]);
+  const pay = async (id: string) => (await fetch(`${web!.url}/${id}`)).text();
+  expect(await pay('before')).toBe('paid');
+  for (const step of ['rotate', 'retire']) {
+    expect(await cluster.troupe('keys', step, 'nats-ca', 'nats')).toMatchObject({ code: 0 });
+    expect(await pay(step)).toBe('paid');
+  }
+  const { stdout } = await cluster.troupe('get', 'pods', '-A', '-l', 'app in (seats,web)', '-o', 'json');
+  const unchanged = { status: { containerStatuses: [{ restartCount: 0 }] } };
+  expect(JSON.parse(stdout).items).toMatchObject([unchanged, unchanged]);
 });
