@@ -1,5 +1,5 @@
-/**
- * An old store compacts as much as it writes. With the default limit a benchmark would end before compaction begins, so
- * this is the smallest limit.
- */
+// The history retention of the benchmarks. An old store compacts as much as it writes, but with the default limit a
+// benchmark would end before compaction begins.
+
+/** The smallest limit. */
 export const SHORT_HISTORY = { maxBytes: 2 ** 20 } as const;
