@@ -107,7 +107,7 @@ const checkAndChange: Work<void> = async (apps, own) => {
   expect(LARGE.equals((await carts.get('large'))!.value)).toBe(true);
   expect(await takeEach(apps, own)).toBe('bby');
   await apps.publish('ORDERS', 'e');
-  await carts.destroy();
+  await apps.streams.delete('KV_carts');
 };
 
 /** A valid file whose first snapshot NATS cannot read. */
