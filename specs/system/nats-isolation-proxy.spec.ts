@@ -8,11 +8,13 @@ import { credsText, newUser, readCreds } from '../../messaging/nats/trust.ts';
 import { privateKeyOf, signNonce } from '../../messaging/nats/user-key.ts';
 import { type ApplicationNats, applicationNats } from '../support/application-nats.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { until } from '../support/real-cluster.ts';
 
 jest.setTimeout(60_000);
 
 const REFUSED = /Authorization Violation/;
 const GRANT = { publish: ['a'], subscribe: ['a'], streams: ['ORDERS'] };
+const UNFINISHED = `PUB a 1000000\r\n${'a'.repeat(1e6)}`;
 let nats: ApplicationNats;
 
 beforeAll(async () => {
@@ -25,8 +27,8 @@ beforeAll(async () => {
 });
 afterAll(() => nats.stop());
 
-async function rawClient() {
-  const { jwt, seed } = readCreds(await nats.substituteFor(await nats.credsOf(GRANT)), 'spec');
+async function rawClient(creds?: string) {
+  const { jwt, seed } = readCreds(creds ?? (await nats.substituteFor(await nats.credsOf(GRANT))), 'spec');
   const socket = connect(nats.proxyPort, '127.0.0.1');
   const { nonce } = JSON.parse(String(await once(socket, 'data')).slice(5));
   const sig = signNonce(privateKeyOf(seed), nonce);
@@ -118,7 +120,7 @@ test('the operations do not depend on where chunks end', () => {
     }
 });
 
-test('the server drops a pod that does not read, because the node buffers nothing for it', async () => {
+test('the server drops a pod that does not read, because the node stops reading for it', async () => {
   const { socket, login } = await rawClient();
   socket.write(`${login}SUB a 1\r\nPING\r\n`);
   await once(socket, 'data');
@@ -127,6 +129,36 @@ test('the server drops a pod that does not read, because the node buffers nothin
   for (let sent = 0; sent < 130; sent += 1) owner.publish('a', Buffer.alloc(1e6));
   expect(await nats.server.logged(/(Slow Consumer)/)).toBe('Slow Consumer');
   socket.destroy();
+});
+
+test('a pod can send while it is behind with reading', async () => {
+  const { socket, login } = await rawClient();
+  socket.pause();
+  const owner = await nats.owner();
+  const received = owner.subscribe('_INBOX.pod.last', { max: 1, timeout: 9_000 });
+  await owner.flush();
+  socket.write(`${login}SUB a 1\r\n`);
+  for (let sent = 0; sent < 50; sent += 1) socket.write(`${UNFINISHED}\r\n`);
+  socket.write('PUB _INBOX.pod.last 1\r\n1\r\n');
+  const last = received[Symbol.asyncIterator]().next();
+  expect((await last.finally(() => socket.destroy())).value.string()).toBe('1');
+});
+
+test("the unfinished messages of a pod's connections share a limit", async () => {
+  const creds = await nats.substituteFor(await nats.credsOf(GRANT));
+  const sockets = [];
+  let replies = '';
+  try {
+    for (let count = 0; count < 140; count += 1) {
+      const { socket, login } = await rawClient(creds);
+      sockets.push(socket.on('error', () => {}).on('data', (text) => (replies += text)));
+      await new Promise((resolve) => socket.write(login + UNFINISHED, resolve));
+    }
+    await until('a connection is closed', () => replies.includes('128 MiB') || undefined);
+    expect(sockets.filter((one) => !one.destroyed).length).toBeGreaterThan(100);
+  } finally {
+    for (const socket of sockets) socket.destroy();
+  }
 });
 
 test('the proxy passes over a server that is down, and connects over WebSocket', async () => {

@@ -32,12 +32,21 @@ export class FrameReader {
   private start = 0;
   private end = 0;
 
+  get unreadBytes(): number {
+    return this.end - this.start;
+  }
+
   /** Yields the operations that this chunk completes. Errors: a `ProtocolError`. */
   *read(chunk: Buffer): Generator<Frame> {
     this.append(chunk);
     for (let frame = this.next(); frame; frame = this.next()) {
       this.start += frame.bytes.length;
       yield frame;
+    }
+    // Otherwise an idle connection would keep the buffer of its last large message.
+    if (this.start > this.unreadBytes) {
+      this.buffer = Buffer.from(this.buffer.subarray(this.start, this.end));
+      [this.start, this.end] = [0, this.buffer.length];
     }
   }
 

@@ -33,6 +33,9 @@ const CONNECT_OPTIONS = [
 const HIDDEN_INFO = /^tls_|connect_urls$/;
 /** How long one side may take to read what was sent to it, after the other has closed. */
 const LINGER_MS = 5_000;
+/** Twice the largest `max_payload` that a server accepts by default. */
+const MAX_POD_MIB = 128;
+const SMALL_BYTES = 65_536;
 
 interface User {
   readonly pod: string;
@@ -45,6 +48,8 @@ interface User {
 export class IsolationProxy {
   /** By the public key of the substitute. */
   private readonly users = new Map<string, User>();
+  /** By pod, a function for each connection that returns its buffered bytes. */
+  private readonly buffered = new Map<string, Set<() => number>>();
   /** From the newest credential. A server greets a client before that says who it is, so all pods share these. */
   private target: Servers = { servers: [] };
   /** The servers that the last one announced, such as members that joined after the credentials were issued. */
@@ -79,23 +84,42 @@ export class IsolationProxy {
     fromServer.maxPayloadBytes = Infinity;
     let user: User | undefined;
     pod.write(this.greeting(info));
-    pump(server, fromServer, [pod], (frame) =>
-      pod.write(frame.operation === 'INFO' ? this.greeting(optionsOf(frame)) : frame.bytes),
-    );
-    pump(pod, fromPod, [server, pod], (frame) => {
+    pump(server, fromServer, pod, (frame) => [
+      pod,
+      frame.operation === 'INFO' ? this.greeting(optionsOf(frame)) : frame.bytes,
+    ]);
+    pump(pod, fromPod, server, (frame) => {
       if (!user) {
-        user = this.logIn(frame, upstream);
+        const login = this.logIn(frame, String(info.nonce));
+        user = login.user;
         fromPod.maxPayloadBytes = Number(info.max_payload);
-        return;
+        this.limitBuffers(user.pod, [pod, server], [fromPod, fromServer]);
+        return [server, login.line];
       }
       const { operation, message, bytes } = frame;
       if (!OPERATIONS.has(operation)) throw new ProtocolError('Unknown Protocol Operation');
       const refusal = message && refusalOf(message, user.inboxPrefix);
+      if (!refusal) return [server, bytes];
       // With the server's own words, a client fails the request and keeps its connection.
-      if (refusal)
-        pod.write(errorLine(`Permissions Violation for Publish to "${message.subject}": ${refusal}`));
-      else server.write(bytes);
+      return [pod, errorLine(`Permissions Violation for Publish to "${message.subject}": ${refusal}`)];
     });
+  }
+
+  /** Closes this connection if it buffers a large message while all those of the pod together exceed their limit. */
+  private limitBuffers(uid: string, [pod, server]: [Socket, Socket], readers: FrameReader[]): void {
+    const measure = () =>
+      readers.reduce((sum, one) => sum + one.unreadBytes, pod.writableLength + server.writableLength);
+    const all = this.buffered.get(uid) ?? new Set();
+    this.buffered.set(uid, all.add(measure));
+    pod.on('close', () => {
+      all.delete(measure);
+      if (all.size === 0) this.buffered.delete(uid);
+    });
+    const check = () => {
+      if (measure() > SMALL_BYTES && [...all].reduce((sum, one) => sum + one(), 0) > MAX_POD_MIB * 2 ** 20)
+        close(pod, errorLine(`the node buffers at most ${MAX_POD_MIB} MiB for the connections of a pod`));
+    };
+    for (const socket of [pod, server]) socket.on('data', check);
   }
 
   /** The substitute's key derives from the real one, so it stays valid across renewals and restarts of the agent. */
@@ -123,8 +147,8 @@ export class IsolationProxy {
     );
   }
 
-  private logIn(frame: Frame, { socket, info }: Upstream): User {
-    const nonce = String(info.nonce);
+  /** `line` is the CONNECT for the server. */
+  private logIn(frame: Frame, nonce: string): { user: User; line: string } {
     const options = frame.operation === 'CONNECT' ? optionsOf(frame) : {};
     const user = orElse(undefined, () => {
       const claims = Buffer.from(String(options.jwt).split('.')[1]!, 'base64url').toString();
@@ -136,8 +160,7 @@ export class IsolationProxy {
     )
       throw new ProtocolError('Authorization Violation');
     const kept = Object.fromEntries(CONNECT_OPTIONS.map((name) => [name, options[name]]));
-    socket.write(lineOf('CONNECT', { ...kept, jwt: user.jwt, sig: signNonce(user.key, nonce) }));
-    return user;
+    return { user, line: lineOf('CONNECT', { ...kept, jwt: user.jwt, sig: signNonce(user.key, nonce) }) };
   }
 
   private greeting(info: Upstream['info']): string {
@@ -167,20 +190,32 @@ export class IsolationProxy {
   }
 }
 
-/** Reads no more from `source` while one of `outputs`, to which `handle` writes, is full. */
-function pump(source: Socket, reader: FrameReader, outputs: Socket[], handle: (frame: Frame) => void): void {
-  const regulate = () => (outputs.some((one) => one.writableNeedDrain) ? source.pause() : source.resume());
-  for (const output of outputs) output.on('drain', regulate);
+type Route = (frame: Frame) => [output: Socket, data: Buffer | string];
+
+/**
+ * Sends each operation of `source` to `peer`, or a reply back, and reads no more while an output that it wrote to is
+ * full. It must not wait for other outputs, because a client may read only after it has finished writing.
+ */
+function pump(source: Socket, reader: FrameReader, peer: Socket, route: Route): void {
+  const outputs = [source, peer];
+  const full = new Set<Socket>();
+  for (const output of outputs)
+    output.on('drain', () => {
+      if (full.delete(output) && full.size === 0) source.resume();
+    });
   source.on('data', (chunk: Buffer) => {
     if (outputs.some((one) => !one.writable)) return;
     for (const output of outputs) output.cork();
     try {
-      for (const frame of reader.read(chunk)) handle(frame);
+      for (const frame of reader.read(chunk)) {
+        const [output, data] = route(frame);
+        if (!output.write(data)) full.add(output);
+      }
     } catch (error) {
       close(source, errorLine(error instanceof ProtocolError ? error.message : 'Parser Error'));
     }
     for (const output of outputs) output.uncork();
-    regulate();
+    if (full.size > 0) source.pause();
   });
 }
 
