@@ -58,7 +58,9 @@ export const natsGrantAdmission: AdmissionPlugin<ServiceAccount> = {
       if (limited)
         refuseIfMissing(id, limited, [
           ...(grant ? missingNatsRules(view, limited, id.namespace, grant, grantBefore) : []),
-          ...(service ? missingKindRules(view, limited, service, serviceBefore) : []),
+          ...(service
+            ? missingKindRules(view, limited, service, endsIsolation ? undefined : serviceBefore)
+            : []),
         ]);
       const conflict = service && hostedElsewhere(view, service, serviceBefore);
       if (conflict) throw invalid(conflict);

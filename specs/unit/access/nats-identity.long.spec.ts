@@ -333,6 +333,11 @@ describe('an isolated account', () => {
     await expect(settle(bob.replace(account('confined', { publish: 'a' })))).rejects.toMatchObject({
       code: 'FORBIDDEN',
     });
+    const calls = 'carts.example.dev';
+    await cluster.create(account('confined-caller', { calls, isolated: 'true' }));
+    await expect(
+      settle(bob.replace(account('confined-caller', { calls, isolated: 'false' }))),
+    ).rejects.toThrow('"carts/send"');
   });
 });
 
