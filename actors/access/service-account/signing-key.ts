@@ -3,7 +3,8 @@
 
 import type { JWK, KeyLike } from 'jose';
 import { keyOf } from '../../../messaging/identity.ts';
-import { hasCode } from '../../../schemas/errors.ts';
+import { poll } from '../../../messaging/retry.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VerbHost } from '../../resources/index.ts';
 import {
@@ -79,7 +80,11 @@ export async function ensureSigningKey(host: TokenHost): Promise<SigningKey> {
     // Another request created it first.
     if (!hasCode(error, 'STALE_REVISION')) throw error;
   }
-  return (await readSigningKey(host))!;
+  // A replicated stream reports the conflict before the other request's write can be read.
+  const policy = { clock: host.world.clock, delayMs: 20, withinMs: 2_000 };
+  const created = await poll(policy, undefined, () => readSigningKey(host));
+  if (!created) throw new TroupeError('UNAVAILABLE', 'the key that signs tokens is not stored yet');
+  return created;
 }
 
 /** The key comes from the system's generator, never from a cluster's seed. */

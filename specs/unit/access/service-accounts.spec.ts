@@ -15,6 +15,7 @@ import { updatePlainRecord } from '../../../actors/runtime/index.ts';
 import { tokenKeyRotator } from '../../../daemon/rotation/token-key-rotation.ts';
 import { type Cluster, startCluster } from '../../../library/cluster.ts';
 import { simulatedDrivers } from '../../../library/simulated-node.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { TokenRequest } from '../../../schemas/service-account.ts';
 import { until } from '../../support/real-cluster.ts';
@@ -334,4 +335,18 @@ describe('token volumes', () => {
     expect(runs.get('survivor')).toHaveLength(2);
     expect(file('survivor')).toBe(token);
   });
+});
+
+test('a request that loses the race to create the key waits until it can read that key', async () => {
+  const expected = await issuerKeys(kernel());
+  let reads = 0;
+  const lagging: any = {
+    view: new Map(),
+    world: { clock: { monotonic: () => reads, sleep: async () => {} } },
+    bucket: {
+      get: async (key: string) => (++reads > 3 ? kernel().bucket.get(key) : undefined),
+      update: () => Promise.reject(new TroupeError('STALE_REVISION', 'another write is in progress')),
+    },
+  };
+  expect(await issuerKeys(lagging)).toEqual(expected);
 });
