@@ -132,10 +132,11 @@ async function describeStuckPods(): Promise<string[]> {
 
 /** Waits until the stream has one consumer per live watcher, and none of a terminated one. */
 async function expectNoLeakedConsumers(): Promise<void> {
-  // Each host watches the objects once; agents and clients do not.
+  // Each host watches the objects once, and the indexer their headers. Agents and clients do not.
+  const expected = plane.hosts.length + 1;
   await until(
-    'each host has one consumer',
-    async () => ((await plane.stream())?.consumers === plane.hosts.length ? true : undefined),
+    `the bucket has ${expected} consumers`,
+    async () => ((await plane.stream())?.consumers === expected ? true : undefined),
     CONSUMER_REMOVAL_MS,
   );
 }
