@@ -329,7 +329,7 @@ describe('two replicas whose credentials last 10 seconds', () => {
       );
     });
     const output = (await Promise.all(replicas.map(({ name }) => logs(name)))).join('');
-    expect(output.match(/working|.*(NATS|credential).*/g)).toEqual(['working']);
+    expect(output.match(/working|.*(NATS|credential|connection was lost).*/g)).toEqual(['working']);
   });
 
   test('a request that is repeated through another pod is applied once', async () => {

@@ -137,7 +137,9 @@ export class Leases {
     const { signal } = this.stopping;
     const onError = (error: unknown) => {
       if (hasCode(error, 'FORBIDDEN')) onDenied(error);
-      trace.log('warn', 'the lease watch closed', { message: String(error) });
+      // A pod's connection is replaced at each renewal. If the watch cannot resume, the next failure is a warning.
+      const level = this.current && hasCode(error, 'TIMEOUT') ? 'debug' : 'warn';
+      trace.log(level, 'the lease watch closed', { message: String(error) });
     };
     await keepRunning({ clock, delayMs: RETRY_DELAY, onError }, signal, async (progressed) => {
       this.current = false;
