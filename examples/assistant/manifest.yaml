@@ -34,6 +34,7 @@ spec:
         - name: app
           image: assistant:1
           env: [{ name: HOST, value: 0.0.0.0 }]
+          resources: { requests: { cpu: 250m } }
           readinessProbe: { httpGet: { path: /readyz, port: 3000 }, periodSeconds: 3, timeoutSeconds: 3 }
           lifecycle: { preStop: { sleep: { seconds: 5 } } }
 ---

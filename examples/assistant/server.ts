@@ -51,8 +51,14 @@ const routes = new Map<string, (request: Request) => Response | Promise<Response
 ]);
 
 const server = createServer(
+  // Longer than the 90 s for which Traefik reuses an idle connection. A request on a closing one gets 502.
+  { keepAliveTimeout: 120_000 },
   toNodeListener(async (request) => (routes.get(new URL(request.url).pathname) ?? actors)(request)),
 );
 const { HOST = '127.0.0.1', PORT = '3000' } = process.env;
 server.listen(Number(PORT), HOST, () => console.log(`http://${HOST}:${PORT}/`));
-process.once('SIGTERM', () => server.close(() => app.close()));
+process.once('SIGTERM', () => {
+  // close() waits for busy connections, and then for their idle time.
+  server.keepAliveTimeout = 1_000;
+  server.close(() => app.close());
+});
