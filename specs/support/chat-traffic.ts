@@ -61,6 +61,7 @@ export async function startChatTraffic(origin: string, contextFile: string) {
   const failures: string[] = [];
   const waitsMs: number[] = [];
   let isSending = true;
+  let burstEnds = clients.map(() => 0);
   const loops = clients.map(async (send, at) => {
     while (isSending) {
       const startedAt = performance.now();
@@ -71,7 +72,7 @@ export async function startChatTraffic(origin: string, contextFile: string) {
       }
       acknowledged[at]! += 1;
       waitsMs.push(performance.now() - startedAt);
-      await sleep(PAUSE_MS);
+      if (acknowledged[at]! >= burstEnds[at]!) await sleep(PAUSE_MS);
     }
   });
   const finish = () => {
@@ -82,6 +83,11 @@ export async function startChatTraffic(origin: string, contextFile: string) {
     /** The count of each client. */
     acknowledged: () => [...acknowledged],
     stored: async () => (await Promise.all(CHATS.map(urlOf).map(checkLog))).flat(),
+    /** Each publisher sends `count` notices without pauses. Returns the counts at which all have been acknowledged. */
+    burst(count: number) {
+      burstEnds = acknowledged.map((sent, at) => sent + (at % 2) * count);
+      return burstEnds;
+    },
     failures,
     waitsMs,
     /** Waits for the open requests, and sends no more. */

@@ -175,6 +175,9 @@ step('a drain fails no request', async () => {
 step('the service recovers when the first member, with a pod and the address, loses power', async () => {
   const [balancer] = await list('n1', 'services --field-selector metadata.name=traefik');
   expect(balancer.status.loadBalancer.announcedBy).toBe('n1');
+  // Publishing is faster than applying, so the subscription has a backlog at the power cut.
+  const published = traffic.burst(200);
+  await until('the burst is sent', () => covers(traffic.acknowledged(), published) || undefined, RECOVERY_MS);
   await lab.kill('n1');
   await checkTraffic('lose a member');
   await run('out-of-service=');
