@@ -385,6 +385,28 @@ test('actors send and publish with --sends and --publish, and a refusal names th
   ]);
 });
 
+test('a service writes and removes the logs of its own kinds only', async () => {
+  const { contextFile } = await issue('rooms', '--kind rooms.actors.troupe.dev');
+  await using service = await hostKinds({ definitions: [Room], contextFile });
+  const room = service.actor(Room, 'r');
+  await room.send({ type: 'post', lines: linesOf(40) });
+  await room.ask({ type: 'quote', last: 30 }, { until: 'open' });
+  const { uid, entries } = await room.readLog();
+  expect(entries.map(({ value }) => value)).toEqual([...linesOf(40), linesOf(30, 0, 11).join()]);
+  const follower = room.followLog({ after: 41 });
+  await follower.next();
+  const [{ value }] = await Promise.all([follower.next(), room.send({ type: 'post', lines: ['new'] })]);
+  expect(value.entries).toEqual([{ position: 42, value: 'new' }]);
+  const key = keyOf(headId({ id: { ...Room.kind, namespace: 'default' }, uid } as any));
+  await expect(call('store', { bucket: 'objects', method: 'get', key })).rejects.toThrow(
+    'may not host rooms',
+  );
+  await expect(replicas[0]!.actor(Room, 'r').readLog()).rejects.toThrow('cannot get resource "rooms/log"');
+  await room.delete();
+  const bucket = await cluster.nats.store.bucket('troupe_spec');
+  await until('the log is removed', async () => (await bucket.get(key))?.operation === 'delete' || undefined);
+});
+
 test('a new credential takes over from one that is revoked', async () => {
   const { contextFile } = await issue('next', GRANT);
   await using next = await hostKinds({ definitions: [Shop], contextFile });
@@ -476,25 +498,3 @@ test('a kind consumes the stream that --stream names, and no other stream or con
     await own.close();
   }
 }, 60_000);
-
-test('a service writes and removes the logs of its own kinds only', async () => {
-  const { contextFile } = await issue('rooms', '--kind rooms.actors.troupe.dev');
-  await using service = await hostKinds({ definitions: [Room], contextFile });
-  const room = service.actor(Room, 'r');
-  await room.send({ type: 'post', lines: linesOf(40) });
-  await room.ask({ type: 'quote', last: 30 }, { until: 'open' });
-  const { uid, entries } = await room.readLog();
-  expect(entries.map(({ value }) => value)).toEqual([...linesOf(40), linesOf(30, 0, 11).join()]);
-  const follower = room.followLog({ after: 41 });
-  await follower.next();
-  const [{ value }] = await Promise.all([follower.next(), room.send({ type: 'post', lines: ['new'] })]);
-  expect(value.entries).toEqual([{ position: 42, value: 'new' }]);
-  const key = keyOf(headId({ id: { ...Room.kind, namespace: 'default' }, uid } as any));
-  await expect(call('store', { bucket: 'objects', method: 'get', key })).rejects.toThrow(
-    'may not host rooms',
-  );
-  await expect(replicas[0]!.actor(Room, 'r').readLog()).rejects.toThrow('cannot get resource "rooms/log"');
-  await room.delete();
-  const bucket = await cluster.nats.store.bucket('troupe_spec');
-  await until('the log is removed', async () => (await bucket.get(key))?.operation === 'delete' || undefined);
-});
