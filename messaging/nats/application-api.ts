@@ -6,6 +6,7 @@
 // requests that no grant permits. Administrators send those under a private prefix.
 import type { Account, Import } from '@nats-io/jwt';
 import { APPLICATION_API } from '../application-account.ts';
+import { SERVED_IN_ACCOUNT } from './private-api.ts';
 
 const API = '$JS.API';
 const FILTERED = '$TROUPE.FILTERED';
@@ -23,8 +24,6 @@ export const MANAGEMENT = [
     `CONSUMER.${verb}.*.*`,
   ]),
 ];
-/** Consumers subscribe to these in their own account, so the imported copy is not needed. */
-const SERVED_IN_ACCOUNT = ['CONSUMER.MSG.NEXT.*.*', 'CONSUMER.RESET.*.*'];
 /**
  * These go straight to JetStream. The rest, such as a request that ends in a consumer's filter, returns through the
  * private prefix, because nats-server 2.9 accepts no `>` in the destination of a JWT's mapping.
@@ -78,7 +77,7 @@ export function applicationApiClaims(
       ),
       mappings: Object.fromEntries([
         ...MAPPED.map(mapping(API)),
-        ...[...MANAGEMENT, ...SERVED_IN_ACCOUNT].map(mapping(DROPPED)),
+        ...[...MANAGEMENT, ...SERVED_IN_ACCOUNT.map((verb) => `${verb}.*.*`)].map(mapping(DROPPED)),
       ]),
     },
     cluster: {

@@ -16,6 +16,7 @@ import { ControlLine } from './control-line.ts';
 import type { NatsOptions } from './options.ts';
 import { PeerMonitor } from './peer-monitor.ts';
 import { PingMonitor } from './ping-monitor.ts';
+import { isServedInAccount, PRIVATE_API } from './private-api.ts';
 import { type AllReplies, type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
 import { SubscriptionErrors } from './subscription-errors.ts';
@@ -126,6 +127,7 @@ export class Link {
     if (this.credential) return asUserSubject(subject, this.credential);
     const prefix = this.#jsPrefix;
     if (prefix === undefined || prefix === '$JS.API') return subject;
+    if (prefix.startsWith(PRIVATE_API) && isServedInAccount(subject)) return subject;
     if (subject.startsWith('$JS.API.')) return prefix + subject.slice('$JS.API'.length);
     return subject.startsWith('$KV.') ? `${prefix}.${subject}` : subject;
   }
@@ -201,7 +203,8 @@ export class Link {
     try {
       return await this.rawRequest(subject, data, headers, timeoutMs, all);
     } catch (why) {
-      throw this.subscriptionErrors.explain(requestFailure(this.route(subject), why, timeoutMs));
+      const shown = this.#jsPrefix?.startsWith(PRIVATE_API) ? subject : this.route(subject);
+      throw this.subscriptionErrors.explain(requestFailure(shown, why, timeoutMs));
     }
   }
 

@@ -22,6 +22,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Permissions } from '../permissions.ts';
 import { subjectsOf } from '../subjects.ts';
 import { applicationApiClaims } from './application-api.ts';
+import { PRIVATE_API } from './private-api.ts';
 import { derivedSeed, isKeyPair, privateKeyOf, withNativeCrypto } from './user-key.ts';
 
 /** The keys that sign JWTs, as NKey seeds. A rotation replaces them together. */
@@ -165,7 +166,7 @@ export function accountKeys(seeds: Seeds): { readonly Cluster: string; readonly 
  */
 export function privateApplicationApi({ account }: Seeds): string {
   const secret = keysOf(derivedSeed('U', account, 'private API')).getPublicKey();
-  return `$JS.ACK.api.${secret.slice(-24)}.API`;
+  return `${PRIVATE_API}${secret.slice(-24)}.API`;
 }
 
 /** `podRevocations` apply to the application account only. */

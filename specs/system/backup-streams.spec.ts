@@ -267,6 +267,15 @@ describe.each([
     expect(warnings).toEqual([expect.stringContaining('stream "BAD"')]);
   });
 
+  test("a failed request does not show the private prefix of the application account's API", async () => {
+    await serve(store, async (_apps, _own, servers) => {
+      await using accounts = new BackupAccounts(store, servers);
+      const admin = await accounts.admin('Application');
+      // No handler has a subject with this many tokens.
+      await expect(admin.info('a.b')).rejects.toThrow(/^\$JS\.API\.STREAM\.INFO\.a\.b: no respon/);
+    });
+  });
+
   test("without the keys, only Troupe's streams are saved, and live ones are kept", async () => {
     await serve(store, async (_apps, own, { url, credentials }) => {
       const servers = { url, credentials: { creds: newPath() } };
