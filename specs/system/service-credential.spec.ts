@@ -386,7 +386,7 @@ test('actors send and publish with --sends and --publish, and a refusal names th
 });
 
 test('a service writes and removes the logs of its own kinds only', async () => {
-  const { contextFile } = await issue('rooms', '--kind rooms.actors.troupe.dev');
+  const { contextFile } = await issue('chat', '--kind rooms.actors.troupe.dev');
   await using service = await hostKinds({ definitions: [Room], contextFile });
   const room = service.actor(Room, 'r');
   await room.send({ type: 'post', lines: linesOf(40) });
