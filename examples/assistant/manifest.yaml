@@ -36,7 +36,8 @@ spec:
           env: [{ name: HOST, value: 0.0.0.0 }]
           resources: { requests: { cpu: 250m } }
           readinessProbe: { httpGet: { path: /readyz, port: 3000 }, periodSeconds: 3, timeoutSeconds: 3 }
-          lifecycle: { preStop: { sleep: { seconds: 5 } } }
+          # Traefik must drop the pod within this time, also on a busy node.
+          lifecycle: { preStop: { sleep: { seconds: 15 } } }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -89,6 +90,7 @@ spec:
       containers:
         - name: traefik
           image: traefik:v3
+          resources: { requests: { cpu: 250m } }
           args:
             - --providers.kubernetesingress
             - --entrypoints.web.address=:8000
