@@ -1,5 +1,6 @@
 // Every sort of data that users store: how to write some more of it, and how to compare it with the model.
 // A new sort of stored data gets an entry in DATA.
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { JetStreamManager } from '@nats-io/jetstream';
 import type { Random } from '../../../messaging/ports.ts';
 import type { Service } from './child.ts';
@@ -7,6 +8,8 @@ import { type Clients, eventually, STORE } from './site.ts';
 
 /** More than the 64 values that the store keeps for a key. */
 const MANY_WRITES = 70;
+/** nats-server confirms an acknowledgement at once, and writes the consumer's position up to 100 ms later. */
+const POSITION_WRITTEN_MS = 1_000;
 const ALARM_MS = 8_000;
 const YEAR_MS = 365 * 86_400_000;
 const LABEL = 'lifecycle';
@@ -362,6 +365,7 @@ export const DATA: Record<string, Data> = {
         await message!.ackAck({ timeout: 30_000 });
       }
       await eventually(() => this.compare(round));
+      await sleep(POSITION_WRITTEN_MS);
     },
     async compare({ applications, model: { streams } }) {
       expect(await eventually(() => applications.consumers.info('ORDERS', 'billing'))).toMatchObject({

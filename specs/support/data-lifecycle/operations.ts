@@ -2,7 +2,6 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { streamFolder } from '../../../daemon/store/maintenance.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { Machine } from '../members/machine.ts';
@@ -22,9 +21,6 @@ interface Operation {
   changes(shape: Shape): Partial<Shape> | false;
   apply(run: Run): Promise<void>;
 }
-
-/** nats-server confirms an acknowledgement at once, writes the consumer's position up to 100 ms later, and does not report that. */
-const POSITIONS_WRITTEN_MS = 2_000;
 
 async function restart(run: Run, signal: NodeJS.Signals, end: (machines: Machine[]) => Promise<unknown>) {
   const { site } = run;
@@ -76,10 +72,7 @@ export const OPERATIONS: Record<string, Operation> = {
 
   kill: {
     changes: () => ({}),
-    async apply(run) {
-      await sleep(POSITIONS_WRITTEN_MS);
-      await restart(run, 'SIGKILL', (machines) => Promise.all(machines.map((one) => one.crash())));
-    },
+    apply: (run) => restart(run, 'SIGKILL', (machines) => Promise.all(machines.map((one) => one.crash()))),
   },
 
   adopt: {
