@@ -22,6 +22,7 @@ spec:
     metadata: { labels: { app: assistant } }
     spec:
       serviceAccountName: assistant
+      terminationGracePeriodSeconds: 40
       securityContext: { runAsUser: 1000 }
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
