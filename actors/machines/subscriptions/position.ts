@@ -45,6 +45,11 @@ export class Position {
     this.epoch = host.view.epoch;
   }
 
+  /** True if a reader has caught up in this epoch, so that every message up to the stored position is finished. */
+  get isCurrent(): boolean {
+    return this.stored?.epoch === this.epoch;
+  }
+
   /** The place up to which the actors have applied the stream. `consumer` must have been read before this call. */
   async load(consumer: ConsumerPosition): Promise<Place> {
     const { bucket, world } = this.host;
@@ -54,9 +59,13 @@ export class Position {
     if (found === null) return acknowledged;
     this.host.checkEpoch(this.epoch);
     [this.stored, this.revision] = [found?.record.object.spec, found?.revision ?? 0];
-    const isRestored = this.stored !== undefined && this.stored.epoch !== this.epoch;
+    const isRestored = this.stored !== undefined && !this.isCurrent;
     // Deleting the consumer is the way to read a stream again.
-    if (deliveries === 0 && !isRestored) return START;
+    if (deliveries === 0 && !isRestored) {
+      // After the first delivery, another reader could no longer tell that the position is the former consumer's.
+      if (this.stored) await this.save(START, true);
+      return START;
+    }
     const known = this.stored ?? (await this.newestMark());
     if (!known) return acknowledged;
     const applied = await this.lastRetained(known);

@@ -1,9 +1,8 @@
 // Reads a consumer without gaps, and delivers the messages of each actor one at a time.
 //
 // An actor remembers only the last message that it received (ledger/stream-marks.ts). That is enough, because a reader
-// starts at the stored position or the acknowledgement floor, whichever is lower, and skips nothing: it reads
-// from the stream what was delivered before it started, and fails if a later delivery goes missing. Several readers at
-// once are therefore safe, however stale.
+// starts before the oldest unfinished message, and skips nothing: it reads from the stream what was delivered before it
+// started, and fails if a later delivery goes missing. Several readers at once are therefore safe, however stale.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Consumers, Delivery, StoredMessage } from '../../../messaging/jetstream.ts';
 import { sharedAbortController } from '../../../messaging/shared-abort.ts';
@@ -90,7 +89,9 @@ export class Reader {
     const applied = await this.position.load(consumer);
     this.newest = applied;
     this.batch = Math.min(MAX_MESSAGES, maxUnacknowledged);
-    const from = pending > 0 ? Math.min(applied.sequence, ackFloor) : applied.sequence;
+    // The floor moves only with redeliveries, so short-lived readers that all start there would make no progress.
+    const from =
+      pending > 0 && !this.position.isCurrent ? Math.min(applied.sequence, ackFloor) : applied.sequence;
     let read = await this.readDelivered(from, delivered, startedAt);
     if (pending > 0 && Math.max(read, ackFloor) < delivered) {
       // A deposed or newly elected leader of the stream can lack its newest messages for a moment.

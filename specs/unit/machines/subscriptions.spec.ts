@@ -5,6 +5,7 @@ import { findStreamOutcome, markChange, marksAfter } from '../../../actors/runti
 import { type ClusterOptions, startCluster } from '../../../index.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import { add, Journal, journalKind, STREAMS } from '../../support/journal.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { BASE_KINDS } from '../../support/kind-sets.ts';
@@ -111,7 +112,7 @@ async function serve(kind = Journal) {
   const publish = (id: string, event: object) => bus.publish(`items.${id}`, encode(event));
   const entry = async (id: string) =>
     world.clock.until((await store.bucket('troupe_spec')).get(`journals_actors_troupe_dev.default.${id}`));
-  return { world, publish, ack, entry, position: () => jetStream.position(ref) };
+  return { world, jetStream, publish, ack, entry, position: () => jetStream.position(ref) };
 }
 
 test.each([
@@ -126,6 +127,34 @@ test.each([
   world.network.faults = {};
   await world.clock.advance(30_000);
   expect(await position()).toMatchObject({ pending: 0 });
+});
+
+test('readers that fail before the end of a backlog continue where the last one stopped', async () => {
+  const { world, jetStream, publish, position } = await serve();
+  const [fetch, read] = [jetStream.fetch.bind(jetStream), jetStream.read.bind(jetStream)];
+  const lost = new TroupeError('TIMEOUT', 'the reply was lost');
+  jest.spyOn(jetStream, 'fetch').mockImplementation(async (...args) => {
+    await fetch(...args);
+    throw lost;
+  });
+  let reads = 0;
+  jest.spyOn(jetStream, 'read').mockImplementation(async (...args) => {
+    await world.clock.sleep(50);
+    if (++reads % 20 === 0) throw lost;
+    return read(...args);
+  });
+  const items = Array.from({ length: 100 }, (_, item) => item);
+  const applied = async () =>
+    (await world.clock.until(world.client().actor(Journal, 'a').get())).status.context.items;
+  await world.clock.advance(3_000);
+  for (const item of items) publish('a', add(item));
+  await world.clock.advance(30_000);
+  expect(await position()).toMatchObject({ ackFloor: 0 });
+  expect(await applied()).toEqual(items);
+  jest.restoreAllMocks();
+  await world.clock.advance(30_000);
+  expect(await position()).toMatchObject({ pending: 0 });
+  expect(await applied()).toEqual(items);
 });
 
 test('a deleted actor is not recreated by a late redelivery, and is forgotten after the acknowledgement', async () => {
