@@ -82,7 +82,9 @@ export function connectFailure(
     return new TroupeError('UNAUTHORIZED', text, { cause: error, details: { isUnverifiedServer: true } });
   }
   const isSilent = waitsForInfo && error instanceof errors.TimeoutError;
-  const hint = isSilent ? '. A server with "handshake_first" needs --tlsfirst (tlsFirst)' : '';
+  const hint = isSilent
+    ? '. The server is slow or unreachable, or has "handshake_first" and needs --tlsfirst (tlsFirst)'
+    : '';
   return new TroupeError('UNAVAILABLE', `cannot reach NATS at ${where}: ${withoutSecrets(reason)}${hint}`, {
     cause: error,
   });
