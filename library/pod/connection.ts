@@ -12,7 +12,7 @@ import { isRenewed, type PodIdentity, readPodIdentity } from './identity.ts';
 /** After a change of the ServiceAccount, the previous credentials are valid for about a second. */
 const POLL_MS = 250;
 const RETRY_MAX_MS = 10_000;
-/** For a renewal that has failed before. The usual timeout skips a dead server quickly, but also a slow one. */
+/** For every second attempt to renew. The usual timeout skips a dead server quickly, but also a slow one. */
 const RETRY_CONNECT_TIMEOUT_MS = 10_000;
 /** Previous connections are closed this long before the server would close them. */
 const BEFORE_EXPIRY_MS = 1_000;
@@ -66,7 +66,7 @@ export class PodConnection {
     // Not retry(): it polls for the life of the connection, and only slows down after a failure.
     for (let failures = 0; !signal.aborted; ) {
       try {
-        if (isRenewed(this.#current.identity)) await this.#renew(readPodIdentity(path), failures > 0);
+        if (isRenewed(this.#current.identity)) await this.#renew(readPodIdentity(path), failures % 2 === 1);
         failures = 0;
       } catch (error) {
         failures += 1;
@@ -76,9 +76,9 @@ export class PodConnection {
     }
   }
 
-  async #renew(identity: PodIdentity, isRetry: boolean): Promise<void> {
+  async #renew(identity: PodIdentity, waitsLonger: boolean): Promise<void> {
     const { clock } = this.#ports;
-    const timeout = isRetry && { connectTimeoutMs: RETRY_CONNECT_TIMEOUT_MS };
+    const timeout = waitsLonger && { connectTimeoutMs: RETRY_CONNECT_TIMEOUT_MS };
     const next = await connectBoth(identity, { ...this.#ports, ...timeout });
     if (this.#closing.signal.aborted) return next.bus.close();
     const { bus, expiresAt } = this.#current;
