@@ -45,7 +45,7 @@ export class Position {
     this.epoch = host.view.epoch;
   }
 
-  /** True if a reader has caught up in this epoch, so that every message up to the stored position is finished. */
+  /** True if the stored position is of this epoch, so that every message up to it is finished. */
   get isCurrent(): boolean {
     return this.stored?.epoch === this.epoch;
   }
