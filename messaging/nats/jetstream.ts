@@ -236,6 +236,7 @@ export class NatsJetStream implements JetStream {
       if (link.status !== 'connected') return reject(offline(subject));
       const deliveries: Delivery[] = [];
       let bytes = 0;
+      let expected = limits.batch;
       const end = (error?: TroupeError, isFull = false) => {
         timer.cancel();
         for (const stop of listeners) stop();
@@ -250,8 +251,12 @@ export class NatsJetStream implements JetStream {
       const receive = (message: Msg) => {
         const status = message.reply ? 0 : controlStatusOf(message);
         const text = status === 0 ? '' : message.headers?.description || 'no responders';
-        if (status === 404 || status === 408 || /MaxBytes|Batch Completed/.test(text))
-          return end(undefined, status === 409);
+        if (status === 404 || status === 408 || /MaxBytes|Batch Completed/.test(text)) {
+          // A replicated consumer holds back its deliveries until a quorum has them, so the status can arrive first.
+          expected = limits.batch - Number(message.headers?.get('Nats-Pending-Messages') || limits.batch);
+          if (deliveries.length >= expected) end(undefined, status === 409);
+          return;
+        }
         const maxBatch = Number(/MaxRequestBatch of (\d+)/.exec(text)?.[1]);
         if (maxBatch < limits.batch) {
           this.#limitBatch(ref, maxBatch);
@@ -261,7 +266,7 @@ export class NatsJetStream implements JetStream {
         deliveries.push(deliveryOf(message));
         // The server sends no status when a request has used up its bytes exactly.
         bytes += (message as Msg & { size(): number }).size();
-        if (deliveries.length >= limits.batch || bytes === limits.max_bytes) end();
+        if (deliveries.length >= expected || bytes === limits.max_bytes) end();
       };
       const reply = link.newInbox();
       const inbox = link.subscribe(reply, {

@@ -1,15 +1,15 @@
-// The JetStream port, in memory and on two versions of nats-server.
+// The JetStream port, in memory, on two versions of nats-server, and on a cluster.
 
 import type { ConsumerRef, Delivery, JetStream } from '../../messaging/jetstream.ts';
 import { jetStreamOf } from '../../messaging/jetstream.ts';
 import type { Bus } from '../../messaging/ports.ts';
-import { type ConformanceWorld, codeOf, read, text, WORLDS } from './worlds.ts';
+import { type ConformanceWorld, clock, codeOf, REPLICATED_WORLDS, read, text, WORLDS } from './worlds.ts';
 
 const LIMITS = { count: 100, bytes: 1_048_576, waitMs: 30_000 };
 const sequences = (deliveries: Delivery[]) => deliveries.map(({ sequence }) => sequence);
 const receipts = (deliveries: Delivery[]) => deliveries.map(({ receipt }) => receipt);
 
-describe.each(WORLDS)('%s', (_name, openWorld) => {
+describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
   let world: ConformanceWorld;
   let bus: Bus;
   let js: JetStream;
@@ -26,7 +26,10 @@ describe.each(WORLDS)('%s', (_name, openWorld) => {
   /** Creates a stream, and a consumer of `<stream>.*.on`. */
   const create = async (stream: string, ackWaitMs = 600_000) => {
     await js.createStream(stream, [`${stream}.>`]);
-    return js.open({ stream, subject: `${stream}.*.on`, prefix: 'spec_', ackWaitMs });
+    const ref = await js.open({ stream, subject: `${stream}.*.on`, prefix: 'spec_', ackWaitMs });
+    // In a cluster, the reply can arrive before this server has learned of the consumer's subjects.
+    while ((await codeOf(js.fetch(ref, { ...LIMITS, waitMs: 1 }))) === 'UNAVAILABLE') await clock.sleep(20);
+    return ref;
   };
   const take = async (ref: ConsumerRef, count: number) => {
     const all: Delivery[] = [];
@@ -77,6 +80,22 @@ describe.each(WORLDS)('%s', (_name, openWorld) => {
       all.push(...batch);
     }
     expect(all.map(({ number }) => number)).toEqual(sequences(all));
+  });
+
+  test.each([
+    ['count', { count: 30 }],
+    ['bytes', { bytes: 3_000 }],
+  ])('fetches that reach their %s lose no delivery of a backlog', async (stream, limit) => {
+    const ref = await create(stream);
+    const numbers = Array.from({ length: 100 }, (_, at) => at + 1);
+    await Promise.all(numbers.map(() => publish(`${stream}.x.on`)));
+    const all: number[] = [];
+    while (all.length < numbers.length) {
+      const batch = await js.fetch(ref, { ...LIMITS, ...limit });
+      expect(batch[0]?.number).toBe(all.length + 1);
+      all.push(...sequences(batch));
+    }
+    expect(all).toEqual(numbers);
   });
 
   test('the floor stays below an unacknowledged message, which is delivered again', async () => {

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
+import { type NatsServer, startNatsCluster, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { type MemoryNetwork, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import type { Bucket, Bus, Store, WatchEvent, WatchOptions } from '../../messaging/ports.ts';
@@ -26,6 +26,9 @@ export const WORLDS: readonly (readonly [string, () => Promise<ConformanceWorld>
   ['nats', () => openNats()],
   ['newer nats', () => openNats(newerServer)],
 ]);
+
+/** Three servers, on which streams and their consumers are replicated. */
+export const REPLICATED_WORLDS: typeof WORLDS = selectSides([['replicated nats', openCluster]]);
 
 async function openMemory(): Promise<ConformanceWorld> {
   const network: MemoryNetwork = memoryNetwork({ clock, random: seededRandom('conformance') });
@@ -53,6 +56,16 @@ async function openMemory(): Promise<ConformanceWorld> {
 async function openNats(environment?: NodeJS.ProcessEnv): Promise<ConformanceWorld> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-conformance-'));
   const server = await startNatsServer({ directory, environment });
+  return natsWorld(directory, server, () => server.stop());
+}
+
+async function openCluster(): Promise<ConformanceWorld> {
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-conformance-'));
+  const cluster = await startNatsCluster({ directory, environment: newerServer });
+  return natsWorld(directory, cluster.servers[0]!, () => cluster.stop());
+}
+
+function natsWorld(directory: string, server: NatsServer, stop: () => Promise<void>): ConformanceWorld {
   const open: { close(): Promise<void> }[] = [];
   return {
     async client(name) {
@@ -64,7 +77,7 @@ async function openNats(environment?: NodeJS.ProcessEnv): Promise<ConformanceWor
     serverUp: () => server.restart(),
     async close() {
       for (const one of open) await one.close();
-      await server.stop();
+      await stop();
       rmSync(directory, { recursive: true });
     },
   };
