@@ -13,7 +13,7 @@ const FIRST = [
   'data-lifecycle',
   'call-contract',
   'lab-volumes',
-  'slow-motion',
+  'run-a-service',
   'package',
   // It checks the machine's hostPort rules, so it must end before pod-network starts.
   'runtime-containerd',

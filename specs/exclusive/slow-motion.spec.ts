@@ -1,5 +1,5 @@
 // Slow is not dead. The only host of three NATS servers gets a tenth of a core, hears from NATS after two seconds, or
-// both. `SLOW_MOTION=all` also runs each fault alone.
+// both. `SLOW_MOTION=all` also runs each fault alone. Beside another cluster, the host would get less than its share.
 import { join } from 'node:path';
 import { cpuSeconds } from '../../bench/process-usage.ts';
 import { libraryClient } from '../../lab/history/api-client.ts';
