@@ -29,7 +29,7 @@ test('a renewal that has timed out gives the servers more time', async () => {
   const [context, creds] = [join(directory, 'context.json'), join(directory, 'pod.creds')];
   const issue = async (url: string) => {
     const { publicKey, seed } = newUser();
-    const jwt = await userJwt(newSeeds(), { name: 'pod', publicKey });
+    const jwt = await userJwt(newSeeds(), { name: 'pod', publicKey, permissions: undefined });
     writeFileSync(context, JSON.stringify({ url, creds, inbox_prefix: '_INBOX' }));
     writeFileSync(creds, credsText(jwt, seed));
   };
