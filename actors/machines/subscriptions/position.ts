@@ -125,6 +125,8 @@ export class Position {
   private async newestMark(): Promise<Place | undefined> {
     const { kind, key } = this.source;
     const view = await this.host.view.ofKind(kind.plural);
+    // A temporary view reloads on its own, and until then has the marks that the store has lost.
+    await view.untilLoaded(this.epoch);
     await view.idle.loadIfSmall(kind.plural);
     if (this.epoch === 0 && !view.idle.isWhole(kind.plural)) return undefined;
     const stopKeeping = view.idle.keep(kind.plural);

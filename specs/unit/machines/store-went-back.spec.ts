@@ -1,6 +1,7 @@
 // The object bucket goes back under a host, a service, an agent and a client on the memory network.
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { decodeRecord, objectBucket, readMark } from '../../../actors/runtime/index.ts';
+import { View } from '../../../actors/runtime/store/view.ts';
 import { encode, respondError } from '../../../messaging/envelope.ts';
 import { jetStreamOf } from '../../../messaging/jetstream.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -87,6 +88,36 @@ test.each([
     message.includes('reading acknowledged messages again'),
   );
   expect(replays.map(({ fields }) => fields)).toEqual([{ kind: 'Journal', stream: 'ITEMS', from: 2, to: 5 }]);
+});
+
+test('a reader without a position waits for a view of its kind that still shows the lost messages', async () => {
+  const { world, clock, publish, itemsOf } = await fixture();
+  const objects = objectsOf(world);
+  await clock.advance(4_000);
+  const goBack = objects.mark();
+  await publish('a', 1, 2);
+  const late = world.of('late');
+  const bucket = await clock.until(objectBucket({ world: late, cluster: 'spec' }));
+  const view = new View({ ...late, bucket, backlog: 1 });
+  await clock.until(view.start());
+  const { ofKind } = View.prototype;
+  const spy = jest.spyOn(View.prototype, 'ofKind').mockImplementation(function (this: View, plural) {
+    return plural === Journal.kind.plural ? view : ofKind.call(this, plural);
+  });
+  goBack();
+  const { key } = objects.snapshot('streampositions.>', 0)[0]!;
+  objects.trim(key, objects.append(key, new Uint8Array(), 'delete', clock.now()), 0);
+  world.network.faults = { connected: (name) => name !== 'late' };
+  world.network.restart();
+  await clock.advance(8_000);
+  expect(view.count(Journal.kind.plural)).toBe(1);
+  world.network.faults = {};
+  world.network.refresh();
+  await clock.advance(15_000);
+  await publish('a', 3);
+  view.stop();
+  spy.mockRestore();
+  expect(itemsOf('a')).toEqual([1, 2, 3]);
 });
 
 test('a store without a position, as earlier releases wrote it, continues after the newest applied message', async () => {
