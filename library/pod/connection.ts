@@ -1,5 +1,6 @@
 // Connects with a pod's identity, and moves to new connections whenever the node has renewed its credentials.
-import { connectNats, type NatsOptions } from '../../messaging/nats/index.ts';
+import { openNatsWorld } from '../../messaging/nats/connect.ts';
+import type { NatsOptions } from '../../messaging/nats/index.ts';
 import { RenewableBus } from '../../messaging/nats/renewable-bus.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Bus, Store, Timer } from '../../messaging/ports.ts';
@@ -12,12 +13,10 @@ import { isRenewed, type PodIdentity, readPodIdentity } from './identity.ts';
 /** After a change of the ServiceAccount, the previous credentials are valid for about a second. */
 const POLL_MS = 250;
 const RETRY_MAX_MS = 10_000;
-/** For every second attempt to renew. The usual timeout skips a dead server quickly, but also a slow one. */
-const RETRY_CONNECT_TIMEOUT_MS = 10_000;
 /** Previous connections are closed this long before the server would close them. */
 const BEFORE_EXPIRY_MS = 1_000;
 
-type Ports = Pick<NatsOptions, 'clock' | 'random' | 'trace' | 'name' | 'connectTimeoutMs'>;
+type Ports = Pick<NatsOptions, 'clock' | 'random' | 'trace' | 'name'>;
 
 interface Connected extends Accounts {
   readonly identity: PodIdentity;
@@ -66,6 +65,7 @@ export class PodConnection {
     // Not retry(): it polls for the life of the connection, and only slows down after a failure.
     for (let failures = 0; !signal.aborted; ) {
       try {
+        // The usual timeout skips a dead server quickly, but also a slow one, so every other attempt waits longer.
         if (isRenewed(this.#current.identity)) await this.#renew(readPodIdentity(path), failures % 2 === 1);
         failures = 0;
       } catch (error) {
@@ -78,8 +78,7 @@ export class PodConnection {
 
   async #renew(identity: PodIdentity, waitsLonger: boolean): Promise<void> {
     const { clock } = this.#ports;
-    const timeout = waitsLonger && { connectTimeoutMs: RETRY_CONNECT_TIMEOUT_MS };
-    const next = await connectBoth(identity, { ...this.#ports, ...timeout });
+    const next = await connectBoth(identity, this.#ports, waitsLonger);
     if (this.#closing.signal.aborted) return next.bus.close();
     const { bus, expiresAt } = this.#current;
     void this.#closePrevious();
@@ -101,13 +100,13 @@ export class PodConnection {
   }
 }
 
-async function connectBoth(identity: PodIdentity, ports: Ports): Promise<Connected> {
+async function connectBoth(identity: PodIdentity, ports: Ports, waitsLonger = false): Promise<Connected> {
   const { expiresAt = 0 } = readCreds(identity.creds, identity.actors.creds);
   // The CA signs only the cluster's servers, each also for the name that the client verifies for an IP address. So
   // the connection can fail over to a member that has joined since the credential was issued.
   const tls = identity.ca ? { ca: identity.ca } : undefined;
   const connect = ({ url, creds, inbox_prefix: inboxPrefix, tls_first: tlsFirst }: PodContext) =>
-    connectNats({ ...ports, servers: url.split(','), creds, inboxPrefix, tls, tlsFirst });
+    openNatsWorld({ ...ports, servers: url.split(','), creds, inboxPrefix, tls, tlsFirst }, waitsLonger);
   const actors = await connect(identity.actors);
   try {
     const accounts = { actors, application: await connect(identity.application) };

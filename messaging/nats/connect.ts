@@ -33,8 +33,13 @@ export interface NatsWorld {
  *   clock: systemClock(), random: systemRandom(), trace: silentTrace,
  * });
  */
-export async function connectNats(options: NatsOptions): Promise<NatsWorld> {
-  const link = await openLink(options);
+export function connectNats(options: NatsOptions): Promise<NatsWorld> {
+  return openNatsWorld(options, false);
+}
+
+/** For `waitsLonger`, see {@link openLink}. */
+export async function openNatsWorld(options: NatsOptions, waitsLonger: boolean): Promise<NatsWorld> {
+  const link = await openLink(options, waitsLonger);
   const writeTimeoutMs = options.writeTimeoutMs ?? WRITE_TIMEOUT_MS;
   const store = new NatsStore(link, { writeTimeoutMs, connection: options });
   const close = async () => {

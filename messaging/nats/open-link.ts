@@ -17,21 +17,23 @@ const FAILOVER_CONNECT_TIMEOUT_MS = 2_000;
 /** After half this time without a connection, half of the attempts get this time, since the servers may be slow. */
 const SLOW_CONNECT_TIMEOUT_MS = 10_000;
 
-export async function openLink(options: NatsOptions): Promise<Link> {
+/** `waitsLonger` gives slow servers more time for the first connection. Reconnects keep the usual timeout. */
+export async function openLink(options: NatsOptions, waitsLonger = false): Promise<Link> {
   checkNatsSettings(options);
   if (options.connection) return borrow(options.connection, options);
   const servers = addressesOf(options);
   const outage: Outage = { since: undefined };
   const auth = authOptions(options);
   const transport = webSocketOptions(servers, auth);
+  const usualMs =
+    options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS);
   try {
     const connection = await connectOnce({
       servers,
       name: options.name,
       ...auth,
       ...transport,
-      timeout:
-        options.connectTimeoutMs ?? (servers.length > 1 ? FAILOVER_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
+      timeout: waitsLonger ? SLOW_CONNECT_TIMEOUT_MS : usualMs,
       ...reconnectPolicy(options, outage),
       pingInterval: PING_INTERVAL_MS,
       maxPingOut: 2,
@@ -40,7 +42,7 @@ export async function openLink(options: NatsOptions): Promise<Link> {
       ignoreAuthErrorAbort: true,
       noAsyncTraces: true,
     });
-    extendConnectTimeout(connection, options, outage);
+    extendConnectTimeout(connection, options, outage, usualMs);
     return new Link(connection, { ...options, inboxPrefix: auth.inboxPrefix }, outage, servers.length);
   } catch (error) {
     throw connectFailure(
@@ -52,9 +54,13 @@ export async function openLink(options: NatsOptions): Promise<Link> {
 }
 
 /** The client reads its option `timeout` once for each attempt to reconnect. */
-function extendConnectTimeout(connection: NatsConnection, { clock }: NatsOptions, outage: Outage): void {
+function extendConnectTimeout(
+  connection: NatsConnection,
+  { clock }: NatsOptions,
+  outage: Outage,
+  usualMs: number,
+): void {
   const { options } = connection as unknown as { options: ConnectionOptions };
-  const usualMs = options.timeout!;
   let attempts = 0;
   const get = () => {
     const outageMs = clock.monotonic() - (outage.since ?? clock.monotonic());
