@@ -31,7 +31,6 @@ const FIRST = [
   'lab-machines',
   'store-recovery',
   'lifecycle',
-  'dashboard-command',
   'lab-run-temporary',
   'machines',
   'embedded-api',

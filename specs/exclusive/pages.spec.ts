@@ -57,12 +57,17 @@ afterAll(async () => {
   await nats?.[Symbol.asyncDispose]();
 });
 
+/** A script that defines `troupe` as the checkout's `troupe/browser`. */
+async function scriptOf(checkout: string): Promise<string> {
+  const entryPoints = [resolve(checkout, 'browser/index.ts')];
+  const { outputFiles } = await build({ entryPoints, bundle: true, globalName: 'troupe', write: false });
+  return outputFiles[0]!.text;
+}
+
 let pages = 0;
 
 /** A page of this release follows seats, waits for each, and then takes them. Resolves to what it had open meanwhile. */
 async function takeSeats(url: string, checkout: string, count: number) {
-  const entryPoints = [resolve(checkout, 'browser/index.ts')];
-  const { outputFiles } = await build({ entryPoints, bundle: true, globalName: 'troupe', write: false });
   const { page, errors } = await openPage(browser, url, { ignoreHTTPSErrors: true });
   const streams = new Set<object>();
   page.on(
@@ -75,7 +80,7 @@ async function takeSeats(url: string, checkout: string, count: number) {
       timeout: WAIT_MS,
     });
   try {
-    await page.addScriptTag({ content: outputFiles[0]!.text });
+    await page.addScriptTag({ content: await scriptOf(checkout) });
     await page.evaluate(`
       seats = Array.from({ length: ${count} }, (_, id) => troupe.remoteActor('/actors/seats/${++pages}-' + id));
       seats.forEach((seat) => seat.subscribe(() => {}))`);
@@ -122,9 +127,8 @@ test('progress reaches every replica and a web tier, and the run after a kill re
     remoteActor(`http://127.0.0.1:${port}/actors/seats/counted`),
   );
   const balanced = remoteActor(`${nginx.url}/actors/seats/counted`);
-  const old = (await import(resolve(lastRelease, 'browser/index.ts'))).remoteActor(
-    `${nginx.url}/actors/seats/counted`,
-  );
+  const released = new Function(`${await scriptOf(lastRelease)}; return troupe`)();
+  const old = released.remoteActor(`${nginx.url}/actors/seats/counted`);
   const shows = (seat: typeof balanced, text: string) =>
     eventually(() => expect(seat.getSnapshot().progress.count).toContain(text), WAIT_MS);
   const seen = [follow(balanced)];
