@@ -24,12 +24,12 @@ async function expectBalanced(app: Caller) {
   expect(await counts()).toEqual({ credits: 20, notices: 20, reminders: 20 });
 }
 
-/** A process on the built package, in which each transfer stops after its credit. */
+/** A process on the built package, in which each transfer stops after its credit, and moves although it runs. */
 function stallingReplica(url: string, starts: readonly string[]) {
   const program = `${readFileSync(join(import.meta.dirname, '../support/transfer-kinds.ts'), 'utf8')}
     import { serve } from 'troupe/actors';
     const { Payer, Bank } = transferKinds((id) => new Promise(() => console.log(id)));
-    const app = await serve({ nats: ${JSON.stringify(url)}, kinds: [Payer, Bank] });
+    const app = await serve({ nats: ${JSON.stringify(url)}, kinds: [Payer, Bank], limits: { rebalanceMs: 1000 } });
     for (const id of ${JSON.stringify(starts)}) await app.actor(Payer, id).send({ type: 'transfer' });`;
   const args = ['--input-type=module', '--eval', transformSync(program, { loader: 'ts' }).code];
   const child = spawn(process.execPath, args, {
