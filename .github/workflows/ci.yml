@@ -21,7 +21,7 @@ jobs:
       matrix:
         include:
           - { command: bash .ci/run, minutes: 45 }
-          - { command: "npm run test:system", minutes: 180 }
+          - { command: "npm run test:system", minutes: 120 }
     name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ matrix.minutes }}
