@@ -32,6 +32,8 @@ export interface ConsumerPosition {
   readonly pending: number;
   /** Set if the server's limit of unacknowledged deliveries is below its default. */
   readonly maxUnacknowledged?: number;
+  /** In milliseconds since the epoch. It distinguishes a consumer from a deleted one of the same name. */
+  readonly createdAt?: number;
 }
 
 export interface StoredMessage {

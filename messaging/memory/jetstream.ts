@@ -62,8 +62,9 @@ export class MemoryJetStream implements JetStream {
     const state = await this.#stream(stream);
     checkConsumerFilter(options, state.subjects);
     const consumer = prefix + state.createdMicros.toString(36);
+    const now = this.#network.clock.now();
     if (!state.consumers.has(consumer))
-      state.consumers.set(consumer, new ConsumerState(consumer, state, subject, ackWaitMs));
+      state.consumers.set(consumer, new ConsumerState(consumer, state, subject, ackWaitMs, now));
     return { stream, consumer };
   }
 

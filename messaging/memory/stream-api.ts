@@ -25,7 +25,7 @@ export function manage(network: MemoryNetwork, request: ManageRequest): object {
   }
   const state = byName.get(stream);
   if (!state) throw missingStream(stream);
-  if (consumer) return manageConsumer(state, request);
+  if (consumer) return manageConsumer(state, request, network.clock.now());
   if (verb === 'DELETE') {
     byName.delete(stream);
     state.close();
@@ -66,12 +66,16 @@ function checkedSubjects(network: MemoryNetwork, stream: string, settings: Setti
   return subjects;
 }
 
-function manageConsumer(state: StreamState, { verb, stream, consumer = '', body }: ManageRequest): object {
+function manageConsumer(
+  state: StreamState,
+  { verb, stream, consumer = '', body }: ManageRequest,
+  now: number,
+): object {
   let found = state.consumers.get(consumer);
   if (verb === 'DURABLE.CREATE') {
     const { config } = body as { config: Settings };
     if (found) checkUnchanged(stream, FIXED_IN_CONSUMER, found.settings, config);
-    found ??= new ConsumerState(consumer, state, '>', ACK_WAIT_MS);
+    found ??= new ConsumerState(consumer, state, '>', ACK_WAIT_MS, now);
     found.settings = config;
     state.consumers.set(consumer, found);
   }

@@ -102,12 +102,14 @@ export class ConsumerState {
   settings: Settings;
   readonly #name: string;
   readonly #stream: StreamState;
+  readonly #createdAt: number;
   /** When to redeliver each unacknowledged message, by ascending sequence. */
   readonly #unacknowledged = new Map<number, number>();
   #delivered = 0;
   #deliveries = 0;
 
-  constructor(name: string, stream: StreamState, filter: string, ackWaitMs: number) {
+  constructor(name: string, stream: StreamState, filter: string, ackWaitMs: number, createdAt: number) {
+    this.#createdAt = createdAt;
     this.#name = name;
     this.#stream = stream;
     this.settings = { durable_name: name, filter_subject: filter, ack_wait: ackWaitMs * 1e6 };
@@ -124,7 +126,13 @@ export class ConsumerState {
     const rest = this.#stream.messages.slice(this.#delivered);
     const undelivered = rest.filter((message) => this.#matches(message)).length;
     const pending = undelivered + this.#unacknowledged.size;
-    return { ackFloor: oldest - 1, delivered: this.#delivered, deliveries: this.#deliveries, pending };
+    return {
+      ackFloor: oldest - 1,
+      delivered: this.#delivered,
+      deliveries: this.#deliveries,
+      pending,
+      createdAt: this.#createdAt,
+    };
   }
 
   get nextRedeliveryMs(): number {

@@ -47,6 +47,7 @@ const TRANSIENT = /temporarily unavailable|offline|not leader|not enabled|no met
 const EMPTY = new Uint8Array(0);
 
 interface ConsumerInfo {
+  readonly created: string;
   readonly config: { readonly max_ack_pending?: number };
   readonly ack_floor: { readonly stream_seq: number };
   readonly delivered: { readonly stream_seq: number; readonly consumer_seq: number };
@@ -168,6 +169,7 @@ export class NatsJetStream implements JetStream {
     this.#limitBatch(ref, limit);
     return {
       ...(limit > 0 && limit < DEFAULT_MAX_ACK_PENDING && { maxUnacknowledged: limit }),
+      createdAt: Date.parse(info.created),
       ackFloor: info.ack_floor.stream_seq,
       delivered: info.delivered.stream_seq,
       deliveries: info.delivered.consumer_seq,

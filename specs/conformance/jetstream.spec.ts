@@ -101,15 +101,27 @@ describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
   test('the floor stays below an unacknowledged message, which is delivered again', async () => {
     const ref = await create('d', 300);
     for (const _ of [1, 2, 3]) await publish('d.x.on');
-    expect(await js.position(ref)).toEqual({ ackFloor: 0, delivered: 0, deliveries: 0, pending: 3 });
+    const { createdAt, ...atStart } = await js.position(ref);
+    expect(createdAt).toBeGreaterThanOrEqual(0);
+    expect(atStart).toEqual({ ackFloor: 0, delivered: 0, deliveries: 0, pending: 3 });
     const [first, , third] = await take(ref, 3);
     await js.ack(ref, receipts([first!, third!]));
-    expect(await js.position(ref)).toEqual({ ackFloor: 1, delivered: 3, deliveries: 3, pending: 1 });
+    expect(await js.position(ref)).toEqual({
+      ackFloor: 1,
+      delivered: 3,
+      deliveries: 3,
+      pending: 1,
+      createdAt,
+    });
     const again = await take(ref, 1);
     expect(again).toMatchObject([{ sequence: 2, number: 4 }]);
     await js.ack(ref, receipts(again));
     expect(await js.position(ref)).toMatchObject({ ackFloor: 3, pending: 0 });
     expect(await js.open({ stream: 'd', subject: 'd.*.on', prefix: 'spec_' })).toEqual(ref);
+    expect(await js.position(ref)).toMatchObject({ createdAt });
+    await js.manage!({ ...ref, account: 'Cluster', verb: 'DELETE' });
+    await js.open({ stream: 'd', subject: 'd.*.on', prefix: 'spec_' });
+    expect((await js.position(ref)).createdAt).toBeGreaterThan(createdAt!);
   });
 
   test('a recreated stream has later timestamps and a consumer that old receipts cannot reach', async () => {

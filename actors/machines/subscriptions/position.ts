@@ -36,6 +36,7 @@ export class Position {
   private readonly epoch: number;
   private stored: StreamPosition | undefined;
   private revision = 0;
+  private consumerCreatedAt: number | undefined;
 
   constructor(host: SubscriptionHost, source: Source, readAfter: ReadAfter) {
     this.host = host;
@@ -53,7 +54,8 @@ export class Position {
   /** The place up to which the actors have applied the stream. `consumer` must have been read before this call. */
   async load(consumer: ConsumerPosition): Promise<Place> {
     const { bucket, world } = this.host;
-    const { ackFloor, deliveries } = consumer;
+    const { ackFloor, deliveries, createdAt } = consumer;
+    this.consumerCreatedAt = createdAt;
     const acknowledged = { sequence: ackFloor, timeMicros: Math.ceil(world.clock.now()) * 1_000 };
     const found = await readPlainRecord(bucket, this.id, { confirmed: true }).catch(unlessRefused);
     if (found === null) return acknowledged;
@@ -61,14 +63,16 @@ export class Position {
     [this.stored, this.revision] = [found?.record.object.spec, found?.revision ?? 0];
     const isRestored = this.stored !== undefined && !this.isCurrent;
     // Deleting the consumer is the way to read a stream again.
+    const isReplay = this.isAheadOfNewConsumer(consumer);
+    if (isReplay) this.warn('the consumer was recreated: reading the stream again', { from: ackFloor + 1 });
     if (deliveries === 0 && !isRestored) {
-      // After the first delivery, another reader could no longer tell that the position is the former consumer's.
+      // On a port without `createdAt`, the first delivery hides from other readers that the consumer is new.
       if (this.stored) await this.save(START, true);
       return START;
     }
     const known = this.stored ?? (await this.newestMark());
     if (!known) return acknowledged;
-    const applied = await this.lastRetained(known);
+    const applied = await this.lastRetained(isReplay ? { ...known, sequence: ackFloor } : known);
     const next = applied.sequence < ackFloor ? await this.readAfter(applied.sequence) : undefined;
     const range = { from: known.sequence + 1, to: ackFloor };
     if (!next || next.sequence > ackFloor) {
@@ -89,10 +93,11 @@ export class Position {
 
   /** The position enters the current epoch only once the reader `hasCaughtUp`. Errors: `UNAVAILABLE`. */
   async save({ sequence, timeMicros }: Place, hasCaughtUp: boolean): Promise<void> {
-    const { id, stored } = this;
+    const { id, stored, consumerCreatedAt } = this;
     const epoch = hasCaughtUp ? this.epoch : (stored?.epoch ?? 0);
-    if (stored?.sequence === sequence && stored.timeMicros === timeMicros && stored.epoch === epoch) return;
-    const position = { sequence, timeMicros, epoch };
+    const isSamePlace = stored?.sequence === sequence && stored.timeMicros === timeMicros;
+    if (isSamePlace && stored.epoch === epoch && stored.consumerCreatedAt === consumerCreatedAt) return;
+    const position = { sequence, timeMicros, epoch, consumerCreatedAt };
     try {
       this.revision = await writePlainRecord(
         this.host.bucket,
@@ -105,6 +110,12 @@ export class Position {
       if (!hasCode(cause, 'STALE_REVISION', 'UNSURE')) return void unlessRefused(cause);
       throw new TroupeError('UNAVAILABLE', `the position was not stored: ${cause.message}`, { cause });
     }
+  }
+
+  /** False after a restore, which can replace the consumer although nobody has asked for a replay. */
+  private isAheadOfNewConsumer({ createdAt = -Infinity, ackFloor }: ConsumerPosition): boolean {
+    const { consumerCreatedAt = Infinity, sequence = 0 } = this.stored ?? {};
+    return this.isCurrent && createdAt > consumerCreatedAt && sequence > ackFloor;
   }
 
   /** The last message up to `place` that the stream still has. Any later one is new, whatever its sequence. */

@@ -13,6 +13,8 @@ export type StreamPosition = {
   readonly timeMicros: number;
   /** The epoch of the store in which it was written. */
   readonly epoch: number;
+  /** When the reader's consumer was created, if the port reports that. */
+  readonly consumerCreatedAt?: number;
 };
 
 declare module './record.ts' {

@@ -112,7 +112,7 @@ async function serve(kind = Journal) {
   const publish = (id: string, event: object) => bus.publish(`items.${id}`, encode(event));
   const entry = async (id: string) =>
     world.clock.until((await store.bucket('troupe_spec')).get(`journals_actors_troupe_dev.default.${id}`));
-  return { world, jetStream, publish, ack, entry, position: () => jetStream.position(ref) };
+  return { world, jetStream, ref, publish, ack, entry, position: () => jetStream.position(ref) };
 }
 
 test.each([
@@ -155,6 +155,26 @@ test('readers that fail before the end of a backlog continue where the last one 
   await world.clock.advance(30_000);
   expect(await position()).toMatchObject({ pending: 0 });
   expect(await applied()).toEqual(items);
+});
+
+test.each([0, 1, 3])('a new consumer replays the stream, after a lost batch of %d', async (count) => {
+  const { world, jetStream, ref, publish, entry } = await serve();
+  const actor = (id: string) => world.client().actor(Journal, id);
+  const itemsOf = async (id: string) => (await world.clock.until(actor(id).get())).status.context.items;
+  for (const [item, id] of ['a', 'b', 'a'].entries()) publish(id, add(item));
+  await world.clock.advance(3_000);
+  await world.clock.until(actor('a').delete());
+  await world.clock.advance(300_000);
+  expect(await entry('a')).toBeUndefined();
+  const position = jetStream.position.bind(jetStream);
+  jest.spyOn(jetStream, 'position').mockImplementationOnce(async () => {
+    if (count > 0) expect(await jetStream.fetch(ref, { count, bytes: 1e6, waitMs: 1 })).toHaveLength(count);
+    return position(ref);
+  });
+  await jetStream.manage!({ ...ref, account: 'Cluster', verb: 'DELETE' });
+  await world.clock.advance(30_000);
+  expect([await itemsOf('a'), await itemsOf('b')]).toEqual([[0, 2], [1]]);
+  expect(await position(ref)).toMatchObject({ pending: 0 });
 });
 
 test('a deleted actor is not recreated by a late redelivery, and is forgotten after the acknowledgement', async () => {
