@@ -32,8 +32,10 @@ export interface ConsumerPosition {
   readonly pending: number;
   /** Set if the server's limit of unacknowledged deliveries is below its default. */
   readonly maxUnacknowledged?: number;
-  /** In milliseconds since the epoch. It distinguishes a consumer from a deleted one of the same name. */
+  /** In milliseconds since the epoch. A restore changes it too, as can a restart of an older server. */
   readonly createdAt?: number;
+  /** True once its first message is acknowledged. */
+  readonly hasAcknowledged?: boolean;
 }
 
 export interface StoredMessage {

@@ -123,6 +123,7 @@ export class ConsumerState {
 
   get position(): ConsumerPosition {
     const [oldest = this.#delivered + 1] = this.#unacknowledged.keys();
+    const first = this.#stream.messages.find((message) => this.#matches(message));
     const rest = this.#stream.messages.slice(this.#delivered);
     const undelivered = rest.filter((message) => this.#matches(message)).length;
     const pending = undelivered + this.#unacknowledged.size;
@@ -132,6 +133,7 @@ export class ConsumerState {
       deliveries: this.#deliveries,
       pending,
       createdAt: this.#createdAt,
+      hasAcknowledged: first !== undefined && first.sequence < oldest,
     };
   }
 

@@ -49,7 +49,7 @@ const EMPTY = new Uint8Array(0);
 interface ConsumerInfo {
   readonly created: string;
   readonly config: { readonly max_ack_pending?: number };
-  readonly ack_floor: { readonly stream_seq: number };
+  readonly ack_floor: { readonly stream_seq: number; readonly consumer_seq: number };
   readonly delivered: { readonly stream_seq: number; readonly consumer_seq: number };
   readonly num_pending: number;
   readonly num_ack_pending: number;
@@ -170,6 +170,7 @@ export class NatsJetStream implements JetStream {
     return {
       ...(limit > 0 && limit < DEFAULT_MAX_ACK_PENDING && { maxUnacknowledged: limit }),
       createdAt: Date.parse(info.created),
+      hasAcknowledged: info.ack_floor.consumer_seq > 0,
       ackFloor: info.ack_floor.stream_seq,
       delivered: info.delivered.stream_seq,
       deliveries: info.delivered.consumer_seq,

@@ -103,8 +103,9 @@ describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
     for (const _ of [1, 2, 3]) await publish('d.x.on');
     const { createdAt, ...atStart } = await js.position(ref);
     expect(createdAt).toBeGreaterThanOrEqual(0);
-    expect(atStart).toEqual({ ackFloor: 0, delivered: 0, deliveries: 0, pending: 3 });
+    expect(atStart).toEqual({ ackFloor: 0, delivered: 0, deliveries: 0, pending: 3, hasAcknowledged: false });
     const [first, , third] = await take(ref, 3);
+    expect(await js.position(ref)).toMatchObject({ hasAcknowledged: false });
     await js.ack(ref, receipts([first!, third!]));
     expect(await js.position(ref)).toEqual({
       ackFloor: 1,
@@ -112,6 +113,7 @@ describe.each([...WORLDS, ...REPLICATED_WORLDS])('%s', (_name, openWorld) => {
       deliveries: 3,
       pending: 1,
       createdAt,
+      hasAcknowledged: true,
     });
     const again = await take(ref, 1);
     expect(again).toMatchObject([{ sequence: 2, number: 4 }]);

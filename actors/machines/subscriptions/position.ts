@@ -54,7 +54,7 @@ export class Position {
   /** The place up to which the actors have applied the stream. `consumer` must have been read before this call. */
   async load(consumer: ConsumerPosition): Promise<Place> {
     const { bucket, world } = this.host;
-    const { ackFloor, deliveries, createdAt } = consumer;
+    const { ackFloor, createdAt } = consumer;
     this.consumerCreatedAt = createdAt;
     const acknowledged = { sequence: ackFloor, timeMicros: Math.ceil(world.clock.now()) * 1_000 };
     const found = await readPlainRecord(bucket, this.id, { confirmed: true }).catch(unlessRefused);
@@ -63,16 +63,15 @@ export class Position {
     [this.stored, this.revision] = [found?.record.object.spec, found?.revision ?? 0];
     const isRestored = this.stored !== undefined && !this.isCurrent;
     // Deleting the consumer is the way to read a stream again.
-    const isReplay = this.isAheadOfNewConsumer(consumer);
-    if (isReplay) this.warn('the consumer was recreated: reading the stream again', { from: ackFloor + 1 });
-    if (deliveries === 0 && !isRestored) {
-      // On a port without `createdAt`, the first delivery hides from other readers that the consumer is new.
+    if (!isRestored && this.isNew(consumer)) {
+      if (this.stored?.sequence)
+        this.warn('the consumer was recreated: reading the stream again', { to: this.stored.sequence });
       if (this.stored) await this.save(START, true);
       return START;
     }
     const known = this.stored ?? (await this.newestMark());
     if (!known) return acknowledged;
-    const applied = await this.lastRetained(isReplay ? { ...known, sequence: ackFloor } : known);
+    const applied = await this.lastRetained(known);
     const next = applied.sequence < ackFloor ? await this.readAfter(applied.sequence) : undefined;
     const range = { from: known.sequence + 1, to: ackFloor };
     if (!next || next.sequence > ackFloor) {
@@ -112,10 +111,10 @@ export class Position {
     }
   }
 
-  /** False after a restore, which can replace the consumer although nobody has asked for a replay. */
-  private isAheadOfNewConsumer({ createdAt = -Infinity, ackFloor }: ConsumerPosition): boolean {
-    const { consumerCreatedAt = Infinity, sequence = 0 } = this.stored ?? {};
-    return this.isCurrent && createdAt > consumerCreatedAt && sequence > ackFloor;
+  /** Another reader may have taken its first batch. The creation time alone would also match a restored consumer. */
+  private isNew({ deliveries, createdAt, hasAcknowledged }: ConsumerPosition): boolean {
+    const known = this.stored?.consumerCreatedAt ?? createdAt;
+    return deliveries === 0 || (createdAt !== known && hasAcknowledged === false);
   }
 
   /** The last message up to `place` that the stream still has. Any later one is new, whatever its sequence. */

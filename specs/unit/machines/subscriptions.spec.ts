@@ -157,7 +157,12 @@ test('readers that fail before the end of a backlog continue where the last one 
   expect(await applied()).toEqual(items);
 });
 
-test.each([0, 1, 3])('a new consumer replays the stream, after a lost batch of %d', async (count) => {
+test.each([
+  ['a new consumer replays the stream', 0, false],
+  ['a new consumer replays the stream, although its first batch is lost', 1, false],
+  ['a new consumer replays the stream, although all of it is in a lost batch', 3, false],
+  ['a restored consumer does not bring back a deleted actor', 1, true],
+])('%s', async (_, count, isRestored) => {
   const { world, jetStream, ref, publish, entry } = await serve();
   const actor = (id: string) => world.client().actor(Journal, id);
   const itemsOf = async (id: string) => (await world.clock.until(actor(id).get())).status.context.items;
@@ -168,12 +173,14 @@ test.each([0, 1, 3])('a new consumer replays the stream, after a lost batch of %
   expect(await entry('a')).toBeUndefined();
   const position = jetStream.position.bind(jetStream);
   jest.spyOn(jetStream, 'position').mockImplementationOnce(async () => {
-    if (count > 0) expect(await jetStream.fetch(ref, { count, bytes: 1e6, waitMs: 1 })).toHaveLength(count);
+    const batch = count > 0 ? await jetStream.fetch(ref, { count, bytes: 1e6, waitMs: 1 }) : [];
+    if (isRestored) await jetStream.ack(ref, [batch[0]!.receipt]);
     return position(ref);
   });
   await jetStream.manage!({ ...ref, account: 'Cluster', verb: 'DELETE' });
   await world.clock.advance(30_000);
-  expect([await itemsOf('a'), await itemsOf('b')]).toEqual([[0, 2], [1]]);
+  expect((await entry('a')) && (await itemsOf('a'))).toEqual(isRestored ? undefined : [0, 2]);
+  expect(await itemsOf('b')).toEqual([1]);
   expect(await position(ref)).toMatchObject({ pending: 0 });
 });
 
