@@ -1,6 +1,6 @@
-// `node setup/last-release.mjs` prints the path of a built checkout of the last release. It builds the release from this
-// repository's history, with the release's own lock file, and keeps it in node_modules/.cache. TROUPE_LAST_RELEASE names
-// a built checkout to use instead.
+// `node setup/last-release.mjs [VERSION]` prints the path of a built checkout of the last release, or of VERSION. It builds
+// the release from this repository's history, with the release's own lock file, and keeps it in node_modules/.cache.
+// TROUPE_LAST_RELEASE names a built checkout to use for the last release instead.
 import { cpSync, existsSync, mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -9,22 +9,30 @@ import { ensureModules } from './npm.mjs';
 import { print, step } from './progress.mjs';
 import { passSignals, run, SetupProblem, Stopped } from './run.mjs';
 
-/** A commit ID, because a clone may have no tags. */
-export const LAST_RELEASE = { version: '0.4.0', commit: '024090aca07b7e1ba3d89d2452af2e5dce976cf1' };
+/** The newest first. Each has a commit ID, because a clone may have no tags. */
+export const RELEASES = [
+  { version: '0.5.0', commit: 'a76708ed625db7ac1991ded7e5caa35e15d387bc' },
+  { version: '0.4.0', commit: '024090aca07b7e1ba3d89d2452af2e5dce976cf1' },
+];
 
-const { version, commit } = LAST_RELEASE;
 const BUILT_FILES = ['dist/bin/main.js', 'dist/lib/index.js', 'node_modules'];
 
 /** Resolves to the path of the built release. Callers must not change it. */
-export async function lastRelease(root) {
-  if (process.env.TROUPE_LAST_RELEASE) return builtCheckout(resolve(process.env.TROUPE_LAST_RELEASE));
-  const cached = join(root, 'node_modules/.cache', `troupe-${commit.slice(0, 8)}`);
+export async function builtRelease(root, version = RELEASES[0].version) {
+  const release = RELEASES.find((one) => one.version === version);
+  if (!release)
+    throw new SetupProblem(
+      `unknown release ${version}; use ${RELEASES.map((one) => one.version).join(' or ')}`,
+    );
+  if (release === RELEASES[0] && process.env.TROUPE_LAST_RELEASE)
+    return builtCheckout(resolve(process.env.TROUPE_LAST_RELEASE));
+  const cached = join(root, 'node_modules/.cache', `troupe-${release.commit.slice(0, 8)}`);
   if (existsSync(cached)) return cached;
-  await checkHistory(root);
+  await checkHistory(root, release);
   // Not in the cache: the compiler and the bundler treat sources under a node_modules directory as dependencies.
   const temporary = mkdtempSync(join(tmpdir(), 'troupe-release-'));
   try {
-    publish(await build(root, temporary), cached);
+    publish(await build(root, release, temporary), cached);
   } finally {
     rmSync(temporary, { recursive: true, force: true });
   }
@@ -37,7 +45,7 @@ function builtCheckout(path) {
   throw new SetupProblem(`TROUPE_LAST_RELEASE must name a built checkout, but ${path} has no ${missing}`);
 }
 
-async function checkHistory(root) {
+async function checkHistory(root, { version, commit }) {
   const git = (...args) => run('git', args, { cwd: root, quiet: true });
   if ((await git('cat-file', '-e', `${commit}^{commit}`)).code === 0) return;
   const { code, output } = await git('rev-parse', '--is-shallow-repository');
@@ -45,26 +53,27 @@ async function checkHistory(root) {
     ? 'this clone is shallow; run "git fetch --unshallow"'
     : 'this repository does not have that commit; fetch it';
   const cause = code === 0 ? absent : `${output.trim()}; use git and a clone with the whole history`;
+  const other = version === RELEASES[0].version ? ', or set TROUPE_LAST_RELEASE to a built checkout' : '';
   throw new SetupProblem(
-    `cannot build Troupe ${version} from commit ${commit.slice(0, 8)}: ${cause}, or set TROUPE_LAST_RELEASE to a built checkout`,
+    `cannot build Troupe ${version} from commit ${commit.slice(0, 8)}: ${cause}${other}`,
   );
 }
 
-async function build(root, temporary) {
+async function build(root, { version, commit }, temporary) {
   const [archive, checkout] = [join(temporary, 'sources.tar'), join(temporary, 'troupe')];
   const done = step(`building Troupe ${version}`, { ticking: false });
   mkdirSync(checkout);
-  await succeed(root, 'git', ['archive', `--output=${archive}`, commit]);
-  await succeed(checkout, 'tar', ['-xf', archive]);
+  await succeed(version, root, 'git', ['archive', `--output=${archive}`, commit]);
+  await succeed(version, checkout, 'tar', ['-xf', archive]);
   await ensureModules(checkout);
   // Its types were checked when it was released.
-  await succeed(checkout, process.execPath, [TOOLS.tsc, '-p', 'tsconfig.build.json', '--noCheck']);
-  await succeed(checkout, process.execPath, ['setup/assets.mjs']);
+  await succeed(version, checkout, process.execPath, [TOOLS.tsc, '-p', 'tsconfig.build.json', '--noCheck']);
+  await succeed(version, checkout, process.execPath, ['setup/assets.mjs']);
   done();
   return checkout;
 }
 
-async function succeed(cwd, program, args) {
+async function succeed(version, cwd, program, args) {
   const { code, output } = await run(program, args, { cwd, quiet: true });
   if (code !== 0)
     throw new SetupProblem(`cannot build Troupe ${version}: ${program} ${args.join(' ')}:\n${output.trim()}`);
@@ -91,7 +100,7 @@ function publish(checkout, cached) {
 if (process.argv[1] && realpathSync(process.argv[1]) === import.meta.filename) {
   passSignals();
   try {
-    process.stdout.write(`${await lastRelease(join(import.meta.dirname, '..'))}\n`);
+    process.stdout.write(`${await builtRelease(join(import.meta.dirname, '..'), process.argv[2])}\n`);
   } catch (error) {
     if (!(error instanceof SetupProblem || error instanceof Stopped)) throw error;
     print(error.message);

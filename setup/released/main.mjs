@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { ensureBuilt } from '../build.mjs';
 import { ensurePackages } from '../debian.mjs';
-import { lastRelease } from '../last-release.mjs';
+import { builtRelease } from '../last-release.mjs';
 import { ensureModules } from '../npm.mjs';
 import { print } from '../progress.mjs';
 import { passSignals, SetupProblem, Stopped } from '../run.mjs';
@@ -31,7 +31,7 @@ async function main(filters) {
   // It imports packages, which a fresh clone has only now.
   const { compareWithRelease, writeReport } = await import('./suite.mjs');
   if (filters[0] === '--write-report') return writeReport(root);
-  const release = await lastRelease(root);
+  const release = await builtRelease(root);
   if (!findNatsServer()) await ensurePackages(join(root, 'setup'));
   const work = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-released-')));
   try {

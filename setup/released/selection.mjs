@@ -4,24 +4,7 @@
  * Wrong results that this version corrects, as `{ name, reason }` with the name that the failure prints. An entry that
  * no longer differs fails too.
  */
-export const CORRECTED = [
-  {
-    name: 'docs/guides/machines/1.ts',
-    reason: 'It prints an idempotency key. The counter in a key gave new work a used key after a restore.',
-  },
-  {
-    name:
-      'specs/unit/serve/handlers.long.spec.ts: ' +
-      'a repeated requestId gets the first result, or an error if that is no longer kept',
-    reason: 'It expects a result to be lost within the retention of its request ID.',
-  },
-  ...['behind a leaf node', 'connected directly'].map((link) => ({
-    name:
-      `specs/unit/node/edge-outage.long.spec.ts: a node ${link} ` +
-      'keeps the pods that tolerate the cut, and stops the replaced ones',
-    reason: 'It expects a pod with a ConfigMap to stay down after an offline reboot.',
-  })),
-];
+export const CORRECTED = [];
 
 /** The spec files that run without a filter. Those of specs/system need only nats-server. */
 export const SPECS = [

@@ -28,6 +28,10 @@ const OUTPUT: Readonly<Record<string, RegExp>> = {
   '0.3.0/sandbox-demo': /Ada@example\.com reuses [\s\S]*pods: 0\ncus_AbC gets /,
   '0.3.0/saga-seeds': /^1 of 1 seeds? passed\n/,
   '0.3.0/examples': /^shipped expired ready\npaid\n$/,
+  '0.4.0/readme-1': /^paid\n$/,
+  '0.4.0/embedding-5': /^gpu-1,gpu-2,n1,n2\n$/,
+  '0.4.0/handlers-1': /^1200\nreceipt for 1200 cents\n$/,
+  '0.4.0/kinds-1': /^\{ phase: 'ordered', context: \{ cents: 1200 \} \}\n$/,
 };
 
 /** Uses the example kinds that have no program of their own. */
@@ -72,7 +76,7 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 test('the programs of every release compile', async () => {
-  const compilerOptions = { paths: {}, types: ['node'], noUnusedLocals: false };
+  const compilerOptions = { paths: {}, types: ['node'], noUnusedLocals: false, noUnusedParameters: false };
   const tsconfig = { extends: join(ROOT, 'tsconfig.json'), compilerOptions, include: ['0.*/*.ts'] };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(tsconfig));
   expect(await node(join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder)).toBe('');
@@ -87,6 +91,10 @@ test('the programs of every release print what they did then', async () => {
   ]);
   expect(printed).toEqual(Object.fromEntries(expected));
 }, 240_000);
+
+test('the tutorial of 0.4.0 prints what it did then', async () => {
+  expect(await node('0.4.0/main.js', 'add', '500')).toBe('500 cents in the cart\n');
+});
 
 const FAULTS = '--idle 500ms --settle 1s --only lost-response:create:configmaps:1';
 
