@@ -82,7 +82,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'pause',
-    'Stops the steps of such an actor. Like the next three, it needs no replica.',
+    'Stops the steps of such an actor. Like the next four, it needs no replica.',
     'nothing',
     OBJECT,
   ),
@@ -94,6 +94,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'an ActorState',
   ),
   row('forcedelete', 'Removes the actor without running its machine.', 'nothing', 'a Status'),
+  row('erase', 'Removes the actor and all that the store holds of it. `dryRun`.', 'nothing', 'a Status'),
   row(
     'get',
     'Reads the object from the leader; with `asOf`, as it was at a revision or time.',

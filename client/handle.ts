@@ -38,7 +38,7 @@ export type ReplyTo<Replies, Type, Otherwise> = Type extends keyof Replies
 
 /**
  * Events are applied in the order of the calls. Events and writes fail with `NO_HOST` while no service hosts the kind.
- * `pause`, `resume`, `edit` and `forceDelete` need no service.
+ * `pause`, `resume`, `edit`, `forceDelete` and `erase` need no service.
  */
 export class ActorRef<
   Own extends KubeObject<unknown, unknown>,
@@ -136,6 +136,14 @@ export class ActorRef<
   /** Removes the actor at once, without its machine, finalizers, admission or outbox. Errors: `NOT_FOUND`. */
   async forceDelete(): Promise<void> {
     await this.#rawClient.ask('forcedelete', this.id);
+  }
+
+  /**
+   * Removes the actor as `forceDelete` does, and with it its history, log, stored replies, facts and dead letters. It
+   * also succeeds for an actor that was deleted or never existed, so repeat it after an error.
+   */
+  async erase(options?: RequestIdOption): Promise<void> {
+    await this.#rawClient.ask('erase', this.id, { options });
   }
 }
 

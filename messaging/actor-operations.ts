@@ -3,7 +3,7 @@ import { TroupeError } from '../schemas/errors.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import { checkedOptions } from './verb-options.ts';
 
-export const OPERATIONS = ['pause', 'resume', 'edit', 'forcedelete'] as const;
+export const OPERATIONS = ['pause', 'resume', 'edit', 'forcedelete', 'erase'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
 // COMPAT(0.4.0): it refuses a record whose version it does not know.

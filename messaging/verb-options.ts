@@ -159,6 +159,7 @@ const MUTATIONS = new Set([
   'resume',
   'edit',
   'forcedelete',
+  'erase',
   'redeliver',
 ]);
 

@@ -37,6 +37,7 @@ const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: strin
   resume: ['create', 'resume'],
   edit: ['create', 'edit'],
   forcedelete: ['create', 'forcedelete'],
+  erase: ['create', 'erase'],
 };
 
 /**

@@ -61,7 +61,7 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
       // A busy actor commits again before a read and a write of this host are done.
       if (attempt > 0) await askOwner(host, request, { type: YIELD }).catch(() => {});
       const entry = await host.bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
-      return operation === 'forcedelete'
+      return operation === 'forcedelete' || operation === 'erase'
         ? remove(host, request, entry)
         : update(host, request, entry, edit, warnings);
     });
