@@ -96,6 +96,13 @@ export const API_MESSAGES: readonly MessageRow[] = [
   row('forcedelete', 'Removes the actor without running its machine.', 'nothing', 'a Status'),
   row('erase', 'Removes the actor and all that the store holds of it. `dryRun`.', 'nothing', 'a Status'),
   row(
+    'retry',
+    "Continues the actor's failed work, and redelivers its dead letters in their order. `dryRun`.",
+    'nothing, or the `continue` of the last reply',
+    'a RepairResult',
+  ),
+  row('cancel', "Gives up the actor's failed or hanging work. `dryRun`.", 'nothing', 'a RepairResult'),
+  row(
     'get',
     'Reads the object from the leader; with `asOf`, as it was at a revision or time.',
     'nothing',

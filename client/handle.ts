@@ -1,7 +1,12 @@
 // A typed handle on one object of a kind from `defineKind`.
 
 import { checkedLogQuery, type LogEntryOf, type LogQuery, type LogRange } from '../messaging/actor-log.ts';
-import type { ActorEdit, StoredActorState } from '../messaging/actor-operations.ts';
+import type {
+  ActorEdit,
+  RepairOptions,
+  RepairResult,
+  StoredActorState,
+} from '../messaging/actor-operations.ts';
 import { HEADER, isReply } from '../messaging/envelope.ts';
 import type { ActorId } from '../messaging/identity.ts';
 import { appliedWithoutResult } from '../messaging/outcome.ts';
@@ -131,6 +136,30 @@ export class ActorRef<
   async edit(edit: ActorEdit<State>, options?: { readonly dryRun?: boolean }): Promise<StoredActorState> {
     return (await this.#rawClient.ask('edit', this.id, { body: taggedJson(edit), options }))
       .value as StoredActorState;
+  }
+
+  /**
+   * Continues the actor's failed work with the same idempotency keys, and redelivers the dead letters that are addressed
+   * to it in their order. It changes nothing if nothing has failed. Errors: that of the first dead letter that fails
+   * again, which is kept with those after it.
+   */
+  async retry(options?: RepairOptions): Promise<RepairResult> {
+    const ask = async (body?: object, given = options) =>
+      (await this.#rawClient.ask('retry', this.id, { body, options: given })).value as RepairResult;
+    let total = await ask();
+    while (total.continue !== undefined) {
+      const next = await ask({ continue: total.continue }, { dryRun: options?.dryRun });
+      total = { ...next, work: total.work, messages: total.messages + next.messages };
+    }
+    return total;
+  }
+
+  /**
+   * Gives up the actor's failed or hanging work. An invocation takes its `onError`, and a handler's call fails. Dead
+   * letters are kept. Errors: `NOT_FOUND`.
+   */
+  async cancel(options?: RepairOptions): Promise<RepairResult> {
+    return (await this.#rawClient.ask('cancel', this.id, { options })).value as RepairResult;
   }
 
   /** Removes the actor at once, without its machine, finalizers, admission or outbox. Errors: `NOT_FOUND`. */

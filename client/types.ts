@@ -1,5 +1,10 @@
 // The client's types: the options and results of its verbs, watch events and facts.
-export type { ActorEdit, StoredActorState } from '../messaging/actor-operations.ts';
+export type {
+  ActorEdit,
+  RepairOptions,
+  RepairResult,
+  StoredActorState,
+} from '../messaging/actor-operations.ts';
 export type { Fact } from '../messaging/fact.ts';
 export type {
   ChangeCause,

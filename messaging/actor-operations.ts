@@ -3,7 +3,7 @@ import { TroupeError } from '../schemas/errors.ts';
 import { isPlainObject } from '../schemas/json.ts';
 import { checkedOptions } from './verb-options.ts';
 
-export const OPERATIONS = ['pause', 'resume', 'edit', 'forcedelete', 'erase'] as const;
+export const OPERATIONS = ['pause', 'resume', 'edit', 'forcedelete', 'erase', 'retry', 'cancel'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
 // COMPAT(0.4.0): it refuses a record whose version it does not know.
@@ -28,6 +28,24 @@ export interface StoredActorState {
   readonly revision: number;
   readonly state: unknown;
   readonly context: Readonly<Record<string, unknown>>;
+}
+
+/** The reply to `retry` and `cancel`. With `dryRun`, it counts what they would do. */
+export interface RepairResult {
+  readonly apiVersion: 'troupe.dev/v1';
+  readonly kind: 'RepairResult';
+  /** The number of steps, invocations and machines that were continued or given up. */
+  readonly work: number;
+  /** The number of dead letters that were redelivered. */
+  readonly messages: number;
+  /** Set if further dead letters wait. Send it in the body of another `retry`, as the client does. */
+  readonly continue?: string;
+}
+
+export interface RepairOptions {
+  /** A repeat with this ID does not continue or give up work a second time. */
+  readonly requestId?: string;
+  readonly dryRun?: boolean;
 }
 
 /** Errors: `BAD_REQUEST`. */

@@ -160,6 +160,8 @@ const MUTATIONS = new Set([
   'edit',
   'forcedelete',
   'erase',
+  'retry',
+  'cancel',
   'redeliver',
 ]);
 

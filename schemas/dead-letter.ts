@@ -31,6 +31,8 @@ const deadLetterSpec = struct(
   },
   {
     message: meta(text, 'The text of the last failure.'),
+    stack: meta(text, 'Up to 10 frames of the exception, if one is the cause.'),
+    release: meta(text, 'The ID of the release in which it failed.'),
     sender: meta(text, 'The key of the actor that sent it.'),
     receiver: meta(receiver, 'The actor that it was sent to.'),
     type: meta(text, 'The type of the event, or the subject of the publication.'),

@@ -38,6 +38,8 @@ const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: strin
   edit: ['create', 'edit'],
   forcedelete: ['create', 'forcedelete'],
   erase: ['create', 'erase'],
+  retry: ['create', 'retry'],
+  cancel: ['create', 'cancel'],
 };
 
 /**

@@ -11,6 +11,10 @@ export interface StuckCondition {
   readonly lastTransitionTime: string;
   /** The stack of the exception, if one is the cause. */
   readonly stack?: string;
+  /** The ID of the release in which the work failed. */
+  readonly release?: string;
+  /** The user's name of the work: an invocation, a handler, an effect, a timer or an event. */
+  readonly name?: string;
 }
 
 /** Undefined for an actor that can proceed. Lists select the others with the field selector `stuck=true`. */

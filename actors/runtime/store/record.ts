@@ -337,9 +337,19 @@ export interface StuckCause {
   readonly source: StuckSource;
   /** RFC 3339. */
   readonly since: string;
-  readonly reason: 'StepFailed' | 'NotStorable' | 'TooLarge' | 'Refused' | 'Unreadable' | 'OutboxBlocked';
+  readonly reason:
+    | 'StepFailed'
+    | 'NotStorable'
+    | 'TooLarge'
+    | 'Refused'
+    | 'Unreadable'
+    | 'OutboxBlocked'
+    | 'Failed'
+    | 'KeepsFailing';
   readonly message: string;
   readonly stack?: string;
+  readonly release?: string;
+  readonly name?: string;
 }
 
 /** What the actor cannot get past. The cause ends when the record no longer has it. */
