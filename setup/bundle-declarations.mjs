@@ -6,6 +6,8 @@ import { LIBRARY_ENTRIES } from './bundle-library.mjs';
 /** The index of a kernel layer keeps only the statements with a name that one of its importers mentions. */
 const LAYER_INDEX = /^actors[\\/](runtime|machines|resources)[\\/]index$/;
 const EXPORT = /^export (?:type )?\{([^}]*)\} from .*\n/gm;
+/** The NATS client is bundled, so a connection has the type of the application's own copy, or `any` without one. */
+const NATS_IMPORT = /^import .* from '@nats-io\//gm;
 
 export function copyDeclarations(root) {
   const outdir = join(root, 'dist/lib/types');
@@ -16,7 +18,8 @@ export function copyDeclarations(root) {
   );
   for (const [path, text] of reachedDeclarations(root, entries, augmenting)) {
     mkdirSync(join(outdir, dirname(path)), { recursive: true });
-    writeFileSync(join(outdir, `${path}.d.ts`), text.replace(/^ +(?![ *])/gm, ''));
+    const compact = text.replace(/^ +(?![ *])/gm, '');
+    writeFileSync(join(outdir, `${path}.d.ts`), compact.replace(NATS_IMPORT, '// @ts-ignore\n$&'));
   }
   writeFileSync(join(outdir, 'package.json'), '{ "type": "commonjs" }\n');
 }

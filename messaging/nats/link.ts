@@ -1,13 +1,12 @@
 // One NATS connection, with its status, status listeners and requests that always time out. Nothing is queued while it
 // is disconnected: a request fails immediately with UNAVAILABLE, and the caller decides whether to retry.
-import {
-  errors,
-  type Msg,
-  type NatsConnection,
-  type PermissionViolationError,
-  type Status,
-  type Subscription,
-  type SubscriptionOptions,
+import type {
+  Msg,
+  NatsConnection,
+  PermissionViolationError,
+  Status,
+  Subscription,
+  SubscriptionOptions,
 } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BusStatus, Clock, Headers, Random, Timer, Trace } from '../ports.ts';
@@ -185,7 +184,8 @@ export class Link {
     try {
       return await this.#mux.request(this.route(subject), data, headers, timeoutMs, all);
     } catch (error) {
-      if (error instanceof errors.ClosedConnectionError) throw offline(subject);
+      // No instanceof: a borrowed connection comes from another copy of the client package.
+      if ((error as Error).name === 'ClosedConnectionError') throw offline(subject);
       throw error;
     }
   }

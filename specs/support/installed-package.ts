@@ -51,11 +51,11 @@ export async function installPackage(source: PackageSource = 'checkout'): Promis
 }
 
 /** Creates the project in `work`. Returns the argument of `npm install`, as the two functions below do. */
-async function install(work: string, spec: string): Promise<string> {
+async function install(work: string, spec: string, ...flags: string[]): Promise<string> {
   const directory = join(work, 'project');
   await mkdir(directory);
   await writeFile(join(directory, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  await run(directory, 'npm', 'install', ...NPM_FLAGS, spec);
+  await run(directory, 'npm', 'install', ...NPM_FLAGS, ...flags, spec);
   return spec;
 }
 
@@ -77,7 +77,7 @@ async function installFromCheckout(work: string): Promise<string> {
     return tarball();
   }
   await run(ROOT, 'npm', 'pack', '--loglevel=error', '--pack-destination', work);
-  const spec = await install(work, await tarball());
+  const spec = await install(work, await tarball(), '--engine-strict');
   if (saved) {
     const draft = await mkdtemp(`${saved}-`);
     await run(work, 'cp', '-a', '.', draft);

@@ -72,9 +72,9 @@ test('a replica loads no built-in workload kind, agent, gateway or CEL', async (
   await write('loaded.js', PROGRAM + report);
   const files: string[] = JSON.parse(await node('loaded.js', server.url));
   const packages = new Set(files.map((file) => /node_modules\/([^/]+)/.exec(file)![1]));
-  expect([...packages].sort()).toEqual(['@nats-io', 'fp-ts', 'io-ts', 'troupe', 'tweetnacl', 'xstate']);
+  expect([...packages].sort()).toEqual(['fp-ts', 'io-ts', 'troupe', 'xstate']);
   const own = files.filter((file) => file.includes('/troupe/dist/'));
-  expect(own.map((file) => basename(file))).toEqual(['actors.cjs', 'core.cjs']);
+  expect(own.map((file) => basename(file))).toEqual(['actors.cjs', 'core.cjs', 'nats-io.cjs']);
   // The minifier continues a long string on the next line.
   const code = readFileSync(own[1]!, 'utf8').replaceAll('\\\n', '');
   const modules: string[] = code.match(/(?<=")[\w/-]+\.ts(?="\()/g)!;
@@ -180,4 +180,21 @@ test('sim explore exits with 0 for a pass, 1 for a failure and 2 if it lacks sam
     code: 2,
     stdout: expect.stringContaining('needs a sample'),
   });
+});
+
+test("serve uses a connection from the application's own copy of the NATS client, and leaves it open", async () => {
+  await using server = await userNats(JETSTREAM);
+  await write(
+    'own-connection.js',
+    `import { connect } from '${require.resolve('@nats-io/transport-node')}';
+    import { defineHandlers, serve } from 'troupe/actors';
+    const Counter = defineHandlers({ kind: 'Counter', state: { n: 0 }, handlers: { add: async ({ state }) => ++state.n } });
+    const nats = await connect({ servers: process.argv[2] });
+    const app = await serve({ nats, kinds: [Counter] });
+    const counts = [await Counter.of(app, 'a').add(), await Counter.of(app, 'a').add()];
+    await app.close();
+    console.log(counts.join(), nats.isClosed());
+    await nats.close();`,
+  );
+  expect(await node('own-connection.js', server.url)).toBe('1,2 false\n');
 });
