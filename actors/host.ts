@@ -4,6 +4,7 @@
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { onCodes } from '../messaging/retry.ts';
 import { isUnanswered, whileProgressing } from '../messaging/start-up.ts';
+import { KINDS } from '../schemas/built-in-kinds.ts';
 import { DEVICE_KINDS } from '../schemas/device-resources.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { leaseKind } from '../schemas/lease.ts';
@@ -16,7 +17,7 @@ import { CertificateSigningRequest } from './access/certificates/actor.ts';
 import { FLOW_CONTROL_DEFINITIONS } from './access/flow-control.ts';
 import { nodeEpoch } from './access/node-authorizer/node-epoch.ts';
 import { nodeRules } from './access/node-authorizer/rules.ts';
-import { RBAC_DEFINITIONS } from './access/roles.ts';
+import { RBAC_DEFINITIONS, RoleBinding } from './access/roles.ts';
 import { AccessService } from './access/service.ts';
 import { ServiceAccount } from './access/service-account/actor.ts';
 import { defaultAccount } from './access/service-account/namespace-defaults.ts';
@@ -33,7 +34,6 @@ import { ConfigMap, Secret } from './cluster/configuration/actor.ts';
 import { DeadLetter } from './cluster/dead-letters/actor.ts';
 import { CustomResourceDefinition } from './cluster/definitions/actor.ts';
 import { type KindHosts, startKindHosts } from './cluster/definitions/kind-hosts.ts';
-import { WITH_LOCAL_ADMISSION } from './cluster/definitions/local-admission.ts';
 import { registerCustomKinds } from './cluster/definitions/registration.ts';
 import { garbageCollection } from './cluster/garbage-collector.ts';
 import { HostedCollector } from './cluster/hosting/hosted-collector.ts';
@@ -191,6 +191,15 @@ export interface RunningHost extends AsyncDisposable {
   /** Stops immediately without a handover, to simulate a crash. */
   crash(): void;
 }
+
+/** The built-in kinds as the users' kinds in a host's process see them: with admission, and without actors. */
+const WITH_LOCAL_ADMISSION: readonly ActorDefinition[] = [
+  ...KINDS.map(passiveActor),
+  ...WEBHOOK_CONFIGURATIONS,
+  ...ADMISSION_POLICIES,
+  RoleBinding,
+  ResourceQuota,
+];
 
 const isHosted = (definition: ActorDefinition) => definition.isHosted;
 

@@ -1,5 +1,4 @@
 // Asks the replicas of a user's kind to prepare its stored actors for an earlier release.
-import { SHARED_VERSION_OFFSET } from '../messaging/actor-operations.ts';
 import { definitionKind } from '../schemas/custom/definition.ts';
 import { latestFirst, ROLLBACK, type Rollback, releasesOf } from '../schemas/custom/releases.ts';
 import { TroupeError } from '../schemas/errors.ts';
@@ -37,8 +36,5 @@ export async function requestRollback(
   await client.patch(definitionKind.plural, name, { metadata: { annotations } });
   const newest = Math.max(...releases.started.map((one) => one.version));
   const all = Array.from({ length: newest }, (_, at) => at + 1);
-  // A move needs no running replica, which alone could rewrite the records of format 5.
-  const isMoveOnly = version === undefined && Object.keys(moves).length > 0;
-  const shared = isMoveOnly ? [] : all.map((one) => one + SHARED_VERSION_OFFSET);
-  return [...all.filter((one) => one > request.version), ...shared];
+  return all.filter((one) => one > request.version);
 }

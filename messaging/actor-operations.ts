@@ -6,10 +6,6 @@ import { checkedOptions } from './verb-options.ts';
 export const OPERATIONS = ['pause', 'resume', 'edit', 'forcedelete', 'erase', 'retry', 'cancel'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
-// COMPAT(0.4.0): it refuses a record whose version it does not know.
-/** A record in format 5 stores its version plus this. */
-export const SHARED_VERSION_OFFSET = 500;
-
 /** A change of an actor's stored state. */
 export interface ActorEdit<State extends string = string> {
   /** The state to continue in, such as `shipping.packed`. Other regions of a parallel state keep theirs. */

@@ -1,2 +1,17 @@
 // The version of Troupe that the CLI, the API and the nodes report. A spec checks that it matches package.json.
 export const VERSION = '0.6.0-dev';
+
+/** The number of this release, by which processes compare each other: 6 for 0.6.x. */
+export const RELEASE = 6;
+
+/** A release runs beside the one before it, and refuses older processes. */
+export const OLDEST_PEER = RELEASE - 1;
+
+/** The text for a process, such as `host "h1"`, that is older than {@link OLDEST_PEER}. */
+export function olderProcessText(process: string, version = `0.${OLDEST_PEER - 1}.0 or older`): string {
+  const [peer, own] = [`0.${OLDEST_PEER}`, `0.${RELEASE}`];
+  return (
+    `${process} runs Troupe ${version}, and ${own} runs only beside ${peer} or newer. ` +
+    `Upgrade every process to ${peer} first, or stop the older ones and start them with ${own}`
+  );
+}

@@ -23,7 +23,6 @@ import {
   checkedRetention,
   type Retention,
   saveFactSetting,
-  type View,
   Waker,
 } from '../runtime/index.ts';
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
@@ -135,7 +134,6 @@ async function startKinds(
   });
   stopped.addEventListener('abort', kinds.crash);
   new Waker(kernel, kinds.hosts).start();
-  followBesideOlderReplicas(kernel, kinds.hosts);
   serveHostMetrics([kernel, ...kinds.hosts]);
   return {
     kernel,
@@ -143,19 +141,4 @@ async function startKinds(
     adopted: untilAdopted(view, options.cluster),
     stop: () => kinds.stop().finally(() => kernel.stop()),
   };
-}
-
-/**
- * COMPAT(0.4.0): its replicas do not tell an owner of an operator's write, or of the versions that they store. Each of
- * their heartbeats keeps the temporary views of the hosted kinds open, which show both.
- */
-function followBesideOlderReplicas(kernel: Host, hosts: readonly Host[]): void {
-  const followed = new WeakSet<View>([kernel.view]);
-  const follow = async (host: Host) => {
-    const view = await kernel.view.ofKind(host.hostedKind!);
-    if (!followed.has(view)) view.onChange((change) => host.observeChange(change));
-    followed.add(view);
-  };
-  // A view logs its own failure, and the next heartbeat tries again.
-  kernel.onPeerWithFeed = () => void Promise.allSettled(hosts.map(follow));
 }

@@ -52,12 +52,12 @@ import { PROBE } from './outbox/call-cycles.ts';
 import { callsOf } from './outbox/calls.ts';
 import { handlerMessages } from './outbox/handler-messages.ts';
 import { Outbox } from './outbox/outbox.ts';
+import { largeInputsOf, sharedFormOf } from './record/repeated-values.ts';
 import { IDLE, runningCallOf } from './record/stored-call.ts';
 import { isDeferral, RECALL } from './record/stored-deferred.ts';
 import { needsActivation, outboxOf, wantedInvocations } from './record/stored-machine.ts';
 import { releasesIn } from './releases/kind-releases.ts';
 import { checkUnhandled, checkWrite } from './releases/mixed-steps.ts';
-import { inputsIfReadable, sharedIfReadable } from './releases/record-format.ts';
 import { heldVersion } from './releases/rollback.ts';
 import { LOCAL, type StepRuntime } from './xstate/protocol.ts';
 import type { Effect } from './xstate/step.ts';
@@ -75,8 +75,8 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       upgrades,
       packing,
       isModifiedInPlace: true,
-      share: (record, objectBytes) => sharedIfReadable(host, record, objectBytes),
-      largeInputs: (record) => record.actor.machine?.actors && inputsIfReadable(host, record),
+      share: sharedFormOf,
+      largeInputs: (record) => record.actor.machine?.actors && largeInputsOf(record),
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
     attach: (actor) => new (handlers ? HandlersActor : DurableActor)(definition, rules, host, actor),

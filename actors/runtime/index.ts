@@ -50,9 +50,10 @@ export {
 } from './message.ts';
 export { Runtime } from './runtime.ts';
 export { ACK_DELAY_MS } from './sharding/ack-queue.ts';
-export type { ReadsFormat } from './sharding/heartbeat.ts';
+export { heartbeatIn, releaseFields, releaseOf } from './sharding/heartbeat.ts';
 export type { NodeAuthorizer } from './sharding/mailbox-listener.ts';
 export { preferredHost } from './sharding/owners.ts';
+export type { OldestRelease } from './sharding/peer-releases.ts';
 export { type ActorResponse, Router, type Sender } from './sharding/router.ts';
 export { hasHost } from './sharding/shard-groups.ts';
 export { isHostResponding } from './sharding/unique-name.ts';
@@ -153,7 +154,6 @@ export {
   type LargeInput,
   type SharedForm,
   type Tags,
-  wasShared,
 } from './store/shared-values.ts';
 export {
   ownerOfPosition,

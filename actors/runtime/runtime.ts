@@ -16,12 +16,12 @@ import { type ActorEvent, type ActorMessage, actorMovedError, hostMessage } from
 import { AckQueue } from './sharding/ack-queue.ts';
 import { ActorRequester } from './sharding/actor-requester.ts';
 import { Departures } from './sharding/departures.ts';
-import type { ReadsFormat } from './sharding/heartbeat.ts';
 import { HostMembership } from './sharding/host-membership.ts';
 import { Leases } from './sharding/leases.ts';
 import { MailboxListener, type NodeAuthorizer } from './sharding/mailbox-listener.ts';
 import { MixedReleases } from './sharding/mixed-releases.ts';
 import { NewerRecords } from './sharding/newer-records.ts';
+import { PeerReleases } from './sharding/peer-releases.ts';
 import { type ActorResponse, type LocalState, Router, type Sender } from './sharding/router.ts';
 import { answerPings, subjectsFor } from './sharding/shard-groups.ts';
 import { ShardOwnership } from './sharding/shard-ownership.ts';
@@ -80,11 +80,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly departures: Departures;
   readonly releases: MixedReleases;
   /** @internal */
+  readonly peers: PeerReleases;
+  /** @internal */
   readonly unseenWrites = new UnseenWrites(this);
   /** @internal Each gets the records of this host's actors that the view does not show, possibly out of order. */
   readonly storedListeners = new Set<ActivationHost['observeStored']>();
-  /** @internal Called for each heartbeat of a host that expects every view to follow every kind. */
-  onPeerWithFeed: (() => void) | undefined;
   messageLog: MessageLog | undefined;
   protected readonly hosts: HostMembership;
   /** Without it, messages from nodes are not served. */
@@ -147,6 +147,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
         stored: () => this.versions.all,
         onPeerStored: this.onPeerStored.bind(this),
       }),
+      admits: (beat) => this.peers.admits(beat, subjects),
       holds: () => this.shards.all,
       release: () => this.releases.announcement,
       since: () => this.leases.since,
@@ -158,6 +159,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.releases = new MixedReleases(hosts, name, clock);
     const objects = view.isSelective ? this.objects : undefined;
     this.leases = new Leases({ ...shared, bucket: options.leases, hosts, view, objects, shardGroup });
+    const { leases } = this;
+    this.peers = new PeerReleases({ world, cluster, host: name, shardGroup, limits, hosts, leases });
     this.newerRecords = new NewerRecords({ ...shared, hosts, versions: this.versions, shardGroup });
     this.departures = new Departures(shared);
     this.shards = this.createShards();
@@ -180,8 +183,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
       isUrgent: (shard) => this.releases.needsOther(shard) || !isCapable(),
       leases: this.leases,
       capableHosts: (serving) => this.newerRecords.capableHosts(serving),
-      hasEvenShares: () => this.releases.areAllAnnounced,
-      // COMPAT(0.4.0): its hosts announce no `stored`, and give the indexer an even share.
+      hasEvenShares: () => this.shardGroup !== undefined,
+      // Only hosts with a selective view announce `stored`.
       indexerShard: () =>
         this.view.isSelective && hosts.servingPeers().every(({ stored }) => stored)
           ? indexerShard
@@ -252,6 +255,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     if (shardGroup && !view.follows(shardGroup)) void this.unseenWrites.keepCheckingPaused();
     this.hosts.start();
     await (this.newerRecords.check()?.then(() => this.leases.start()) ?? this.leases.start());
+    const checked = this.peers.checkHolders();
+    if (checked) await checked;
     if (!shardGroup && this.leases.highestSeen > view.revision) await this.checkLeasedRevision();
     await this.shards.balance();
     this.replaced.throwIfAborted();
@@ -397,19 +402,6 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     return this.objects !== undefined;
   }
 
-  get allKeepReceipts(): boolean {
-    return this.hosts.allKeepReceipts;
-  }
-
-  /** Of the hosts in its own shard group. */
-  allReadFormat(): ReadsFormat {
-    return this.hosts.allReadFormat(this.leases.byShard.values());
-  }
-
-  get mayLoseSessions(): boolean {
-    return this.hosts.mayLoseSessions;
-  }
-
   /** Aborted with a `SETUP` error when a newer process with the same name is running. This host has then stopped. */
   get replaced(): AbortSignal {
     return this.replacing.signal;
@@ -459,8 +451,7 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   /** All hosts must know the same stored versions, or they would not agree on who can own a shard. */
   private onPeerStored(stored: ReadableVersions | undefined): void {
     const { shardGroup } = this;
-    if (!stored) this.onPeerWithFeed?.();
-    else if (shardGroup && this.versions.raise(shardGroup, Number(stored[shardGroup]) || 1))
+    if (stored && shardGroup && this.versions.raise(shardGroup, Number(stored[shardGroup]) || 1))
       this.shards.scheduleBalance();
   }
 

@@ -79,11 +79,8 @@ function parseMove(text: string): [string, string] {
 }
 
 async function countIn(client: Client, { plural }: Kind, versions: readonly number[]): Promise<number> {
-  // A record in format 5 can match two versions.
-  const uids = new Set<unknown>();
+  let count = 0;
   for (const version of versions)
-    for (const { metadata } of (await client.list(plural, { fieldSelector: `recordVersion=${version}` }))
-      .items)
-      uids.add(metadata.uid);
-  return uids.size;
+    count += (await client.list(plural, { fieldSelector: `recordVersion=${version}` })).items.length;
+  return count;
 }

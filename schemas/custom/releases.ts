@@ -56,8 +56,6 @@ export interface Releases {
   /** In the order in which they first started. */
   readonly started: readonly StartedRelease[];
   readonly rollback?: Rollback;
-  /** See {@link releaseAnnotation}. */
-  readonly hasFormatMark?: boolean;
 }
 
 const parsed = new WeakMap<object, Releases>();
@@ -80,13 +78,13 @@ export function releasesOf(definition: KubeObject | undefined): Releases {
     );
     const listed = Array.isArray(checked?.releases) ? checked.releases.filter((one) => one?.handlers) : [];
     const started = listed.filter(({ id }) => id !== FORMAT_MARK);
-    parsed.set(annotations, { checked, started, rollback, hasFormatMark: started.length < listed.length });
+    parsed.set(annotations, { checked, started, rollback });
   }
   return parsed.get(annotations)!;
 }
 
-// COMPAT(0.4.0): an unchanged program checks the stored records only if a release with a newer version is listed.
-/** The value of {@link CHECKED_RELEASE}, with a mark in the form of such a release. */
+// COMPAT(0.5.0): it writes format 5 only while the mark is listed, and a record may be too large for format 4.
+/** The value of {@link CHECKED_RELEASE}, with a mark in the form of a release. */
 export function releaseAnnotation(checked: CheckedRelease): string {
   const mark = {
     id: FORMAT_MARK,

@@ -1,5 +1,5 @@
 // Records that earlier releases stored under former field names: they open whole, their pending work resumes, and a
-// host stores the former names again while a host of such a release is running. Each release wrote its own records in
+// host stores the former names again while a host that reads only those is running. Each release wrote its own records in
 // the fixture, and those of 0.3.0 have every renamed field.
 import { readFileSync } from 'node:fs';
 import { DEFINITIONS } from '../../actors/host.ts';
@@ -158,7 +158,7 @@ test('a pod whose record has an outline is served whole, and its next write drop
   expect(await world.pod(name)).toMatchObject({ spec: { nodeName: 'n1' }, status: { phase: 'Running' } });
 });
 
-describe('beside a host of 0.3.0', () => {
+describe('beside a host that reads only former record versions', () => {
   /** The old host holds no shards, so that the new one runs every actor and reads the former names from its view. */
   async function start() {
     const world = await HeartbeatWorld.start(2);
@@ -166,7 +166,7 @@ describe('beside a host of 0.3.0', () => {
     const bus = world.network.bus('old');
     let number = 0;
     const beat = (state: string) => {
-      const body = { host: 'old', incarnation: 'a', number: ++number, state, reads: READS, sessions: true };
+      const body = { host: 'old', incarnation: 'a', number: ++number, state, reads: READS, troupe: 5 };
       bus.publish(subjectsOf(world.cluster).hostBeat('old'), encode(body));
     };
     const advance = async (seconds: number) => {

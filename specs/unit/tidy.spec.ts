@@ -45,7 +45,7 @@ const LAYERS = [
 ];
 const KERNEL = ['actors/runtime', 'actors/machines', 'actors/resources'];
 /** The files of schemas/ that the runtime may import. None of them knows an object. */
-const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|group-by|json|time)\.ts$/;
+const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|group-by|json|time|version)\.ts$/;
 /** The two kinds that actors/resources implements itself: Events, and the definitions of users' kinds. */
 const RESOURCE_KINDS = ['Event', 'CustomResourceDefinition'];
 

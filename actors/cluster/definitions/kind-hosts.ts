@@ -20,10 +20,8 @@ import {
   KERNEL_LIMITS,
   type OpenBuckets,
   openBuckets,
-  resolveLimits,
 } from '../../resources/index.ts';
-import { backlogLimits, CompactedLog, Router, View, WAKE } from '../../runtime/index.ts';
-import { garbageCollection } from '../garbage-collector.ts';
+import { Router, WAKE } from '../../runtime/index.ts';
 import { serveRepublishing, withSubscriptionsIn } from '../hosting/pod-streams.ts';
 import { connectService, type ServiceOptions } from '../hosting/service-connection.ts';
 import { withPacedLeases, withSharedLeases } from '../hosting/shared-leases.ts';
@@ -38,7 +36,7 @@ export type KindHostOptions = Pick<
     /** How long `stop` waits for running work before the handover. Default: 0. */
     readonly drainMs?: number;
     /** With `view`: the host in this process. */
-    readonly kernel?: Pick<Host, 'allReadFormat'>;
+    readonly kernel?: Pick<Host, 'peers'>;
     /** With `view`: the built-in kinds that the process knows, with their admission. */
     readonly builtIn?: readonly ActorDefinition[];
     /** With `view`: the result of `withSharedLeases`, if the process already watches the leases through it. */
@@ -54,13 +52,11 @@ export interface KindHosts {
 
 /** With `view`, the kinds run in the process of one of the cluster's hosts. Otherwise this process is a service. */
 export async function startKindHosts(options: KindHostOptions): Promise<KindHosts> {
-  const { definitions, cluster, name, limits, freeDiskBytes } = options;
+  const { definitions, cluster, name, limits, freeDiskBytes, kernel } = options;
   checkDistinct(definitions);
   const service = options.view ? undefined : await connectService(options);
-  const { world, view: given } = service ?? options;
-  // COMPAT(0.2.0): hosts of that release do not admit a service's writes.
-  const builtIn = (service ?? options).builtIn ?? (await import('./local-admission.ts')).WITH_LOCAL_ADMISSION;
-  const view = given ?? (await wholeView(options));
+  const { world, builtIn = [] } = service ?? options;
+  const view = (service ?? options).view!;
   const ownView = options.view ? undefined : view;
   const hosts: Host[] = [];
   const kinds = { world, cluster, definitions };
@@ -102,13 +98,13 @@ export async function startKindHosts(options: KindHostOptions): Promise<KindHost
       const own = {
         definitions: [...builtIn, definition],
         hostedKind: definition.kind.plural,
-        // COMPAT(0.2.0): hosts of that release do not collect the garbage of hosted kinds.
-        sharedRule: given ? undefined : garbageCollection(),
       };
       const host = await Host.start({ ...shared, ...own, view }, paced);
       hosts.unshift(host);
       startStreams(host, consumers, definition, service?.podNamespace);
-      followRollbacks(host, definition, () => (service ?? options.kernel)?.allReadFormat());
+      host.peers.ofCluster =
+        service?.oldestRelease ?? (kernel && (() => kernel.peers.oldest(definition.kind.plural)));
+      followRollbacks(host, definition);
       publishInEachEpoch(host, definition);
       if (service) wakeLateArrivals(host);
     };
@@ -149,13 +145,6 @@ function checkDistinct(definitions: readonly ActorDefinition[]): void {
     plurals.add(kind.plural);
     names.add(name);
   }
-}
-
-// COMPAT(0.2.0): hosts of that release do not feed a service's view.
-async function wholeView(options: KindHostOptions): Promise<View> {
-  const { clock, trace } = options.world;
-  const bucket = new CompactedLog((await openBuckets(options)).buckets.objects);
-  return new View({ bucket, clock, trace, ...backlogLimits(resolveLimits(options.limits)) });
 }
 
 /**

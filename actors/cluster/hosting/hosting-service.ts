@@ -9,6 +9,7 @@ import { userInbox } from '../../../messaging/user-subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { activeCredential, userOf } from '../../access/credentials.ts';
 import { type Host, type OpenBuckets, streamErrorHeaders } from '../../resources/index.ts';
+import { releaseFields } from '../../runtime/index.ts';
 import type { Caller } from './caller.ts';
 import { admitForService } from './cluster-admission.ts';
 import { changesAfter, checkNeeds, objectsPage, scanPage } from './feed-handler.ts';
@@ -49,6 +50,7 @@ export class HostingService {
       this.inFlight.add(done);
     };
     this.subscription = world.bus.subscribe(subjects.hostings, accept, { queue: SERVICE_GROUP });
+    this.host.peers.followReplicas(stopped);
     stopped.addEventListener('abort', () => {
       this.subscription?.unsubscribe();
       this.closing.abort();
@@ -120,17 +122,13 @@ export class HostingService {
     if (typeof part?.head !== 'object' || part.head === null)
       throw new TroupeError('BAD_REQUEST', 'the request has no arguments');
     switch (operation) {
-      case 'open':
+      case 'open': {
         if (caller) await checkNeeds(host, caller, part);
-        return [
-          {
-            head: {
-              settings: this.opened.settings,
-              grant: caller?.grant,
-              readsFormat: host.allReadFormat() ?? null,
-            } satisfies Opened,
-          },
-        ];
+        const { release = 0, process } = host.peers.oldest('') ?? {};
+        const { settings } = this.opened;
+        const head: Opened = { settings, grant: caller?.grant, ...releaseFields('opened', release), process };
+        return [{ head }];
+      }
       case 'objects':
         return objectsPage(host, caller, part);
       case 'changes':

@@ -37,9 +37,10 @@ export interface Opened {
   readonly settings: ClusterSettings;
   /** Undefined for an administrator. */
   readonly grant?: ServiceGrant;
-  // COMPAT(0.4.0): absent from its hosts.
-  /** Whether all hosts read the newest record format; null while that is not known. */
-  readonly readsFormat?: boolean | null;
+  /** The oldest release among the hosts, or 0 while that is not known. Read it with `releaseOf`. */
+  readonly troupe?: number;
+  /** A host of that release. */
+  readonly process?: string;
 }
 
 /** The arguments of `objects`, `changes` and `scan`. Their replies are a {@link FeedPosition}, followed by entries. */

@@ -5,7 +5,8 @@ import type { Consumers } from '../../../messaging/jetstream.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
-import { hasCode } from '../../../schemas/errors.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { OLDEST_PEER, olderProcessText } from '../../../schemas/version.ts';
 import { digestIfIdle } from '../../machines/index.ts';
 import {
   type ActorDefinition,
@@ -18,8 +19,14 @@ import {
   resolveLimits,
   watchedKinds,
 } from '../../resources/index.ts';
-import type { ReadsFormat } from '../../runtime/index.ts';
-import { backlogLimits, pluralOf, View } from '../../runtime/index.ts';
+import {
+  backlogLimits,
+  heartbeatIn,
+  type OldestRelease,
+  pluralOf,
+  releaseOf,
+  View,
+} from '../../runtime/index.ts';
 import { clusterAdmission } from './cluster-admission.ts';
 import { ClusterLink } from './cluster-link.ts';
 import { Feed } from './feed.ts';
@@ -30,7 +37,10 @@ import { relayedBus } from './relayed-bus.ts';
 import { withSharedLeases } from './shared-leases.ts';
 import { relayedConsumers } from './stream-relay.ts';
 
-const FORMAT_CHECK_MS = 2_000;
+const RELEASE_CHECK_MS = 2_000;
+/** Longer than the interval of a host's heartbeats. */
+const LISTEN_MS = 1_500;
+const ANY_HOST = 'a host of the cluster';
 
 export interface ServiceConnection {
   readonly world: World;
@@ -40,7 +50,7 @@ export interface ServiceConnection {
   /** Set if the service has the identity of a pod. */
   readonly podNamespace?: string;
   /** Of the cluster's hosts. */
-  allReadFormat(): ReadsFormat;
+  oldestRelease(): OldestRelease | undefined;
   /** Not started yet. */
   readonly view: View;
   /** The built-in kinds, with the admission that stands for that of the cluster's hosts. */
@@ -53,19 +63,15 @@ export interface ServiceOptions extends OpenBucketsOptions {
   readonly credential?: string;
 }
 
-/** Undefined if no host of the cluster serves the hosting protocol. Errors: `FORBIDDEN`, `UNAUTHORIZED`. */
-export async function connectService(options: ServiceOptions): Promise<ServiceConnection | undefined> {
+/** Errors: `FORBIDDEN`, `UNAUTHORIZED`, and `SETUP` if a host of the cluster is too old. */
+export async function connectService(options: ServiceOptions): Promise<ServiceConnection> {
   const { world, cluster, credential, definitions } = options;
   const link = new ClusterLink(world, cluster, credential);
   const needs = needsOf(definitions);
-  const reply = await link.read('open', needs).catch((error) => {
-    // COMPAT(0.2.0): hosts of that release do not serve the protocol, so the service follows the whole bucket.
-    const isUnanswered = hasCode(error, 'UNAVAILABLE', 'TIMEOUT') && !error.details.troupeCode;
-    if (credential || !isUnanswered) throw error;
-    world.trace.log('warn', "following all kinds, because the cluster's hosts are older than this service");
-  });
-  if (!reply) return undefined;
-  const { settings, grant } = reply[0]!.head as Opened;
+  const first = (await link.read('open', needs))[0]!.head as Opened;
+  if (first.troupe === undefined && releaseOf(first) < OLDEST_PEER)
+    throw new TroupeError('SETUP', olderProcessText(await olderHost(link)));
+  const { settings, grant } = first;
   const relayed = (name: RelayedBucket['name']) =>
     new RelayedBucket(link, name, name === 'objects' ? (): number => view.epoch : undefined);
   const opened = grant
@@ -100,7 +106,7 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
   return {
     world: grant ? { ...world, bus: relayedBus(link, grant) } : world,
     opened,
-    allReadFormat: formatOfHosts(link, needs, reply[0]!.head as Opened),
+    oldestRelease: releaseOfHosts(link, needs, first),
     consumers: grant && !grant.serviceAccount ? relayedConsumers(link) : undefined,
     podNamespace: grant?.serviceAccount && grant.namespace,
     view,
@@ -112,18 +118,36 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
   };
 }
 
+/** An older host does not name itself in its reply. Only an administrator may listen to its heartbeats. */
+async function olderHost({ world: { bus, clock }, subjects, credential }: ClusterLink): Promise<string> {
+  let name = ANY_HOST;
+  if (credential) return name;
+  const listener = bus.subscribe(subjects.hostBeats, (message) => {
+    const beat = heartbeatIn(message, subjects);
+    if (beat && releaseOf(beat) < OLDEST_PEER) name = `host "${beat.host}"`;
+  });
+  await clock.sleep(LISTEN_MS);
+  listener.unsubscribe();
+  return name;
+}
+
 /** A service does not get the hosts' heartbeats, so it asks again in the background while it uses the answer. */
-function formatOfHosts(link: ClusterLink, needs: Needs, first: Opened): () => ReadsFormat {
+function releaseOfHosts(link: ClusterLink, needs: Needs, first: Opened): () => OldestRelease | undefined {
   const { clock } = link.world;
-  let [opened, askedAt] = [first, clock.monotonic()];
+  let opened = first;
+  let askedAt = clock.monotonic();
+  let answeredAt = askedAt;
   const ask = async () => {
     askedAt = clock.monotonic();
     opened = (await link.call('open', [{ head: needs }]))[0]!.head as Opened;
+    answeredAt = clock.monotonic();
   };
   return () => {
-    // The last answer holds while no host replies.
-    if (clock.monotonic() - askedAt >= FORMAT_CHECK_MS) ask().catch(() => {});
-    return opened.readsFormat === null ? undefined : opened.readsFormat === true;
+    const nowMs = clock.monotonic();
+    if (nowMs - askedAt >= RELEASE_CHECK_MS) ask().catch(() => {});
+    const release = releaseOf(opened);
+    if (release === 0 || nowMs - answeredAt >= 2 * RELEASE_CHECK_MS) return undefined;
+    return { release, process: opened.process ?? ANY_HOST };
   };
 }
 

@@ -4,20 +4,12 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import type { Releases } from '../../../schemas/custom/releases.ts';
-import {
-  type ActorRecord,
-  type ReadsFormat,
-  type Runtime,
-  UPGRADE,
-  versionOf,
-  wasShared,
-} from '../../runtime/index.ts';
+import { type ActorRecord, type Runtime, UPGRADE, versionOf } from '../../runtime/index.ts';
 import { asDurable, type DurableDefinition, type MachineDefinition } from '../definition/definition.ts';
 import { isOutdated } from '../lifecycle/release.ts';
 import { renameStates } from '../upgrades/rename-states.ts';
 import { nodesOf } from '../xstate/charts.ts';
 import { releasesIn } from './kind-releases.ts';
-import { isRolledBack, RecordFormat, storeUnshared } from './record-format.ts';
 
 const BATCH = 64;
 const CHECK_MS = 2_000;
@@ -49,17 +41,13 @@ export function withMoves(
   return moved.actor.value === value ? record : moved;
 }
 
-/** Rewrites the records that a rollback or the start of an earlier Troupe concerns, until the host stops. */
-export function followRollbacks(host: Runtime, given: MachineDefinition, hostsRead: () => ReadsFormat): void {
+/** Rewrites the records that a rollback concerns, until the host stops. */
+export function followRollbacks(host: Runtime, given: MachineDefinition): void {
   const definition = asDurable(given);
   const { view, world, stopped } = host;
   let isRunning = false;
   let finished: string | undefined;
-  const format = new RecordFormat(host, definition, hostsRead, () => void run());
-  const requested = () => {
-    const { rollback } = releasesIn(view, definition);
-    return rollback || format.returns > 0 ? JSON.stringify([rollback, format.returns]) : undefined;
-  };
+  const requested = () => JSON.stringify(releasesIn(view, definition).rollback);
   const run = async (): Promise<void> => {
     if (isRunning) return;
     isRunning = true;
@@ -67,7 +55,7 @@ export function followRollbacks(host: Runtime, given: MachineDefinition, hostsRe
     while (!stopped.aborted && requested() !== undefined && requested() !== finished) {
       const request = requested();
       try {
-        if ((await rewrite(host, definition, format)) === 0) finished = request;
+        if ((await rewrite(host, definition)) === 0) finished = request;
       } catch (error) {
         if (!stopped.aborted)
           world.trace.log('warn', 'failed to prepare a rollback', { message: String(error) });
@@ -84,15 +72,10 @@ export function followRollbacks(host: Runtime, given: MachineDefinition, hostsRe
 }
 
 /** Resolves to the number of records that needed it, including those of other replicas. */
-async function rewrite(
-  host: Runtime,
-  definition: DurableDefinition,
-  { hasEarlierReader }: RecordFormat,
-): Promise<number> {
+async function rewrite(host: Runtime, definition: DurableDefinition): Promise<number> {
   const releases = releasesIn(host.view, definition);
   const version = heldVersion(releases, definition) ?? Infinity;
-  const unshares = hasEarlierReader || isRolledBack(releases, definition);
-  if (!unshares && Object.keys(releases.rollback?.moves ?? {}).length === 0) return 0;
+  if (version === Infinity && Object.keys(releases.rollback?.moves ?? {}).length === 0) return 0;
   const batch: Promise<unknown>[] = [];
   let count = 0;
   for await (const entry of host.view.idle.records(definition.kind.plural, host.stopped)) {
@@ -100,16 +83,10 @@ async function rewrite(
     entry.compact();
     // A paused actor is moved when it is resumed.
     const mustMove = !record.actor.isPaused && withMoves(record, releases, definition) !== record;
-    const mustUnshare = unshares && wasShared(record.actor);
-    if (versionOf(record) <= version && !mustMove && !mustUnshare) continue;
+    if (versionOf(record) <= version && !mustMove) continue;
     count += 1;
     const id = idOfKey(key);
-    // A machine that has ended or is stuck may take no upgrade step.
-    const { stuck, outgoing } = record.actor;
-    if (mustUnshare && (stuck || outgoing?.isDeleted)) await storeUnshared(host, key);
-    else if (host.accepts(id))
-      batch.push(new Promise((answer) => host.deliver(id, { type: UPGRADE }, answer)));
-    else if (mustUnshare && hasEarlierReader) await storeUnshared(host, key);
+    if (host.accepts(id)) batch.push(new Promise((answer) => host.deliver(id, { type: UPGRADE }, answer)));
     if (batch.length >= BATCH) await Promise.all(batch.splice(0));
   }
   await Promise.all(batch);

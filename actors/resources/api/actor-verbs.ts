@@ -8,14 +8,14 @@ import { isMutation } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { messageIdOf } from '../../runtime/index.ts';
+import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
 import { operate } from '../operations/operate.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkDepth } from '../verbs/verbs.ts';
 import { handleFollowLog, handleReadLog } from './log-verbs.ts';
 import type { ApiReply } from './reads.ts';
-import { type AddressedRequest, checkNotStalled, writeIdentityOf } from './requests.ts';
+import { type AddressedRequest, checkNotStalled } from './requests.ts';
 
 export const ACTOR_VERBS: readonly string[] = ['wait', 'readlog', 'followlog', ...OPERATIONS];
 
@@ -31,7 +31,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
   if (verb === 'readlog') return handleReadLog(host, id, body);
   if (verb === 'followlog') return handleFollowLog(host, kind, id, body);
   checkNotStalled(host);
-  const identity = isMutation(verb, body, options) ? writeIdentityOf(message.headers) : undefined;
+  const identity = isMutation(verb, body, options) ? requestIdentityOf(message.headers) : undefined;
   return operate(host, {
     operation: verb as Operation,
     kind,

@@ -15,7 +15,7 @@ import { eventKind } from '../../../schemas/event.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
-import { messageIdOf, parseNumberHeader, VERBS } from '../../runtime/index.ts';
+import { messageIdOf, parseNumberHeader, requestIdentityOf, VERBS } from '../../runtime/index.ts';
 import { admitAction } from '../admission/actions.ts';
 import type { NodeRules } from '../definition/node-rules.ts';
 import type { Inspector } from '../inspect/inspector.ts';
@@ -44,7 +44,6 @@ import {
   isStreamed,
   STREAM_VERBS,
   streamErrorHeaders,
-  writeIdentityOf,
 } from './requests.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
@@ -325,9 +324,7 @@ export class ApiService {
     const warnings: string[] = [];
     const warn = (text: string) => void warnings.push(text);
     const read = () => perform(id, undefined, host, {});
-    const identity = isMutation(verb, body, options)
-      ? writeIdentityOf(message.headers, host.mayLoseSessions)
-      : undefined;
+    const identity = isMutation(verb, body, options) ? requestIdentityOf(message.headers) : undefined;
     const request = { id: messageIdOf(message.headers), identity, options, user, traceparent };
     const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host).catch(
       async (error: unknown) => {

@@ -1,7 +1,6 @@
 // Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored, because a list
 // with extra objects would make a pruning client delete them.
 
-import { SHARED_VERSION_OFFSET } from '../../../messaging/actor-operations.ts';
 import { keyOf, toToken } from '../../../messaging/identity.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -15,7 +14,6 @@ import {
   type Selector,
 } from '../../../schemas/selector.ts';
 import type { ActorRecord, EntryOf } from '../../runtime/index.ts';
-import { wasShared } from '../../runtime/index.ts';
 
 const MAX_NAME_LENGTH = 253;
 
@@ -64,11 +62,7 @@ export function selectedKey(kind: Kind, { namespace, fields }: ListCriteria): st
 export function matchesCriteria({ object, actor }: ActorRecord, { labels, fields }: ListCriteria): boolean {
   if (labels && !matches(labels, object.metadata.labels ?? {})) return false;
   if (!fields) return true;
-  const asksForShared =
-    wasShared(actor) &&
-    fields.some(({ field, value }) => field === 'recordVersion' && Number(value) > SHARED_VERSION_OFFSET);
-  const version = (actor.version ?? 1) + (asksForShared ? SHARED_VERSION_OFFSET : 0);
-  return matchesFields(fields, object, actor.release?.state ?? actor.value, version);
+  return matchesFields(fields, object, actor.release?.state ?? actor.value, actor.version ?? 1);
 }
 
 export function matchesConverted(object: KubeObject, { convertedFields }: ListCriteria): boolean {

@@ -2,7 +2,6 @@
 
 import { decode, errorHeaders, HEADER, statusOf } from '../../../messaging/envelope.ts';
 import type { Bucket, Headers, Message } from '../../../messaging/ports.ts';
-import type { Identity } from '../../../messaging/session.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import {
   checkedOptions,
@@ -13,7 +12,7 @@ import {
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import { parseOptionsHeader, requestIdentityOf } from '../../runtime/index.ts';
+import { parseOptionsHeader } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 
 export const READ_VERBS = new Set(['get', 'list', 'watch', 'history', 'inspect', 'usage', 'why', 'measure']);
@@ -35,13 +34,6 @@ export interface AddressedRequest {
   readonly traceparent: string | undefined;
   /** The host must see every request, such as for the audit log. */
   readonly isObserved?: boolean;
-}
-
-// COMPAT(0.2.0): an older host forwards a write with its ID alone.
-/** The identity of a client's write. With `mayLoseSessions`, its outcome is also stored under its ID. */
-export function writeIdentityOf(headers: Headers, mayLoseSessions = false): Identity | undefined {
-  const identity = requestIdentityOf(headers);
-  return mayLoseSessions && typeof identity === 'object' ? { ...identity, hasKey: true } : identity;
 }
 
 /** The checked options of an API request. A read may carry them in its body as well as in the header. */

@@ -10,7 +10,13 @@ import { isStatus, TroupeError } from '../../../schemas/errors.ts';
 import { asServed, converted } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { type ActorResponse, messageIdOf, parseNumberHeader, respond } from '../../runtime/index.ts';
+import {
+  type ActorResponse,
+  messageIdOf,
+  parseNumberHeader,
+  requestIdentityOf,
+  respond,
+} from '../../runtime/index.ts';
 import { checkCreation } from '../admission/creation.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
@@ -20,7 +26,7 @@ import { checkDepth } from '../verbs/verbs.ts';
 import { eventDefinition, writeEvent } from './event-writes.ts';
 import { resolveName } from './naming.ts';
 import { finalizeRefusal } from './refusals.ts';
-import { type AddressedRequest, checkNotStalled, writeIdentityOf } from './requests.ts';
+import { type AddressedRequest, checkNotStalled } from './requests.ts';
 
 /** Verbs that carry an event to the actor of a user's kind. `ask` fails when the current state does not handle it. */
 export const EVENT_VERBS: readonly string[] = ['send', 'ask'];
@@ -50,8 +56,6 @@ export async function handleWrite(
   const isEvent = EVENT_VERBS.includes(verb);
   const isMinimal = isEvent && message.headers[HEADER.prefer] === MINIMAL_REPLY;
   const target = { plural, namespace, name };
-  // COMPAT(0.2.0): sends typed patches in a separate field.
-  // A host of an older release would take the `body` of any patch for a merge patch.
   const payload = options.patchType ? { patch: body } : { body };
   const event = isEvent
     ? parseUserEvent(body, kind, definition.isHosted)
@@ -60,16 +64,14 @@ export async function handleWrite(
   const sender = {
     from: address.node === undefined ? 'api' : `node/${address.node}`,
     id,
-    identity: isMutation(verb, given, options)
-      ? writeIdentityOf(message.headers, host.mayLoseSessions)
-      : undefined,
+    identity: isMutation(verb, given, options) ? requestIdentityOf(message.headers) : undefined,
     user,
     traceparent,
     options: { ...options, ...deletion, ...custom, ...(isMinimal && { wants: 'nothing' }) },
     withinMs: actorTimeoutMs(host, message),
     onNoResponders: isEvent ? checkHasHost : undefined,
   };
-  const isOnlyForwarded = isEvent && !user && sender.from === 'api' && !isObserved && !host.mayLoseSessions;
+  const isOnlyForwarded = isEvent && !user && sender.from === 'api' && !isObserved;
   const offersRoute =
     isOnlyForwarded && typeof sender.identity === 'object' && definition.kind.versions?.length === 1;
   const send = (done: ActorResponse) => reply(host, message, kind, done, offersRoute);

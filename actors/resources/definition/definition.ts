@@ -54,8 +54,6 @@ export interface VerbHost {
   };
   /** False after the host was paused or disconnected. */
   readonly hasRecentHeartbeat: boolean;
-  /** @internal True during and shortly after an upgrade from a release without numbered writes. */
-  readonly mayLoseSessions?: boolean;
   /** Sends an event to an actor, and calls `onDone` after the commit. */
   ask(
     id: ActorId,

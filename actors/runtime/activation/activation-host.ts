@@ -43,8 +43,6 @@ export interface ActivationHost {
   onIdle(activation: { readonly id: ActorId }): void;
   /** The newest record version of a kind that every running host can read. */
   newestCommonVersion(plural: string): number;
-  /** False while a host is known to run that would drop receipts. */
-  readonly allKeepReceipts: boolean;
   /** False if its credential limits the host to the records of its own kinds. */
   readonly readsAllKinds: boolean;
   /** True when this process has seen a record under the key. */

@@ -97,12 +97,12 @@ export class ReceiptBook {
     message: ActorMessage,
     result: Result & Partial<Decision>,
   ): CurrentRequest {
-    const { host, cache } = this.actor;
+    const { cache } = this.actor;
     const type = this.keepsReplies ? storedTypeOf(message.event) : undefined;
     const described =
       type === undefined ? entry : { ...entry, type, body: type ? digestOfJson(message.event) : undefined };
-    // COMPAT(0.3.0): its hosts drop receipts. The key also stays while pages cannot be written, as in a full store.
-    if (!this.isChosen && (this.hasMoveFailed || !host.allKeepReceipts)) return described;
+    // The key stays while pages cannot be written, as in a full store.
+    if (!this.isChosen && this.hasMoveFailed) return described;
     const head = [entry.key!, this.expiry(this.retention)] as const;
     if (type === undefined) return { ...entry, key: undefined, receipt: [...head, null] };
     const objectRevision = result.record

@@ -1,5 +1,9 @@
 // What a host publishes about itself every second.
 
+import { decode } from '../../../messaging/envelope.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import type { Subjects } from '../../../messaging/subjects.ts';
+import { RELEASE } from '../../../schemas/version.ts';
 import type { ReadableVersions } from '../store/versions.ts';
 import type { HostIncarnation } from './unique-name.ts';
 
@@ -15,25 +19,45 @@ export interface HostHeartbeat extends HostIncarnation {
   /** `serving`: acquires shards; `leaving`: keeps its shards until handover; `gone`: stopped; `deaf`: not receiving. */
   readonly state: 'serving' | 'leaving' | 'gone' | 'deaf';
   readonly reads: ReadableVersions;
-  // COMPAT(0.1.0): optional in a mixed-version cluster.
-  /** The shards that it holds. Older hosts omit it. */
-  readonly holds?: readonly number[];
-  // COMPAT(0.2.0): absent from a host that drops the header `Troupe-Session` when it forwards a write.
-  readonly sessions?: true;
-  // COMPAT(0.4.0): absent from its hosts. Those that announce a `release` keep receipts, and those of 0.3.0 do not.
-  readonly receipts?: true;
-  // COMPAT(0.4.0): absent from its hosts, which also send no `OUTSIDE_WRITE`.
+  /** The shards that it holds. */
+  readonly holds: readonly number[];
+  /** The number of its release of Troupe. Read it with {@link releaseOf}. */
+  readonly troupe?: number;
+  /** Set if it was not sent by `host`, but to make that process stop (peer-releases.ts). */
+  readonly isRefusal?: true;
   /** From a host that does not follow every kind: the newest record versions that it knows to be stored. */
   readonly stored?: ReadableVersions;
-  // COMPAT(0.4.0): absent from its hosts, which read up to format 4.
-  /** The newest record format that it reads. */
-  readonly format?: number;
   /** In a shard group, the release of its kind that the host runs. */
   readonly release?: string;
   readonly moves?: ShardMoves;
 }
 
-export const RECORD_FORMAT = 5;
+// COMPAT(0.5.0): it has flags in place of the number, and takes a process without them for 0.4.0 or older.
+// They are always sent, because a process of 0.5.0 may start at any time, and acts on the first heartbeat that it gets.
+const FORMER_FLAGS = {
+  heartbeat: { sessions: true, receipts: true, format: 5 },
+  opened: { readsFormat: true },
+} as const;
 
-/** Whether all running processes read {@link RECORD_FORMAT}. Undefined while that is not known. */
-export type ReadsFormat = boolean | undefined;
+/** How a heartbeat, or a host's reply to a service, states a release. */
+export function releaseFields(of: keyof typeof FORMER_FLAGS, release = RELEASE): { troupe: number } {
+  return { troupe: release, ...FORMER_FLAGS[of] };
+}
+
+/** The inverse of {@link releaseFields}. It is 4 for 0.4.0 and all earlier releases. */
+export function releaseOf(fields: { readonly troupe?: number }): number {
+  const { troupe, format, readsFormat } = fields as Record<string, unknown>;
+  if (typeof troupe === 'number') return troupe;
+  return format === 5 || readsFormat === true || readsFormat === null ? 5 : 4;
+}
+
+/** Any client can publish on the subject, so a heartbeat counts only if it is valid and on its own host's subject. */
+export function heartbeatIn({ subject, data }: Message, subjects: Subjects): HostHeartbeat | undefined {
+  try {
+    const beat = decode(data) as HostHeartbeat;
+    const isBeat = typeof beat.host === 'string' && Number.isFinite(beat.number) && beat.reads;
+    return isBeat && !beat.isRefusal && subject === subjects.hostBeat(beat.host) ? beat : undefined;
+  } catch {
+    return undefined;
+  }
+}

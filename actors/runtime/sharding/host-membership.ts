@@ -11,14 +11,13 @@
 // sending heartbeats meanwhile, it reports the state `deaf`, so that others take over although they still receive them.
 
 import { backgroundOf } from '../../../messaging/background-clock.ts';
-import { decode, encode } from '../../../messaging/envelope.ts';
+import { encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { OUTCOME_WINDOW_MS } from '../ledger/outcomes.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import type { ReadableVersions } from '../store/versions.ts';
-import { type HostHeartbeat, RECORD_FORMAT, type ReadsFormat } from './heartbeat.ts';
+import { type HostHeartbeat, heartbeatIn, releaseFields } from './heartbeat.ts';
 import { isNewerIncarnation } from './unique-name.ts';
 
 interface ReceivedHeartbeat {
@@ -39,6 +38,8 @@ export interface HostMembershipOptions {
   /** Undefined if the host does not announce them. */
   readonly stored?: () => ReadableVersions | undefined;
   readonly onPeerStored?: (stored: ReadableVersions | undefined) => void;
+  /** False if the sender of the heartbeat does not count as a member. */
+  readonly admits: (beat: HostHeartbeat) => boolean;
   readonly holds: () => readonly number[];
   readonly release?: () => Pick<HostHeartbeat, 'release' | 'moves'>;
   /** See {@link HostHeartbeat.since}. */
@@ -82,7 +83,6 @@ export class HostMembership {
   private unreturned = 0;
   /** This host's last heartbeat, kept so that it needs no decoding when it is received. */
   private sent: { readonly beat: HostHeartbeat; readonly data: Uint8Array } | undefined;
-  private hostWithoutSessionsAt = Number.NEGATIVE_INFINITY;
   private number = 0;
   private leaving = false;
   private hasWarnedOfDuplicate = false;
@@ -128,9 +128,11 @@ export class HostMembership {
     return this.options.clock.monotonic() - this.listeningSince >= this.options.limits.leaseMs;
   }
 
-  /** True if a copy of a client's write may have lost its session header on another host. */
-  get mayLoseSessions(): boolean {
-    return this.options.clock.monotonic() - this.hostWithoutSessionsAt < OUTCOME_WINDOW_MS;
+  /** False while one of these holders of leases may be running, and has not sent a heartbeat yet. */
+  hasHeard(holders: Iterable<{ readonly host: string }>): boolean {
+    const isKnown = ({ host }: { readonly host: string }) =>
+      host === '' || host === this.options.host || this.peers.has(host);
+    return this.hasHeardAll || [...holders].every(isKnown);
   }
 
   /** The sorted names of the hosts that acquire shards, including this one unless it is leaving. */
@@ -142,10 +144,15 @@ export class HostMembership {
     return [...names].sort();
   }
 
+  /** The last heartbeats of the other hosts. */
+  runningPeers(): HostHeartbeat[] {
+    this.sweep();
+    return Array.from(this.peers.values(), ({ beat }) => beat);
+  }
+
   /** The last heartbeats of the other hosts that acquire shards. */
   servingPeers(): HostHeartbeat[] {
-    this.sweep();
-    return [...this.peers.values()].flatMap(({ beat }) => (beat.state === 'serving' ? beat : []));
+    return this.runningPeers().filter(({ state }) => state === 'serving');
   }
 
   /** Sends a heartbeat now, because its content has changed. */
@@ -168,7 +175,7 @@ export class HostMembership {
   /** True if that host's heartbeat does not list the shard, whatever its lease says. */
   disownsShard(host: string, incarnation: string, shard: number): boolean {
     const beat = this.peers.get(host)?.beat;
-    return beat?.incarnation === incarnation && beat.holds !== undefined && !beat.holds.includes(shard);
+    return beat?.incarnation === incarnation && beat.holds?.includes(shard) === false;
   }
 
   /** The newest record version of a kind that every running host can read; 1 during the first lease period. */
@@ -177,22 +184,6 @@ export class HostMembership {
     this.sweep();
     const all = [this.options.reads(), ...[...this.peers.values()].map(({ beat }) => beat.reads)];
     return Math.min(...all.map((reads) => reads[plural] ?? 1));
-  }
-
-  /** False while a host is known to run that may drop receipts. */
-  get allKeepReceipts(): boolean {
-    for (const { beat } of this.peers.values())
-      if (!beat.receipts && beat.release === undefined && beat.state !== 'gone') return false;
-    return true;
-  }
-
-  /** Until it has heard all hosts, the leases show whom it has yet to hear. */
-  allReadFormat(leases: Iterable<{ readonly host: string }>): ReadsFormat {
-    for (const { beat } of this.peers.values()) if ((beat.format ?? 0) < RECORD_FORMAT) return false;
-    if (this.hasHeardAll) return true;
-    for (const { host } of leases)
-      if (host !== '' && host !== this.options.host && !this.peers.has(host)) return undefined;
-    return true;
   }
 
   /** The record versions that a host can read; undefined if it has no current heartbeat. */
@@ -286,9 +277,7 @@ export class HostMembership {
       reads: reads(),
       stored: this.options.stored?.(),
       holds,
-      sessions: true,
-      receipts: true,
-      format: RECORD_FORMAT,
+      ...releaseFields('heartbeat'),
       ...this.options.release?.(),
     };
     try {
@@ -299,17 +288,15 @@ export class HostMembership {
     }
   }
 
-  /** Any client can publish on the subject, so invalid heartbeats are ignored. */
   private onMessage(message: Message): void {
+    const { subjects, trace, admits } = this.options;
+    const { sent } = this;
     try {
-      const { sent } = this;
       const isOwn = sent !== undefined && Buffer.compare(sent.data, message.data) === 0;
-      const beat = isOwn ? sent.beat : (decode(message.data) as HostHeartbeat);
-      const isBeat = typeof beat?.host === 'string' && Number.isFinite(beat.number) && beat.reads;
-      // A heartbeat counts only on its own host's subject.
-      if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.onHeartbeat(beat);
+      const beat = isOwn ? sent.beat : heartbeatIn(message, subjects);
+      if (beat && (isOwn || admits(beat))) this.onHeartbeat(beat);
     } catch (error) {
-      this.options.trace.log('error', 'ignoring an invalid heartbeat', { message: String(error) });
+      trace.log('error', 'ignoring an invalid heartbeat', { message: String(error) });
     }
   }
 
@@ -321,7 +308,6 @@ export class HostMembership {
       else this.onDuplicateName(beat);
       return;
     }
-    if (!beat.sessions) this.hostWithoutSessionsAt = now;
     const last = this.peers.get(beat.host)?.beat;
     if (last?.incarnation === beat.incarnation && beat.number <= last.number) return;
     this.deadIncarnations.delete(beat.incarnation);

@@ -35,6 +35,7 @@ export interface LeasesOptions {
   readonly onChange: () => void;
 }
 
+const HOSTS_PREFIX = 'shards';
 const RETRY_DELAY = exponential(50, 2_000);
 
 export class Leases {
@@ -43,6 +44,8 @@ export class Leases {
   since: number | undefined;
   /** The number of lease writes that the watch has shown. It changes whenever a shard moves. */
   changes = 0;
+  /** The holders, in any shard group that the first load has shown, whose lease lacks `seen`, as before 0.5.0. */
+  readonly undatedHolders: { readonly host: string; readonly shardGroup: string | undefined }[] = [];
   private readonly options: LeasesOptions;
   private readonly stopping = new AbortController();
   private current = false;
@@ -172,25 +175,33 @@ export class Leases {
   }
 
   private applyEntry(entry: Entry): void {
-    const [prefix, token = ''] = entry.key.split('.');
+    const [prefix = '', token = ''] = entry.key.split('.');
     this.changes += 1;
-    if (prefix !== this.keyPrefix) return;
+    if (prefix !== this.keyPrefix && this.since !== undefined) return;
     // A deleted key is a lease without a holder.
     const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as
       | Partial<ShardLease>
       | undefined;
     const text = (given: unknown) => (typeof given === 'string' ? given : '');
-    this.cacheLease(Number(token), {
+    const lease = {
       host: text(value?.host),
       incarnation: text(value?.incarnation),
       finished: value?.finished === true,
       seen: Number.isSafeInteger(value?.seen) ? value!.seen : undefined,
       revision: entry.revision,
-    });
+    };
+    if (prefix === this.keyPrefix) this.cacheLease(Number(token), lease);
+    if (this.since === undefined && lease.seen === undefined) this.addUndated(lease.host, prefix);
+  }
+
+  private addUndated(host: string, prefix: string): void {
+    const shardGroup = prefix === HOSTS_PREFIX ? undefined : prefix;
+    const isListed = this.undatedHolders.some((one) => one.host === host && one.shardGroup === shardGroup);
+    if (host !== '' && !isListed) this.undatedHolders.push({ host, shardGroup });
   }
 
   private get keyPrefix(): string {
-    return this.options.shardGroup ?? 'shards';
+    return this.options.shardGroup ?? HOSTS_PREFIX;
   }
 
   private cacheLease(shard: number, lease: ShardLease): void {

@@ -1,4 +1,4 @@
-// The releases that the hosts of a shard group run, and the shards that have been moved to one of them.
+// The releases of a user's kind that its replicas run, and the shards that have been moved to one of them.
 //
 // A move is part of the heartbeats of the host that asked for it, so all hosts compute the same owners. It ends with
 // that host, or with the last host of its release.
@@ -40,12 +40,6 @@ export class MixedReleases {
   /** False while {@link running} may still lack a release. */
   get isComplete(): boolean {
     return this.hosts.hasHeardAll;
-  }
-
-  // COMPAT(0.3.0): its hosts announce no release, and do not compute even shares.
-  /** True if this host and all serving ones have announced their release. */
-  get areAllAnnounced(): boolean {
-    return this.own !== undefined && this.hosts.servingPeers().every(({ release }) => release !== undefined);
   }
 
   get announcement(): Pick<HostHeartbeat, 'release' | 'moves'> {

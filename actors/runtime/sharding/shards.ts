@@ -22,7 +22,7 @@ export interface ShardsOptions {
   readonly limits: RuntimeLimits;
   /** Filters the serving hosts to those that can read all stored records. */
   readonly capableHosts: (serving: readonly string[]) => readonly string[];
-  /** True if all serving hosts compute owners with even shares. */
+  /** True for the replicas of a user's kind, whose CPU limits their actors. */
   readonly hasEvenShares?: () => boolean;
   /** The shard of the built-in kinds whose owner runs the indexer, if all serving hosts give it a smaller share. */
   readonly indexerShard?: () => number | undefined;

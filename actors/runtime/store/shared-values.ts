@@ -6,7 +6,8 @@
 // With a count as the third item, only that many items at the start of an array are shared. With tags, the value
 // is in its plain form there, as a status shows a Date. An input can also be in a page (input-pages.ts). Pure.
 
-import { SHARED_VERSION_OFFSET } from '../../../messaging/actor-operations.ts';
+/** A record in format 5 stores its version plus this. */
+const SHARED_VERSION_OFFSET = 500;
 
 /** Limits what a reader fills in, so a larger record keeps format 4. */
 export const MAX_RESTORED_BYTES = 4 * 1024 * 1024;
@@ -36,13 +37,6 @@ export interface InputPage {
 export interface SharedForm {
   readonly actor: Fields;
   readonly shared: readonly Reference[];
-}
-
-const restored = new WeakSet<object>();
-
-/** True if this `actor` was decoded from format 5. */
-export function wasShared(actor: object): boolean {
-  return restored.has(actor);
 }
 
 const NO_PAGES: readonly InputPage[] = [];
@@ -121,7 +115,6 @@ export function restoreShared(stored: SharedForm): void {
   actor.version = (actor.version as number) - SHARED_VERSION_OFFSET;
   if (actor.version === 1) delete actor.version;
   delete actor.requests;
-  restored.add(actor);
 }
 
 /** Modifies `plain`. */

@@ -1,10 +1,10 @@
-// The shards of a kind's replicas: even shares, and plain hashing beside a replica of 0.3.0.
+// The shards of a kind's replicas: even shares.
 import { evenOwners, preferredHost } from '../../../actors/runtime/sharding/owners.ts';
 import { startCarts } from '../../support/idle-actors.ts';
 
 const shareOf = (owners: (string | undefined)[], host: string) => owners.filter((one) => one === host).length;
 
-test('replicas have even shares, except while one of them announces no release, as those of 0.3.0 do', async () => {
+test('replicas have even shares, which plain hashing would not give', async () => {
   const { world, service, serve } = await startCarts(0);
   const names = ['s1', 's2', 's3'];
   const replicas = [service, await serve('s2'), await serve('s3')].map(({ hosts }) => hosts[0]!);
@@ -16,11 +16,5 @@ test('replicas have even shares, except while one of them announces no release, 
   const even = names.map((name) => shareOf(evenOwners(length, names), name));
   const hashed = Array.from({ length }, (_, shard) => preferredHost(shard, names));
   expect(names.map((name) => shareOf(hashed, name))).not.toEqual(even);
-  expect(await shares()).toEqual(even);
-  const { releases } = replicas[2]!;
-  const { own } = releases;
-  releases.own = undefined;
-  expect(await shares()).toEqual(names.map((name) => shareOf(hashed, name)));
-  releases.own = own;
   expect(await shares()).toEqual(even);
 });

@@ -1,24 +1,16 @@
-// Callers' keys are stored as receipts only while every known host keeps them.
+// Callers' keys are stored as receipts, and those of effects in a bounded table.
 import { OUTCOME_LIMITS } from '../../../actors/runtime/ledger/outcomes.ts';
-import { encode, HEADER } from '../../../messaging/envelope.ts';
+import { HEADER } from '../../../messaging/envelope.ts';
 import { injectLimits } from '../../support/limits.ts';
 import { RuntimeWorld, reply } from '../../support/runtime-world.ts';
 
-test('beside an older host, IDs stay in the table that it reads, which refuses more when it is full', async () => {
-  injectLimits(OUTCOME_LIMITS, { keys: 2 });
+test('the IDs of callers become receipts, and the table of effects refuses more IDs when it is full', async () => {
+  injectLimits(OUTCOME_LIMITS, { keys: 1 });
   const world = new RuntimeWorld();
   await world.host('h1');
   const add = (id: number) => world.send('add', { [HEADER.id]: `id-${id}`, [HEADER.session]: 'key' });
   const current = async () => Object.keys((await world.stored())!.actor.outcomes!.current!);
-  const beat = (number: number, state: string) => {
-    const heartbeat = { host: 'old', incarnation: 'a', number, sentAt: 0, state, reads: {}, sessions: true };
-    world.network.bus('old').publish(world.subjects.hostBeat('old'), encode(heartbeat));
-    return world.clock.advance(10);
-  };
-  await beat(1, 'leaving');
   await add(1);
-  expect(await current()).toContain('key');
-  await beat(2, 'gone');
   await add(2);
   expect(await current()).toContain('receipt');
   expect([await add(1), await add(2)]).toEqual([reply(1), reply(2)]);

@@ -175,18 +175,6 @@ test('an owner follows an operator at once, and resumes an actor even if the not
   expect(running).toBe(0);
 });
 
-test('a replica follows its kinds while one runs that sends no notices', async () => {
-  const { api, run, clock, network, bucket } = await start([Line], 1);
-  await run(api.actor(Line, 'a').send({ type: 'open' }));
-  const beat = { host: 'old', incarnation: 'old', number: 1, sentAt: 0, state: 'leaving', reads: {} };
-  network.bus('old').publish('troupe.spec.beat.host.old', encode(beat));
-  await clock.advance(100);
-  const { key, revision } = await run(bucket.get('lines_spec_dev.default.a'));
-  expect(running).toBe(1);
-  await run(bucket.delete(key, revision));
-  expect(running).toBe(0);
-});
-
 test('the timer of a commit whose outcome was unknown fires', async () => {
   const { api, run, send, clock, network } = await start([Cart], 1);
   await send('a', 'add');
