@@ -50,6 +50,7 @@ export {
 } from './actors/resources/index.ts';
 export type { ActorLimits, Publication, RecordUpgrade, Retention } from './actors/runtime/index.ts';
 export * as toolkit from './actors/workload/toolkit.ts';
+export type { Failure, FailuresOptions } from './client/failures.ts';
 export type { ActorRef, TypedKind } from './client/handle.ts';
 export {
   Client,

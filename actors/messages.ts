@@ -127,6 +127,12 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'a List',
   ),
   row(
+    'failures',
+    "A page of the failed actors of a user's kind, or of `deadletters`, by cause. `cause`, `limit`, `continue`.",
+    'nothing',
+    'a FailureList',
+  ),
+  row(
     'watch',
     'A stream of ADDED, MODIFIED, DELETED and BOOKMARK events, for one name or all (`_`).',
     'nothing',

@@ -8,6 +8,8 @@ import { Session } from '../messaging/session.ts';
 import { ABORTED, sharedAbortController } from '../messaging/shared-abort.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import type { Kind } from '../schemas/kind.ts';
 import type { KubeObject, UntypedObject } from '../schemas/object.ts';
 import { checkArgument } from '../schemas/options.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
@@ -15,6 +17,7 @@ import type { MetricsList } from '../schemas/usage.ts';
 import { DirectRoutes } from './direct-routes.ts';
 import { Discovery } from './discovery.ts';
 import { FactStream } from './facts.ts';
+import { type Failure, type FailuresOptions, findFailures } from './failures.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
 import { evictionOf, parseObjects, withoutTrailingWildcard } from './inputs.ts';
 import type { AnyManifest, Kinds } from './kind-types.ts';
@@ -31,7 +34,7 @@ import { watchObjects } from './resumable-watch.ts';
 import { requestScale } from './scale.ts';
 import { unlessAborted } from './signals.ts';
 import { StoredFacts } from './stored-facts.ts';
-import { collectionOf, kindNamed, parseObjectId } from './target.ts';
+import { collectionOf, kindNamed, parseObjectId, qualifiedKindName } from './target.ts';
 import type {
   Applied,
   ClientOptions,
@@ -165,6 +168,21 @@ export class Client implements AsyncDisposable {
   async redeliver(name: string, options: RequestIdOption = {}): Promise<void> {
     const id = parseObjectId(kindNamed('deadletters'), name);
     await callApi(this.#requester, { verb: 'redeliver', id, options });
+  }
+
+  /**
+   * The failed work of one kind from `defineKind`, or of all, by kind and cause. The most recent cause comes first.
+   * Errors: `FORBIDDEN` for the named kind. Other kinds and dead letters that you may not list cause a warning.
+   */
+  async failures(kind?: string | { readonly kind: Kind }, options: FailuresOptions = {}): Promise<Failure[]> {
+    if (kind === undefined) return findFailures(this, undefined, options);
+    if (typeof kind !== 'string' && !kind?.kind?.plural)
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'kind must be a name, a result of defineKind, or undefined for all',
+      );
+    const name = typeof kind === 'string' ? kind : qualifiedKindName(kind.kind);
+    return findFailures(this, await this.kinds.named(name), options);
   }
 
   /** Returns the current and desired replicas of a workload. With `replicas`, scales it first. */

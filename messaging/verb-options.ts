@@ -37,6 +37,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   list: [...COLLECTION, 'limit', 'continue', 'asOf'],
   watch: [...COLLECTION, 'sendInitialEvents', 'allowWatchBookmarks', 'timeoutSeconds'],
   usage: SELECTORS,
+  failures: ['cause', 'limit', 'continue'],
 };
 
 /** The options allowed in the body of a stream request, by verb. */
@@ -83,6 +84,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   since: POINT,
   limit: WHOLE,
   continue: TEXT,
+  cause: TEXT,
   sendInitialEvents: FLAG,
   allowWatchBookmarks: must('true: bookmarks are the keep-alive of a watch', (value) => value === true),
   timeoutSeconds: WHOLE,

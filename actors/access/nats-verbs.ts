@@ -14,6 +14,7 @@ const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: strin
   why: ['get'],
   usage: ['get'],
   list: ['list'],
+  failures: ['list'],
   watch: ['watch'],
   create: ['create'],
   replace: ['update'],

@@ -60,7 +60,7 @@ export { isHostResponding } from './sharding/unique-name.ts';
 export { OUTSIDE_WRITE } from './sharding/unseen-writes.ts';
 export { Waker } from './sharding/waker.ts';
 export { backlogLimits, type PastChange } from './store/backlog.ts';
-export { headersAfter, MANY_WATCHES } from './store/bucket-reads.ts';
+export { headersAfter, MANY_WATCHES, readEntries, untilCurrent } from './store/bucket-reads.ts';
 export { type ClusterSettings, ensureCluster } from './store/cluster-record.ts';
 export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
@@ -72,7 +72,7 @@ export { allowsSelection, hostView } from './store/host-view.ts';
 export type { IdleSummaryJson } from './store/idle-totals.ts';
 export { readCheckpoint } from './store/index-checkpoint.ts';
 export { IndexReader } from './store/index-reader.ts';
-export { GC_TERM, type IndexRules, STUCK_TERM, wakeTerms } from './store/index-terms.ts';
+export { GC_TERM, type IndexRules, STUCK_TERM, WAKE_TERM, wakeTerms } from './store/index-terms.ts';
 export { lacksInputs, upgradable, withInputs, withPages } from './store/input-pages.ts';
 export { isLargeByHeaders, SNAPSHOT_LIMITS } from './store/kind-size.ts';
 export {

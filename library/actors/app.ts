@@ -1,5 +1,6 @@
 // What `serve` and `connectApp` return: handles on actors, operations, virtual time, and the end of the replica.
 import type { ActorDefinition } from '../../actors/resources/index.ts';
+import type { Failure, FailuresOptions } from '../../client/failures.ts';
 import type { Client } from '../../client/index.ts';
 import { type ActorAddress, resolveActor } from '../../messaging/actor-address.ts';
 import type { ObjectHistory, PointInTime } from '../../messaging/history.ts';
@@ -145,6 +146,19 @@ export class App implements AsyncDisposable {
    */
   metrics(): Promise<string> {
     return this.#parts.metrics();
+  }
+
+  /**
+   * The failed work of one kind, or of all, by kind and cause. The most recent cause comes first.
+   *
+   * @example
+   * ```ts
+   * for (const { cause, actors, message } of await app.failures(Booking)) console.log(cause, actors, message);
+   * ```
+   */
+  async failures(kind?: ActorDefinition, options: FailuresOptions = {}): Promise<Failure[]> {
+    const { client, namespace } = this.#parts;
+    return client.failures(kind, namespace === undefined ? options : { namespace, ...options });
   }
 
   /**

@@ -30,6 +30,7 @@ export {
   type UserScope,
 } from '../../actors/resources/index.ts';
 export type { ActorLimits, Publication, RecordUpgrade } from '../../actors/runtime/index.ts';
+export type { Failure, FailuresOptions } from '../../client/failures.ts';
 export type { ActorRef, TypedKind } from '../../client/handle.ts';
 export type { ActorAddress } from '../../messaging/actor-address.ts';
 export type { LogQuery, LogRange } from '../../messaging/actor-log.ts';

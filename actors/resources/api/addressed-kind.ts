@@ -6,7 +6,7 @@ import { servedKind, unknownKind } from '../registry/discovery.ts';
 import type { Registry } from '../registry/registry.ts';
 
 /** Verbs that can address a collection. */
-const COLLECTION_VERBS = new Set(['list', 'watch', 'usage', 'inspect']);
+const COLLECTION_VERBS = new Set(['list', 'watch', 'usage', 'inspect', 'failures']);
 
 /** Errors: `BAD_REQUEST`, and that of an unknown kind. */
 export function addressedKind(registry: Registry, { plural, namespace, name, verb }: ApiAddress): Kind {
@@ -24,6 +24,9 @@ export function addressedKind(registry: Registry, { plural, namespace, name, ver
   }
   if (isSingleObject && name === '' && verb !== 'create') {
     throw new TroupeError('BAD_REQUEST', 'resource name may not be empty');
+  }
+  if (verb === 'failures' && name !== '') {
+    throw new TroupeError('BAD_REQUEST', 'failures are listed for a kind: the name must be "_"');
   }
   return kind;
 }

@@ -27,6 +27,7 @@ import { checkDepth } from '../verbs/verbs.ts';
 import { ACTOR_VERBS, handleActorVerb } from './actor-verbs.ts';
 import { addressedKind } from './addressed-kind.ts';
 import { ApiTelemetry } from './api-telemetry.ts';
+import { FailurePages } from './failure-pages.ts';
 import { IndexedLists } from './indexed-list.ts';
 import { verbsOf } from './kind-verbs.ts';
 import { asBatch, asList } from './list-reply.ts';
@@ -58,7 +59,7 @@ export interface ApiServiceOptions {
 }
 
 const HELD = /\.api\.(wait|followlog)\./;
-const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
+const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect', 'failures'] as const;
 
 export class ApiService {
   readonly telemetry: ApiTelemetry;
@@ -71,6 +72,7 @@ export class ApiService {
   private readonly reads: ReadHandler;
   private readonly pastReads: PastReads;
   private readonly indexedLists: IndexedLists;
+  private readonly failurePages: FailurePages;
   private readonly pageRoutes: PageRoutes;
   private service: Subscription | undefined;
   /** Requests in flight, excluding streams and waits for a state. */
@@ -82,6 +84,7 @@ export class ApiService {
     this.reads = new ReadHandler(options.host, options.events);
     this.pastReads = new PastReads(options.host);
     this.indexedLists = new IndexedLists(options.host);
+    this.failurePages = new FailurePages(options.host);
     this.pageRoutes = new PageRoutes(options.host, (message) => void this.accept(message));
     // A kind that is defined later can have `scale`, even if no built-in kind of this host has it.
     this.kindVerbs = new Set(options.host.registry.all.flatMap((one) => [...verbsOf(one).keys()])).add(
@@ -224,6 +227,8 @@ export class ApiService {
       }
       case 'inspect':
         return { value: await this.options.inspector.inspect(address, user) };
+      case 'failures':
+        return { value: await this.failurePages.page(kind, address.namespace, options) };
       case 'list':
         return kind.isSelectableByState && !isPast
           ? this.pageRoutes.serve(request, () => this.list(request, gated))

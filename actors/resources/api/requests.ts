@@ -15,7 +15,17 @@ import type { Kind } from '../../../schemas/kind.ts';
 import { parseOptionsHeader } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 
-export const READ_VERBS = new Set(['get', 'list', 'watch', 'history', 'inspect', 'usage', 'why', 'measure']);
+export const READ_VERBS = new Set([
+  'get',
+  'list',
+  'watch',
+  'history',
+  'inspect',
+  'failures',
+  'usage',
+  'why',
+  'measure',
+]);
 
 export const STREAM_VERBS = ['logs', 'exec', 'attach', 'portforward', 'import'] as const;
 

@@ -50,6 +50,8 @@ export interface LookUpLimits {
   readonly accepts?: (actorKey: string) => boolean;
   /** With more entries than this, the look-up fails with `TOO_LARGE`. */
   readonly maxKeys?: number;
+  /** Omits the actors whose term applies only after this time. */
+  readonly dueBy?: number;
 }
 
 /** Errors of all methods: those of the store. */
@@ -97,19 +99,21 @@ export class IndexReader {
 
   private async find(term: string, options: LookUpOptions & LookUpLimits): Promise<Found<number>> {
     options.signal?.throwIfAborted();
-    const { plural, signal, accepts = () => true, maxKeys = Infinity } = options;
+    const { plural, signal, accepts = () => true, maxKeys = Infinity, dueBy } = options;
+    const isDue = (at = 0) => at <= (dueBy ?? Infinity);
     const after = await this.checkpoint(plural);
     const keys = new Map<string, number>();
     if (after > 0) {
       await untilCurrent(readEntries(this.bucket, { filter: entryFilter(term), signal }), (entry) => {
         const key = parseEntryKey(entry.key)?.actorKey;
+        if (dueBy !== undefined && !isDue(decodeEntry(entry)?.at)) return;
         if (key && entry.operation === 'delete') keys.delete(key);
         else if (key && isOfKind(key, plural) && accepts(key)) keys.set(key, entry.revision);
         if (keys.size > maxKeys) throw new TroupeError('TOO_LARGE', `over ${maxKeys} actors have the term`);
       });
     }
     const { keys: recent, revision } = await this.unindexed(term, after, options);
-    for (const key of recent.keys()) if (accepts(key)) keys.set(key, 0);
+    for (const [key, { header }] of recent) if (isDue(header?.terms[term]) && accepts(key)) keys.set(key, 0);
     return { keys, revision };
   }
 
