@@ -84,6 +84,10 @@ export const SUBJECTS = {
     about:
       'Replies with Prometheus metrics. On `troupe.<cluster>.metrics.hosts` every host replies with its name.',
   },
+  projection: {
+    form: 'troupe.<cluster>.projection.<plural>.<name>',
+    about: 'The replica that runs a projection replies with its position.',
+  },
   join: {
     form: 'troupe.<cluster>.join.<token>',
     about: 'Requests a credential; the only subject a join token may publish to. Served by signing hosts.',

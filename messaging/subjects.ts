@@ -129,6 +129,7 @@ export function subjectsOf(cluster: string) {
     metricsHosts: `${root}.metrics.hosts`,
     ...credentialSubjects(root),
     ...liveSubjects(root),
+    projection: (plural: string, name: string) => `${root}.projection.${plural}.${toToken(name)}`,
     /** A NATS micro service that provisions volumes. */
     storage: (name: string, verb: string) => `${root}.storage.${toToken(name)}.${verb}`,
     /** A Service that is exposed as a NATS subject. */

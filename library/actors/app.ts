@@ -9,6 +9,9 @@ import type { ClusterStreams } from '../cluster-streams.ts';
 import type { DashboardClient } from '../dashboard-client.ts';
 import { createHandler, type Handler, type HandlerParts } from '../http/handler.ts';
 import type { HandlerOptions } from '../http/options.ts';
+import type { Projection } from '../projection/projection.ts';
+import type { Projections } from '../projection/projections.ts';
+import type { ApplyChanges, ProjectionOptions } from '../projection/types.ts';
 import type { VirtualTime } from '../virtual-time.ts';
 import type { Health } from './tier.ts';
 
@@ -20,6 +23,7 @@ export interface AppParts {
   readonly namespace?: string;
   readonly time: VirtualTime | undefined;
   readonly http: Omit<HandlerParts, 'client' | 'kinds'>;
+  readonly projections: Projections;
   readonly health: () => Promise<Health>;
   readonly metrics: () => Promise<string>;
   readonly close: () => Promise<void>;
@@ -186,6 +190,29 @@ export class App implements AsyncDisposable {
    */
   facts(kind: ActorDefinition, options?: Since): ReturnType<Client['facts']> {
     return this.#parts.client.facts(kindOf(kind).plural, options);
+  }
+
+  /**
+   * Passes every actor of a kind to `apply`, and then each one that changes or is deleted: in batches, at least once,
+   * and never an older state after a newer one. One replica at a time does so, from a stored position.
+   * Errors: `BAD_REQUEST`; `ALREADY_EXISTS` if this app uses the name; `FORBIDDEN` with a limited credential.
+   *
+   * @example
+   * ```ts
+   * const states = new Map<string, unknown>();
+   * const projection = await app.project(Booking, { name: 'states' }, (changes) => {
+   *   for (const { id, state, deleted } of changes) deleted ? states.delete(id) : states.set(id, state);
+   * });
+   * await projection.caughtUp();
+   * ```
+   */
+  async project<Kind extends ActorDefinition>(
+    kind: Kind,
+    options: ProjectionOptions,
+    apply: ApplyChanges<Kind>,
+  ): Promise<Projection> {
+    kindOf(kind);
+    return this.#parts.projections.start(kind, options, apply as ApplyChanges);
   }
 
   /**

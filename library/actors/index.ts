@@ -43,6 +43,8 @@ export { toNodeListener } from '../http/node-adapter.ts';
 export type { Access, HandlerLimits, HandlerOptions } from '../http/options.ts';
 export type { Logger } from '../logger.ts';
 export { type Progress, progressOf } from '../progress/writer.ts';
+export type { Projection } from '../projection/projection.ts';
+export type { ActorChange, ProjectionOptions, ProjectionStatus } from '../projection/types.ts';
 export type { App } from './app.ts';
 export {
   type CallOptions,

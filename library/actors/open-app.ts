@@ -14,6 +14,7 @@ import { traceOf, warningHandler } from '../logger.ts';
 import { resolveTarget } from '../nats-target.ts';
 import { PodConnection } from '../pod/connection.ts';
 import { podIdentityFor } from '../pod/identity.ts';
+import { Projections } from '../projection/projections.ts';
 import { applicationTracing, type Tracing } from '../tracing.ts';
 import { VirtualTime } from '../virtual-time.ts';
 import { App } from './app.ts';
@@ -94,13 +95,17 @@ function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: 
   const client = new AppClient({ ...requests, ...extras }, time?.waitClock ?? clock, reader);
   const forStreams = { clock: client.clock, jetStream: jetStreamOf(store), definitions: kinds, replicas };
   const streams = new ClusterStreams({ ...requests, ...forStreams });
+  const projections = new Projections({ world: ports, cluster, inTime, credential: connection.credential });
   let closed: Promise<void> | undefined;
   const close = (): Promise<void> => {
     if (slot.newest !== own) return closed ?? client.close();
     slot.newest = undefined;
     if (skipping) skipping.isSkipping = false;
     // The client stays open during the handover, because the last invocations may use it.
-    closed = inTime(tier.stop().finally(() => client.close().then(connection.close))).finally(retire);
+    const projected = projections.close();
+    const disconnect = () =>
+      client.close().then(() => projected?.then(connection.close) ?? connection.close());
+    closed = inTime(tier.stop().finally(disconnect)).finally(retire);
     return closed;
   };
   const terminating = sharedAbortController();
@@ -115,6 +120,7 @@ function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: 
   const ignoreSignals = nats === undefined ? undefined : onTermination(terminate);
   const retire = () => {
     ignoreSignals?.();
+    void projections.close();
     log.close();
   };
   const own = { connection, tier, retire, close };
@@ -123,8 +129,12 @@ function appOf({ kinds, nats, replicas }: ServeOptions, started: Started, slot: 
   const check = () => healthOf(current(), ports, terminating.signal.aborted || closed !== undefined);
   const records = { source: () => current().source, opened: () => current().opened() };
   const http = { clock, trace, tracing, inTime, terminating: terminating.signal, ...records };
-  const probes = { health: () => inTime(check()), metrics: () => inTime(metricsOf(current(), check())) };
-  return new App({ client, kinds, streams, time, http, close, namespace: connection.namespace, ...probes });
+  const probes = {
+    health: () => inTime(check()),
+    metrics: () => inTime(metricsOf([current(), projections], check())),
+  };
+  const { namespace } = connection;
+  return new App({ client, kinds, streams, projections, time, http, close, namespace, ...probes });
 }
 
 async function connect({ nats }: ServeOptions, ports: Ports, name: string): Promise<Connection> {

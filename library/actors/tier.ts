@@ -45,10 +45,13 @@ export async function healthOf(tier: Tier, { bus, clock }: World, isStopping: bo
   return notReady(`NATS did not answer within ${CONFIRM_MS / 1_000} s`);
 }
 
-export async function metricsOf(tier: Tier, health: Promise<Health>): Promise<string> {
-  const [families, { ready }] = await Promise.all([tier.families(), health]);
+export async function metricsOf(
+  sources: readonly Pick<Tier, 'families'>[],
+  health: Promise<Health>,
+): Promise<string> {
+  const [{ ready }, ...families] = await Promise.all([health, ...sources.map((one) => one.families())]);
   return render([
     single('gauge', 'ready', 'Whether the app can serve requests.', ready ? 1 : 0),
-    ...families,
+    ...families.flat(),
   ]);
 }

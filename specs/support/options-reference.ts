@@ -1,5 +1,6 @@
 // Generates the reference of options. Names and values come from each function's table, and meanings from the comments
 // of the interfaces that the table is typed with.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RETRY_OPTIONS } from '../../actors/machines/invocations/retry.ts';
@@ -31,6 +32,7 @@ import { DASHBOARD_OPTIONS } from '../../library/dashboard-client.ts';
 import { ACTOR_OPTIONS, SCHEMA_KIND_OPTIONS } from '../../library/definitions.ts';
 import { handlerOptions } from '../../library/http/options.ts';
 import { NATS_TARGET } from '../../library/nats-target.ts';
+import { PROJECTION_OPTIONS } from '../../library/projection/types.ts';
 import { checkedLater, fields, type Rule } from '../../schemas/options.ts';
 
 const INTRODUCTION = `# Options
@@ -124,6 +126,11 @@ const SECTIONS: readonly Section[] = [
     title: 'app.handler',
     table: handlerOptions([]),
     types: ['library/http/options.ts HandlerOptions', 'library/http/options.ts HandlerLimits limits'],
+  },
+  {
+    title: 'app.project',
+    table: PROJECTION_OPTIONS,
+    types: ['library/projection/types.ts ProjectionOptions'],
   },
   {
     title: 'dashboard',

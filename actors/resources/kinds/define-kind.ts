@@ -111,6 +111,8 @@ export function defineKind<
     readonly '~public'?: PublicTypes<StateValueFrom<M>, Plain<Public>, TagsFrom<M>>;
     /** For the types of `remoteLog` only. It has no value. */
     readonly '~publicLog'?: { readonly type: Plain<PublicEntry> };
+    /** For the types of `app.project` only. It has no value. */
+    readonly '~state'?: { readonly state: StateValueFrom<M>; readonly context: Plain<ContextFrom<M>> };
   };
 export function defineKind(options: KindOptions<AnyStateMachine> | Options): ActorDefinition {
   const { schema, events, effects, ...rest } = isBuiltIn(options)

@@ -165,6 +165,8 @@ export type HandlersKind<
     readonly '~public'?: PublicTypes<Phase, Plain<Public>, never>;
     /** For the types of `remoteLog` only. It has no value. */
     readonly '~publicLog'?: { readonly type: Plain<PublicEntry> };
+    /** For the types of `app.project` only. It has no value. */
+    readonly '~state'?: { readonly state: Plain<State> };
     /**
      * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
      * `details.name` and whose own fields are in `details.fields`; and those of `ask` with `until`.

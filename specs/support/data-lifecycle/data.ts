@@ -42,6 +42,7 @@ export const emptyModel = () => ({
   usage: [] as number[],
   /** The outside world, which never goes back. */
   paymentKeys: [] as string[],
+  projected: {} as Record<string, { total: number }>,
   isDeclared: false,
 });
 export type Model = ReturnType<typeof emptyModel>;
@@ -201,6 +202,19 @@ export const DATA: Record<string, Data> = {
           service.call('Account', 'main', 'ask', { type: 'add', amount: 1 }, { requestId }),
         );
       expect(replies).toEqual(records.replies);
+    },
+  },
+
+  projections: {
+    write(round) {
+      return this.compare(round);
+    },
+    async compare({ service, model }) {
+      const table = await service.call('Account', 'main', 'project', model.projected);
+      if (!table) return;
+      model.projected = table;
+      const totals = Object.entries(model.projected).map(([id, { total }]) => [id, total]);
+      expect(Object.fromEntries(totals)).toEqual(model.records.accounts);
     },
   },
 

@@ -116,10 +116,26 @@ const app = await serve({
   kinds: Object.values(kinds),
   streams: { USAGE: ['usage.>'] },
 });
+
+/** Continues a projection into this table until it has caught up. The last release has no projections. */
+async function project(table) {
+  if (!app.project) return undefined;
+  const prune = (below) => {
+    for (const [id, { sequence }] of Object.entries(table)) if (sequence < below) delete table[id];
+  };
+  const projection = await app.project(Account, { name: 'totals', prune }, (changes) => {
+    for (const { id, deleted, context, sequence } of changes)
+      if (deleted) delete table[id];
+      else table[id] = { total: context.total, sequence };
+  });
+  await projection.caughtUp().finally(() => projection.close());
+  return table;
+}
+
 process.on('message', ({ call, kind, id, method, args }) => {
   const handlers = kinds[kind].of?.(app, id);
   const actor = handlers?.[method] ? handlers : app.actor(kinds[kind], id);
-  actor[method](...args).then(
+  (method === 'project' ? project(...args) : actor[method](...args)).then(
     (value) => process.send({ call, value }),
     (error) => process.send({ call, error: `${error.code}: ${error.message}` }),
   );

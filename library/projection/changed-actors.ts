@@ -1,0 +1,100 @@
+// The actors of one kind that have changed since they were delivered, the longest waiting first.
+//
+// It reads only the headers of commits, and holds each actor once. So it keeps up with the store while the user's
+// database is slow, and a busy actor neither fills it nor loses its place.
+import type { Bucket, Entry } from '../../messaging/ports.ts';
+
+/** At about 200 bytes each. Further headers wait in the store. */
+export const CHANGED_LIMITS = { actors: 50_000, batchBytes: 8 * 2 ** 20 };
+
+export interface ChangedActor {
+  readonly key: string;
+  /** The revisions of its first and its last commit that is known and not delivered. */
+  readonly first: number;
+  readonly last: number;
+  readonly sizeBytes: number;
+}
+
+export class ChangedActors {
+  /** The commits up to this revision are known. */
+  seen: number;
+  readonly #bucket: Bucket;
+  readonly #filter: string;
+  /** In the order of `first`. */
+  readonly #waiting = new Map<string, ChangedActor>();
+  /** By key, a delivered revision whose header has not been read yet. Without one, the actor is delivered again. */
+  readonly #ahead = new Map<string, number>();
+  #taken: readonly ChangedActor[] = [];
+  #onRoom = (): void => {};
+
+  constructor(bucket: Bucket, plural: string, after: number) {
+    this.#bucket = bucket;
+    this.#filter = `${plural}.>`;
+    this.seen = after;
+  }
+
+  /** No commit up to this revision waits. */
+  get delivered(): number {
+    const oldest = this.#taken[0] ?? this.#waiting.values().next().value;
+    return oldest ? oldest.first - 1 : this.seen;
+  }
+
+  /** Reads headers until `signal` is aborted. Errors: `GONE` when the store begins a new epoch. */
+  async follow(signal: AbortSignal, onChange: () => void): Promise<void> {
+    signal.addEventListener('abort', () => this.#onRoom());
+    const fromRevision = Math.max(this.seen + 1, (await this.#bucket.usage()).firstRevision);
+    const options = { filter: this.#filter, fromRevision, headersOnly: true, signal };
+    for await (const event of this.#bucket.watch(options)) {
+      if (event.type === 'entry' && event.entry.revision > this.seen) this.#add(event.entry);
+      onChange();
+      while (this.#waiting.size >= CHANGED_LIMITS.actors && !signal.aborted)
+        await new Promise<void>((resolve) => {
+          this.#onRoom = resolve;
+        });
+    }
+  }
+
+  /** Moves `seen` over the commits of other kinds. */
+  async skipOtherKinds(): Promise<void> {
+    const last = await this.#bucket.lastRevision();
+    if (last <= this.seen) return;
+    const next = await this.#bucket.next!(this.#filter, this.seen + 1);
+    this.seen = Math.max(this.seen, Math.min(last, (next?.revision ?? Infinity) - 1));
+  }
+
+  /** The next batch. It counts as waiting until {@link finish}. */
+  take(count: number): readonly ChangedActor[] {
+    const taken: ChangedActor[] = [];
+    let bytes = 0;
+    for (const actor of this.#waiting.values()) {
+      if (taken.length >= count || bytes >= CHANGED_LIMITS.batchBytes) break;
+      this.#waiting.delete(actor.key);
+      taken.push(actor);
+      bytes += actor.sizeBytes;
+    }
+    this.#taken = taken;
+    this.#onRoom();
+    return taken;
+  }
+
+  /** `revisions` has the delivered revision of each actor of the batch. */
+  finish(revisions: readonly number[]): void {
+    if (this.#ahead.size > CHANGED_LIMITS.actors) this.#ahead.clear();
+    for (const [index, { key }] of this.#taken.entries()) {
+      const revision = revisions[index]!;
+      if (revision > this.seen) this.#ahead.set(key, revision);
+      if ((this.#waiting.get(key)?.last ?? Infinity) <= revision) this.#waiting.delete(key);
+    }
+    this.#taken = [];
+    this.#onRoom();
+  }
+
+  #add({ key, revision, sizeBytes = 0 }: Entry): void {
+    this.seen = revision;
+    const delivered = this.#ahead.get(key) ?? 0;
+    if (revision >= delivered) this.#ahead.delete(key);
+    if (revision <= delivered) return;
+    const first = this.#waiting.get(key)?.first ?? revision;
+    this.#waiting.set(key, { key, first, last: revision, sizeBytes });
+  }
+}

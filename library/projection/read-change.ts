@@ -1,0 +1,68 @@
+// Reads the current state of a changed actor. Only current values are delivered, so a repeated delivery is never older.
+import { asDurable, isOutdated, upgradeStep } from '../../actors/machines/index.ts';
+import type { ActorDefinition } from '../../actors/resources/index.ts';
+import {
+  type ActorRecord,
+  lacksInputs,
+  objectRevisionOf,
+  recordIn,
+  upgradeRecord,
+  withInputs,
+} from '../../actors/runtime/index.ts';
+import { idOfKey } from '../../messaging/identity.ts';
+import type { Bucket } from '../../messaging/ports.ts';
+import { idOf } from '../../schemas/custom/actor-name.ts';
+import { plainJson } from '../../schemas/custom/tagged-values.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { ChangedActor } from './changed-actors.ts';
+import type { ActorChange } from './types.ts';
+
+/** Errors: `UNAVAILABLE` if the store lags, or a newer release has stored the actor. */
+export async function readChange(
+  bucket: Bucket,
+  definition: ActorDefinition,
+  { key, last }: ChangedActor,
+  sequence: number,
+  nowMs: number,
+): Promise<ActorChange> {
+  const entry = await bucket.get(key);
+  const revision = entry?.revision ?? last;
+  if (revision < last) throw new TroupeError('UNAVAILABLE', `the store lacks revision ${last} of "${key}"`);
+  const { namespace, name } = idOfKey(key);
+  const change = { id: idOf({ metadata: { name } }), namespace, revision, sequence };
+  const stored = entry && recordIn(entry);
+  if (!stored) return { ...change, deleted: true };
+  const whole = lacksInputs(stored, definition) ? await withInputs(bucket, key, stored) : stored;
+  const { object, ...state } = upgradedState(definition, key, whole, nowMs);
+  const resourceVersion = String(objectRevisionOf({ record: stored, revision }));
+  return {
+    ...change,
+    deleted: false,
+    ...state,
+    object: { ...object, metadata: { ...object.metadata, resourceVersion } },
+  };
+}
+
+/** An actor that this release cannot read has the `Stuck` condition, and is delivered as it is stored. */
+function upgradedState(given: ActorDefinition, key: string, stored: ActorRecord, nowMs: number) {
+  const definition = asDurable(given);
+  const { layout, handlers } = definition;
+  let record = stored;
+  let state = layout.stateOf(stored);
+  let { object } = stored;
+  try {
+    record = upgradeRecord(stored, definition, key);
+    if (isOutdated(record, definition)) {
+      state = upgradeStep(record, definition, nowMs);
+      const status = definition.status!({ ...state, object: record.object });
+      object = { ...record.object, status: { ...record.object.status, ...(plainJson(status) as object) } };
+    } else {
+      state = layout.stateOf(record);
+      object = record.object;
+    }
+  } catch (error) {
+    if (record === stored && error instanceof TroupeError && error.code === 'UNAVAILABLE') throw error;
+  }
+  if (handlers) return { object, state: object.status?.state };
+  return { object, state: state.value, context: plainJson(layout.readContext(state.context)) };
+}
