@@ -3,7 +3,7 @@
 
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
 import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
-import type { Bus, Clock } from '../messaging/ports.ts';
+import type { Bus, Clock, Store } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
@@ -13,6 +13,7 @@ import { parseDuration } from './print/time.ts';
 export interface Connection {
   readonly client: Client;
   readonly bus: Bus;
+  readonly store?: Store;
   close(): Promise<void>;
 }
 

@@ -184,5 +184,5 @@ async function connect(context: Context, options: ConnectOptions, clock: Clock):
     await client.close();
     await nats.close();
   };
-  return { client, bus: nats.bus, close };
+  return { client, bus: nats.bus, store: nats.store, close };
 }

@@ -1,5 +1,6 @@
 // `troupe actor`: operates the actors of kinds from `defineKind`. Each subcommand is a file in cli/actor.
 
+import { exportActors } from '../actor/export.ts';
 import { edit, pause, remove, resume } from '../actor/operations.ts';
 import { redeliver } from '../actor/redeliver.ts';
 import { rollback } from '../actor/rollback.ts';
@@ -17,6 +18,7 @@ const SUBCOMMANDS: Readonly<Record<string, CommandDefinition>> = {
   edit,
   delete: remove,
   redeliver,
+  export: exportActors,
 };
 
 export const command: CommandDefinition = {

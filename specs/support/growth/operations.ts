@@ -1,4 +1,6 @@
 // The public operations of the growth spec. They run in this order on one application, and each checks its result.
+import { Projections } from '../../../library/projection/projections.ts';
+import { storedActors } from '../../../library/projection/stored-actors.ts';
 import { type Application, Note, noteKind, Peer, range, type Sizes } from './application.ts';
 import type { Counts } from './meter.ts';
 
@@ -30,6 +32,18 @@ async function firstSnapshot({ body }: Response) {
     const data = /^data: ?(.*)/m.exec(Buffer.from(chunk).toString());
     if (data) return JSON.parse(data[1]!);
   }
+}
+
+/** The IDs that a projection of the notes delivers until it has caught up. */
+async function project({ world }: Application) {
+  const options = { world: world('projector'), cluster: 'dev', credential: undefined };
+  const projections = new Projections({ ...options, inTime: (work) => work });
+  const ids: string[] = [];
+  await using notes = await projections.start(Note, { name: 'ids' }, (all) =>
+    ids.push(...all.map(({ id }) => id)),
+  );
+  await notes.caughtUp();
+  return ids;
 }
 
 const listing = (options: object, length: (sizes: Sizes) => number) => async (app: Application) =>
@@ -208,6 +222,30 @@ export const OPERATIONS: Record<string, Operation> = {
     async run({ client, clock, sizes }) {
       const { items } = await client.resource(Peer).list({ asOf: new Date(clock.now() - 1) });
       expect(items).toHaveLength(sizes.senders);
+    },
+  },
+  'start a projection': {
+    // It reads the headers of the history.
+    grows: { ...KIND, age: READS, senders: READS, requestIds: READS },
+    async run(app) {
+      const ids = await project(app);
+      expect(ids).toEqual(expect.arrayContaining(range(app.sizes.actors).map((at) => `n${at}`)));
+    },
+  },
+  'resume a projection': {
+    async run(app) {
+      await app.note('aged').send(ADD);
+      expect(await project(app)).toEqual(['aged']);
+    },
+  },
+  export: {
+    grows: { ...KIND, age: READS, senders: READS, requestIds: READS },
+    async run({ replicas, sizes, client }) {
+      const { bucket } = replicas[0]!.replica.source;
+      let count = 0;
+      for await (const _ of storedActors(bucket, `${Note.kind.plural}.>`, client.raw.requester.signal))
+        count += 1;
+      expect(count).toBeGreaterThan(sizes.actors);
     },
   },
   'end the event streams': { run: async (app) => app.endStreams() },

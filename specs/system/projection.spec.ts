@@ -1,0 +1,142 @@
+// The program of the guide to projections, unmodified, with a real nats-server and Debian's PostgreSQL.
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { connectApp, defineHandlers, defineKind, defineLog, serve } from 'troupe/actors';
+import { assign, createMachine } from 'xstate';
+import { startPostgres } from '../support/postgres.ts';
+import { troupe, until } from '../support/real-cluster.ts';
+import { JETSTREAM, userNats } from '../support/user-nats.ts';
+
+jest.setTimeout(180_000);
+
+const ROOT = resolve(import.meta.dirname, '../..');
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+const range = (length: number) => [...Array(length).keys()];
+const Order = defineHandlers({
+  kind: 'Order',
+  state: { cents: 0 },
+  handlers: { place: async (_, _cents: number) => {} },
+});
+
+const replicas = new Set<ChildProcess>();
+let folder: string;
+beforeAll(() => {
+  // Inside the package, so that the program can import it by name.
+  folder = mkdtempSync(join(ROOT, 'dist', '.projection-'));
+  const guide = readFileSync(join(ROOT, 'docs/guides/projections.md'), 'utf8');
+  const [program, query] = [...guide.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, code]) => code);
+  const driver = `
+    process.on('message', async () => { ${query}; process.send(rows); });
+    process.on('disconnect', () => process.exit(1));
+    process.send('ready');`;
+  writeFileSync(join(folder, 'replica.mjs'), program + driver);
+});
+afterAll(() => {
+  for (const replica of replicas) replica.kill('SIGKILL');
+  rmSync(folder, { recursive: true });
+});
+
+async function replyOf(replica: ChildProcess) {
+  const [reply] = await Promise.race([once(replica, 'message'), once(replica, 'exit')]);
+  if (replica.exitCode !== null) throw new Error(`the replica exited: ${replica.stderr!.read()}`);
+  return reply;
+}
+
+test('the table equals the actors after kills of the replicas and of the database', async () => {
+  await using nats = await userNats(JETSTREAM);
+  await using postgres = await startPostgres();
+  const startReplica = async () => {
+    const env = { NATS_URL: nats.url, DATABASE_URL: postgres.url };
+    const replica = fork(join(folder, 'replica.mjs'), {
+      env,
+      execArgv: [],
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    replicas.add(replica);
+    await replyOf(replica);
+    replica.stderr!.resume();
+    return replica;
+  };
+  const running = await Promise.all([startReplica(), startReplica()]);
+  await using web = await connectApp({ nats: nats.url, kinds: [Order], logger });
+  let writes = 0;
+  let isWriting = true;
+  const writing = (async () => {
+    for (; isWriting; writes += 1) {
+      const id = `order ${(writes * 7) % 40}`;
+      const write =
+        writes % 9 === 0 ? web.actor(Order, id).delete() : Order.of(web, id).place(writes % 9_000);
+      await write.catch(({ code }) => expect(['NOT_FOUND', 'TIMEOUT', 'UNAVAILABLE']).toContain(code));
+    }
+  })();
+  const writeMore = () => {
+    const target = writes + 40;
+    return until('more writes are acknowledged', () => writes > target || undefined, 60_000);
+  };
+
+  // One of the first two replicas runs the projection.
+  for (const _ of range(2)) {
+    await writeMore();
+    running.shift()!.kill('SIGKILL');
+    running.push(await startReplica());
+  }
+  await postgres.crash();
+  await writeMore();
+  await postgres.start();
+  await writeMore();
+  isWriting = false;
+  await writing;
+
+  running[0]!.send('query');
+  expect(await replyOf(running[0]!)).toEqual([{ id: 'o1' }]);
+  const exported = await troupe(['actor', 'export', 'orders'], undefined, { TROUPE_SERVER: nats.url });
+  expect(exported).toMatchObject({ code: 0, stderr: '' });
+  const { items } = await web.resource(Order).list();
+  const stored = items.map(
+    ({ metadata, status }) => `${metadata.name.replace('~20', ' ')}|${status.state.cents}`,
+  );
+  const lines = exported.stdout
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  expect(stored.length).toBeGreaterThan(30);
+  expect(postgres.query('SELECT id, cents FROM orders').split('\n').sort()).toEqual(stored.sort());
+  expect(lines.map(({ id, context }) => `${id}|${context.state.cents}`).sort()).toEqual(stored);
+});
+
+test('an export has what the status hides, large values, and logs', async () => {
+  await using nats = await userNats(JETSTREAM);
+  const Lines = defineLog<number>();
+  const write = [
+    assign({ text: ({ event }: any) => event.text }),
+    Lines.append(() => 1),
+    Lines.append(() => 2),
+  ];
+  const Draft = defineKind({
+    kind: 'Draft',
+    log: Lines,
+    machine: createMachine({ context: { at: new Date(0) }, on: { write: { actions: write } } } as any),
+    status: () => ({ phase: 'hidden' }),
+  });
+  await using app = await serve({ nats: nats.url, kinds: [Draft], logger });
+  const text = 'x\n'.repeat(20_000);
+  await app.actor(Draft, 'a/b').send({ type: 'write', text } as any);
+  await app.actor(Draft, { namespace: 'other', id: 'c' } as any).send({ type: 'write', text: '' } as any);
+  const run = (...args: string[]) =>
+    troupe(['actor', 'export', ...args], undefined, { TROUPE_SERVER: nats.url });
+  const linesOf = async (...args: string[]) =>
+    (await run('drafts', ...args)).stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line));
+  expect(await linesOf()).toMatchObject([{ id: 'a/b', namespace: 'default', version: 1, context: { text } }]);
+  expect((await linesOf('-A')).map(({ id }) => id).sort()).toEqual(['a/b', 'c']);
+  expect(await linesOf('--log')).toEqual(
+    [1, 2].map((value) => ({ id: 'a/b', namespace: 'default', position: value, value })),
+  );
+  expect(await run('deadletters')).toMatchObject({
+    stderr: expect.stringContaining('not a kind from defineKind'),
+  });
+});
