@@ -1,6 +1,8 @@
 // The context that every command receives: standard streams, global options and the cluster connection. A session opens
 // at most one connection, and closes it.
 
+// Commands read the columns and schemas of the kinds that the client finds.
+import '../schemas/built-in-kinds.ts';
 import { type Client, DEFAULT_NAMESPACE } from '../client/index.ts';
 import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
 import type { Bus, Clock, Store } from '../messaging/ports.ts';

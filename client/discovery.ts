@@ -2,7 +2,8 @@
 
 import { DISCOVERY, discoveredKind, type KindSummary } from '../schemas/discovery.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { BUILT_IN, isSharedName, type Kind, type KindTable, ServedKinds } from '../schemas/kinds.ts';
+import type { Kind } from '../schemas/kind.ts';
+import { BUILT_IN, isSharedName, type KindTable, ServedKinds } from '../schemas/kind-table.ts';
 import { callApi, type Requester } from './request.ts';
 import { kindNamed } from './target.ts';
 

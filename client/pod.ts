@@ -1,7 +1,7 @@
 // A handle on one pod: wait for a condition, read it, delete it, or read its logs. Waiting uses a watch, not polling.
 
 import type { ActorId } from '../messaging/identity.ts';
-import { findKind } from '../schemas/kinds.ts';
+import { findKind } from '../schemas/kind-table.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
 import type { ContainerStatus } from '../schemas/pod/pod-status.ts';
 import type { Client } from './client.ts';

@@ -3,7 +3,7 @@
 import type { ActorId } from '../messaging/identity.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { findKind, isSharedName } from '../schemas/kinds.ts';
+import { findKind, isSharedName } from '../schemas/kind-table.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import type { Client } from './client.ts';
 import { ActorRef, type TypedKind } from './handle.ts';

@@ -2,8 +2,8 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { groupOf } from '../schemas/kind.ts';
-import { BUILT_IN, exactPlural, type Kind } from '../schemas/kinds.ts';
+import { groupOf, type Kind } from '../schemas/kind.ts';
+import { BUILT_IN, exactPlural } from '../schemas/kind-table.ts';
 import { missingType } from '../schemas/missing-type.ts';
 import type { KubeObject } from '../schemas/object.ts';
 

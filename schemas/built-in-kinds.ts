@@ -1,4 +1,4 @@
-// The list of built-in kinds. Other modules import it through kinds.ts.
+// The schemas of all built-in kinds. Loading this file registers them in kind-table.ts.
 
 import { RBAC_KINDS } from './access/rbac.ts';
 import { signingRequestKind } from './access/signing-request.ts';
@@ -7,7 +7,6 @@ import { configMapKind } from './config-map.ts';
 import { definitionKind } from './custom/definition.ts';
 import { deadLetterKind } from './dead-letter.ts';
 import { DEVICE_KINDS } from './device-resources.ts';
-import { versionedPlural } from './discovery.ts';
 import { disruptionBudgetKind } from './disruption-budget.ts';
 import { eventKind } from './event.ts';
 import { admissionPolicyBindingKind, admissionPolicyKind } from './extension/admission-policy.ts';
@@ -17,6 +16,7 @@ import { flowSchemaKind } from './flow-control/flow-schema.ts';
 import { priorityLevelKind } from './flow-control/priority-level.ts';
 import { natsBucketKind, natsConsumerKind, natsStreamKind } from './jetstream/kinds.ts';
 import type { Kind } from './kind.ts';
+import { registerKinds, withVersions } from './kind-table.ts';
 import { leaseKind } from './lease.ts';
 import { limitRangeKind } from './limit-range.ts';
 import { namespaceKind } from './namespace.ts';
@@ -115,11 +115,6 @@ export const KINDS: readonly Kind[] = [
   natsBucketKind,
 ];
 
-/** The built-in kinds as clients address them: `KINDS`, and their other versions under versioned plurals. */
-export const SERVED_KINDS: readonly Kind[] = [
-  ...KINDS,
-  ...KINDS.flatMap(({ versions = [] }) => versions.slice(1)).map((kind) => ({
-    ...kind,
-    plural: versionedPlural(kind),
-  })),
-];
+export const SERVED_KINDS: readonly Kind[] = withVersions(KINDS);
+
+registerKinds(SERVED_KINDS);

@@ -1,4 +1,4 @@
-// The description of a kind of object. A kind is data: to add one, write such a value and list it in kinds.ts.
+// The description of a kind of object. A kind is data: to add one, write such a value and list it in built-in-kinds.ts.
 import type { Column } from './columns/column.ts';
 import type { JsonSchema } from './custom/json-schema.ts';
 import type { PrinterColumn } from './custom/printer-columns.ts';

@@ -1,7 +1,7 @@
 // How an error names an object: by its resource and API group, as Kubernetes does.
 import { TroupeError } from './errors.ts';
 import { groupOf, resourceOf } from './kind.ts';
-import { kindOfPlural } from './kinds.ts';
+import { kindOfPlural } from './kind-table.ts';
 
 interface Named {
   /** The plural of keys and subjects, which includes the group of a custom kind. */

@@ -6,7 +6,7 @@ import { type Cause, TroupeError } from './errors.ts';
 import { causesText, Findings, quote } from './findings.ts';
 import { isPlainObject, isTooDeep, MAX_DEPTH } from './json.ts';
 import type { Kind } from './kind.ts';
-import { kindOf } from './kinds.ts';
+import { kindOf } from './kind-table.ts';
 import { checkMetadata, checkMetadataUpdate } from './metadata-rules.ts';
 import { missingType } from './missing-type.ts';
 import type { KubeObject } from './object.ts';

@@ -1,32 +1,26 @@
 // Bundles the library into dist/lib, once for Node, Jest and users' bundlers. Each module is in one of two CommonJS
-// files: core.cjs has what `troupe/actors` needs, and bundle.cjs the rest. Small modules re-export them, so that all
+// files: core.cjs has what `troupe/actors` imports, and bundle.cjs the rest. Small modules re-export them, so that all
 // entry points share their classes, with `import` and with `require`.
 import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename, join, relative } from 'node:path';
-import { deferredLink, links, loaders, loadFrom, namedLink, wholeLink } from './bundle-links.mjs';
+import {
+  deferredLink,
+  eagerLoaders,
+  links,
+  loaders,
+  loadFrom,
+  namedLink,
+  wholeLink,
+} from './bundle-links.mjs';
 import { bundledValidators, bundleVendor, loadVendor } from './bundle-vendor.mjs';
 
 export const LIBRARY_ENTRIES = { index: 'index', actors: 'library/actors/index', lab: 'lab/index' };
 
 const [CORE, REST] = ['./core.cjs', './bundle.cjs'];
 
-/**
- * What the core uses only for a cluster's kinds or beside a cluster. Its callers cannot use `import()`, because they
- * are synchronous or part of a seeded run.
- */
-const CLUSTER_ONLY = [
-  'schemas/built-in-kinds.ts',
-  'schemas/custom/cel.ts',
-  'actors/access/',
-  'actors/admission/',
-  'actors/cluster/hosting/service-connection.ts',
-];
-
 /** Dependencies that an in-memory cluster may never use. */
 const DEFERRED_PACKAGES = ['@grpc/', '@nats-io/', 'croner', 'dns-packet', 'yaml'];
-
-const isIn = (prefixes, path) => prefixes.some((prefix) => path.startsWith(prefix));
 
 /** A user's bundle in the ES module format has no `__dirname`. There, the directory of the program stands in. */
 const BANNER = `"use strict";
@@ -46,33 +40,32 @@ const OPTIONS = {
 export async function bundleLibrary(root, build) {
   const outdir = join(root, 'dist/lib');
   const require = createRequire(`${outdir}/`);
-  const buildModules = (modules, options, ...plugins) => {
-    const stdin = loaders(root, modules, (path) => `./${path}`);
-    return build({ ...OPTIONS, ...options, stdin, plugins: [bundledValidators('./vendor'), ...plugins] });
-  };
+  const buildModules = (stdin, options, ...plugins) =>
+    build({ ...OPTIONS, ...options, stdin, plugins: [bundledValidators('./vendor'), ...plugins] });
   const entries = Object.values(LIBRARY_ENTRIES).map((path) => `${path}.ts`);
-  const { metafile } = await buildModules(entries, { write: false });
+  const { metafile } = await buildModules(eagerLoaders(root, entries), { write: false });
   const { fileOf, exported, packages } = partition(metafile, entries);
   const vendor = await bundleVendor(root, build, packages);
 
-  const buildFile = (file, linkOf) => {
+  const buildFile = (file, stdin) => {
     const otherFile = links('link', /^\./, ({ path, resolveDir, kind }) => {
       const name = relative(root, join(resolveDir, path)).replaceAll('\\', '/');
       if (fileOf(name) === file) return undefined;
       const load = loadFrom(fileOf(name), name);
       return kind === 'dynamic-import'
         ? { name: `${name}?dynamic`, code: wholeLink(load) }
-        : { name, code: linkOf(load, name) };
+        : { name, code: namedLink(load, namesOf(name)) };
     });
-    const own = exported.filter((path) => fileOf(path) === file);
-    return buildModules(own, { outfile: join(outdir, file) }, otherFile, packageLinks(vendor));
+    return buildModules(stdin, { outfile: join(outdir, file) }, otherFile, packageLinks(vendor));
   };
   const namesOf = (path) => Object.keys({ ...require(fileOf(path))[path]() });
-  // A named link copies values, so the core must be complete without the rest. Until the rest is built, this checks it.
-  const misuse = 'the core re-exports a module of CLUSTER_ONLY, or reads it at the top level';
-  writeFileSync(join(outdir, REST), `throw new Error('${misuse}');`);
-  await buildFile(CORE, deferredLink);
-  await buildFile(REST, (load, path) => namedLink(load, namesOf(path)));
+  const exportsOf = (file) => exported.filter((path) => fileOf(path) === file);
+  // The core reaches the rest only through `import()`, so it is complete when a named link copies its values.
+  await buildFile(CORE, eagerLoaders(root, exportsOf(CORE)));
+  await buildFile(
+    REST,
+    loaders(root, exportsOf(REST), (path) => `./${path}`),
+  );
   for (const [name, path] of Object.entries(LIBRARY_ENTRIES)) {
     const source = `${path}.ts`;
     writeEntryPoint(join(outdir, name), path, loadFrom(fileOf(source), source), namesOf(source).join(', '));
@@ -85,7 +78,7 @@ function partition({ inputs, outputs }, entries) {
   const core = new Set([`${LIBRARY_ENTRIES.actors}.ts`]);
   for (const module of core) {
     for (const { path, kind, external } of inputs[module].imports) {
-      if (!external && kind === 'import-statement' && !isIn(CLUSTER_ONLY, path)) core.add(path);
+      if (!external && kind === 'import-statement') core.add(path);
     }
   }
   const fileOf = (path) => (core.has(path) ? CORE : REST);
@@ -95,7 +88,7 @@ function partition({ inputs, outputs }, entries) {
   const external = Object.values(outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
   return {
     fileOf,
-    exported: [...new Set([...entries, ...crossing.map(({ path }) => path)])].sort(),
+    exported: [...new Set([...entries, ...crossing.map(({ path }) => path).sort()])],
     packages: [...new Set(external)].filter((path) => !path.startsWith('.')).sort(),
   };
 }
@@ -103,7 +96,8 @@ function partition({ inputs, outputs }, entries) {
 function packageLinks({ specifiers }) {
   return links('package', /^[^.]/, ({ path: name }) => {
     const load = specifiers.includes(name) ? loadVendor('./vendor', name) : undefined;
-    if (isIn(DEFERRED_PACKAGES, name)) return { name, code: deferredLink(load ?? `require('${name}')`) };
+    const isDeferred = DEFERRED_PACKAGES.some((prefix) => name.startsWith(prefix));
+    if (isDeferred) return { name, code: deferredLink(load ?? `require('${name}')`) };
     return load && { name, code: wholeLink(load) };
   });
 }

@@ -7,6 +7,13 @@ export function loaders(root, keys, pathOf = (key) => key) {
   return { contents: keys.map(loader).join('\n'), resolveDir: root };
 }
 
+/** Like `loaders`, but evaluates the modules with the bundle. esbuild then needs no function around each module. */
+export function eagerLoaders(root, paths) {
+  const loader = (path, index) =>
+    `import * as m${index} from './${path}'; const load${index} = () => m${index}; export { load${index} as '${path}' };`;
+  return { contents: paths.map(loader).join('\n'), resolveDir: root };
+}
+
 /** An expression for the exports of a module in another bundle. */
 export const loadFrom = (file, key) => `require('${file}')['${key}']()`;
 
@@ -16,7 +23,7 @@ export const wholeLink = (load) => `module.exports = ${load};`;
 /** A link whose exports are variables, so that a call passes through no getter. */
 export const namedLink = (load, names) => `export const { ${names.join(', ')} } = ${load};`;
 
-/** A link that loads its module when an export is first read. An importer copies own properties, but keeps the prototype. */
+/** A link that loads a package when an export is first read. An importer copies own properties, but keeps the prototype. */
 export const deferredLink = (load) =>
   `let loaded; module.exports = Object.create(new Proxy({}, { get: (_, name) => (loaded ??= ${load})[name] }));`;
 

@@ -12,8 +12,7 @@ import {
 import { summarize, type VerbHost, ViewIndex } from '../resources/index.ts';
 import type { View, ViewEntry } from '../runtime/index.ts';
 import { ruleAllows } from './rules.ts';
-import { serviceGrantIn } from './service-account/pod-identity.ts';
-import { rulesOf } from './service-grant.ts';
+import { rulesOf, serviceGrantIn } from './service-grant.ts';
 
 export type PolicyHost = Pick<VerbHost, 'view'>;
 

@@ -9,8 +9,9 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VerbHost } from '../resources/index.ts';
 import { plainRecord, type RecordOf, readPlainRecord, type View } from '../runtime/index.ts';
-import { accountOfPod, issuedWithId, serviceGrantIn } from './service-account/pod-identity.ts';
+import { accountOfPod, issuedWithId } from './service-account/pod-identity.ts';
 import type { ServiceGrant } from './service-grant.ts';
+import { serviceGrantIn } from './service-grant.ts';
 
 export const CREDENTIALS = 'usercredentials';
 

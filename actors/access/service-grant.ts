@@ -1,12 +1,19 @@
 // The grant of a service credential: the kinds that the service hosts, and what else its actors may use.
 
-import type { ActorGrant, KindAccess } from '../../schemas/access/actor-grant.ts';
-import { ACTOR_ANNOTATIONS, GRANT_ANNOTATIONS } from '../../schemas/access/nats-grant.ts';
+import {
+  type ActorGrant,
+  actorGrantProblem,
+  declaredActorGrant,
+  type KindAccess,
+} from '../../schemas/access/actor-grant.ts';
+import { ACTOR_ANNOTATIONS, declaredGrant, GRANT_ANNOTATIONS } from '../../schemas/access/nats-grant.ts';
 import type { PolicyRule } from '../../schemas/access/rbac.ts';
 import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf } from '../../schemas/kind.ts';
-import { findKind } from '../../schemas/kinds.ts';
+import { findKind } from '../../schemas/kind-table.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { summarize } from '../resources/index.ts';
 
 export interface ServiceGrant extends ActorGrant {
   /** Subjects, which may have wildcards. */
@@ -35,6 +42,17 @@ const INCLUDED_IN: Readonly<Record<KindAccess, readonly KindAccess[]>> = {
   watches: ['kinds', 'owns', 'watches'],
   sends: ['kinds', 'sends'],
 };
+
+/** Undefined if the account names no kind, or an invalid one. */
+export function serviceGrantOf({ metadata }: Pick<KubeObject, 'metadata'>): ServiceGrant | undefined {
+  const { name: serviceAccount, namespace = 'default', annotations } = metadata;
+  const grant = declaredActorGrant(annotations);
+  if (!grant || actorGrantProblem(grant)) return undefined;
+  const publish = declaredGrant({ metadata })?.publish ?? [];
+  return { ...grant, publish, streams: [], namespace, serviceAccount };
+}
+
+export const serviceGrantIn = summarize(({ record }) => serviceGrantOf(record.object));
 
 export function allowsKind(grant: ServiceGrant, access: KindAccess, plural: string): boolean {
   return INCLUDED_IN[access].some((list) => grant[list].some((name) => storagePlural(name) === plural));

@@ -3,7 +3,7 @@
 // There is no Namespace kind, so a namespace needs no object.
 import { isUnanswered, whileProgressing } from '../../messaging/start-up.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { kindOf } from '../../schemas/kinds.ts';
+import { kindOf } from '../../schemas/kind-table.ts';
 import {
   FactRelay,
   Host,

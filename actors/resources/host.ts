@@ -1,6 +1,6 @@
 // A host is a runtime whose actors are Kubernetes objects. It adds the registry of kinds, reconciles, Events, the
 // inspector and the NATS API.
-import { SECRET_PLURAL } from '../../schemas/kinds.ts';
+import { SECRET_PLURAL } from '../../schemas/kind-table.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { digestIfIdle, type EventDetails, type MachineHost } from '../machines/index.ts';
 import { Runtime } from '../runtime/index.ts';

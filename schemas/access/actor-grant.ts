@@ -1,7 +1,6 @@
 // The kinds that the pods of a ServiceAccount may host and use, as its annotations declare them. Pure.
-import { KINDS } from '../built-in-kinds.ts';
 import { groupOf } from '../kind.ts';
-import { findKind } from '../kinds.ts';
+import { builtInKinds, findKind } from '../kind-table.ts';
 import { ACTOR_ANNOTATIONS, invalidAnnotation } from './nats-grant.ts';
 
 export type KindAccess = keyof typeof ACTOR_ANNOTATIONS;
@@ -24,7 +23,7 @@ export function grantedName(access: KindAccess, name: string): string {
 /** RBAC rules name a resource and its group, so a name in a built-in group would grant the built-in kind. */
 export function brokenKindRule(access: KindAccess, name: string): string | undefined {
   if (allowsBuiltIn(access) && findKind(name)) return undefined;
-  const isBuiltIn = KINDS.some((kind) => name.slice(name.indexOf('.') + 1) === groupOf(kind));
+  const isBuiltIn = builtInKinds().some((kind) => name.slice(name.indexOf('.') + 1) === groupOf(kind));
   if (name.length <= MAX_NAME_LENGTH && DEFINITION_NAME.test(name) && !isBuiltIn) return undefined;
   const builtIn = allowsBuiltIn(access) ? 'a built-in kind, or ' : '';
   return `must be ${builtIn}the plural and group of a custom kind, such as orders.example.dev`;

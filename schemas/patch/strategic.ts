@@ -9,7 +9,7 @@
 //   $deleteFromPrimitiveList/finalizers: [a]     removes values from a list of primitives
 import { TroupeError } from '../errors.ts';
 import { isPlainObject } from '../json.ts';
-import { kindOf } from '../kinds.ts';
+import { kindOf } from '../kind-table.ts';
 import type { Description } from '../meta.ts';
 import type { KubeObject } from '../object.ts';
 import { type Item, keyOf, mergeListPatch } from './lists.ts';

@@ -2,8 +2,9 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { basename, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { startCluster } from '../../index.ts';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
@@ -64,7 +65,7 @@ jest.setTimeout(180_000);
 const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
-test('a replica loads no built-in workload kind, agent, gateway or CEL', async () => {
+test('a replica loads no kind of a cluster, and no package for CEL', async () => {
   await using server = await userNats(JETSTREAM);
   const report = `
     const require = (await import('node:module')).createRequire(import.meta.url);
@@ -75,16 +76,71 @@ test('a replica loads no built-in workload kind, agent, gateway or CEL', async (
   expect([...packages].sort()).toEqual(['fp-ts', 'io-ts', 'troupe', 'xstate']);
   const own = files.filter((file) => file.includes('/troupe/dist/'));
   expect(own.map((file) => basename(file))).toEqual(['actors.cjs', 'core.cjs', 'nats-io.cjs']);
-  // The minifier continues a long string on the next line.
-  const code = readFileSync(own[1]!, 'utf8').replaceAll('\\\n', '');
-  const modules: string[] = code.match(/(?<=")[\w/-]+\.ts(?="\()/g)!;
-  expect(modules).toContain('library/actors/serve.ts');
-  const ofCluster =
-    /^(actors\/(pod|node|workload|service|volume)|gateway|schemas\/(pod|service|volume))\/|kind\.ts$|\/cel\.ts$/;
-  const ofUsers = ['schemas/kind.ts', 'schemas/custom/custom-kind.ts'];
-  expect(
-    modules.filter((path) => ofCluster.test(path) && !path.startsWith('actors/resources/')).sort(),
-  ).toEqual(ofUsers.sort());
+  const kindsIn = (file: string) =>
+    readFileSync(join(dirname(own[1]!), file), 'utf8').match(/\b(deadLetter|pod|service|claim)Kind(?==)/g);
+  expect(kindsIn('core.cjs')).toEqual(['deadLetterKind']);
+  expect(kindsIn('bundle.cjs')).toContain('podKind');
+});
+
+test("a replica uses a cluster's kinds without their schemas, and its dashboard loads them", async () => {
+  await using server = await userNats(JETSTREAM);
+  await using cluster = await startCluster({ nats: { servers: server.url }, nodes: 1 });
+  await write(
+    'service.js',
+    `import assert from 'node:assert';
+    import { createRequire } from 'node:module';
+    import { defineKind, serve } from 'troupe/actors';
+    import { createMachine } from 'xstate';
+    const hasSchemas = () => Object.keys(createRequire(import.meta.url).cache).some((file) => file.endsWith('/bundle.cjs'));
+    const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers: [{ name: 'main', image: 'web' }] } };
+    const machine = createMachine({
+      initial: 'starting',
+      states: {
+        starting: {
+          entry: 'start',
+          on: { 'related.changed': { guard: ({ event }) => event.children[0]?.status.phase === 'Running', target: 'up' } },
+        },
+        up: {},
+      },
+    });
+    assert.throws(() => defineKind({ kind: 'Site', machine, owns: ['pots'] }), /no built-in kind/);
+    const Site = defineKind({ kind: 'Site', machine, owns: ['po'], effects: { start: (_, scope) => scope.apply(pod) } });
+    const app = await serve({ nats: process.argv[2], cluster: process.argv[3], kinds: [Site] });
+    await app.resource(Site).create({ metadata: { name: 'a' } });
+    await app.actor(Site, 'a').until('up');
+    assert.equal((await app.resource('Pod').ref('web').get()).metadata.ownerReferences[0].kind, 'Site');
+    assert.equal(typeof app.resource('po').ref('web').logs, 'function');
+    assert.equal((await app.resource('no').list()).items.length, 1);
+    assert.equal((await app.resource('hpa.v1.autoscaling').list()).apiVersion, 'autoscaling/v1');
+    await assert.rejects(app.resource('pods').create({ metadata: { name: 'empty' }, spec: {} }), { code: 'INVALID' });
+    await assert.rejects(app.resource('deploy').get('none'), { message: 'deployments.apps "none" not found' });
+    assert.equal(hasSchemas(), false);
+    assert.equal((await fetch((await app.dashboard()).url)).status, 200);
+    assert.equal(hasSchemas(), true);
+    await app.close();`,
+  );
+  await node('service.js', server.url, cluster.cluster);
+  expect((await cluster.pod('web').get()).status!.phase).toBe('Running');
+});
+
+test('a replica without a cluster checks the CEL rules and the names of a definition', async () => {
+  await write(
+    'rules.js',
+    `import assert from 'node:assert';
+    import { defineKind, serve } from 'troupe/actors';
+    import { createMachine } from 'xstate';
+    const app = await serve({ kinds: [defineKind({ kind: 'Door', machine: createMachine({}) })] });
+    const spec = { type: 'object', properties: { size: { type: 'integer' } }, 'x-kubernetes-validations': [{ rule: 'self.size < 10' }] };
+    const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties: { spec } } } }];
+    const define = (group, plural, kind) =>
+      app.resource('crd').create({ metadata: { name: plural + '.' + group }, spec: { group, scope: 'Namespaced', names: { plural, kind }, versions } });
+    await assert.rejects(define('jetstream.troupe.dev', 'natsstreams', 'Other'), /is already in use/);
+    await define('example.dev', 'widgets', 'Widget');
+    await assert.rejects(app.resource('widgets').create({ metadata: { name: 'a' }, spec: { size: 10 } }), /failed rule/);
+    await app.close();
+    console.log('checked');`,
+  );
+  expect(await node('rules.js')).toBe('checked\n');
 });
 
 test('troupe and troupe/actors share their classes, with import and with require', async () => {

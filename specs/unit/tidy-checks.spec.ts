@@ -82,6 +82,20 @@ test('reports what specs import through a fixture, unless the allowed folder imp
   ]);
 });
 
+test('reports what an entry point loads from beyond its boundary, but not types or import()', () => {
+  const sources = tree({
+    'main.ts':
+      "import './a.ts'; import './far/used.ts'; import type {} from './far/type.ts'; import('./far/lazy.ts');",
+    'a.ts': "export * from './far/b.ts';",
+    'far/b.ts': "import './c.ts';",
+    ...Object.fromEntries(['c', 'used', 'type', 'lazy'].map((name) => [`far/${name}.ts`, ''])),
+  });
+  expect(checks.boundaryViolations(sources, 'main.ts', /^far\//, ['far/used.ts', 'far/lazy.ts'])).toEqual([
+    'a.ts: makes main.ts load far/b.ts',
+    'far/lazy.ts: main.ts does not load it',
+  ]);
+});
+
 test('reports an import cycle through a type, but not a shared dependency', () => {
   const files = { 'a.ts': "import './b.ts'; import './c.ts';", 'b.ts': "import './c.ts';", 'c.ts': '' };
   expect(checks.importCycles(tree(files))).toEqual([]);

@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { KINDS } from '../../schemas/built-in-kinds.ts';
+import { CLUSTER_KIND_NAMES } from '../../schemas/cluster-kind-names.ts';
 import * as checks from '../support/tidy/checks.ts';
 import { parseSource } from '../support/tidy/source.ts';
 
@@ -48,6 +49,43 @@ const KERNEL = ['actors/runtime', 'actors/machines', 'actors/resources'];
 const GENERAL_SCHEMAS = /^schemas\/(errors|back-off|group-by|json|time|version)\.ts$/;
 /** The two kinds that actors/resources implements itself: Events, and the definitions of users' kinds. */
 const RESOURCE_KINDS = ['Event', 'CustomResourceDefinition'];
+
+/** The code of a cluster. `troupe/actors` loads only the files of it that `USED_BY_ACTORS` lists. */
+const OF_CLUSTER = new RegExp(
+  [
+    '^actors/(host\\.ts|(access|admission|volume|pod|node|service|workload)/)',
+    '^actors/cluster/(namespace|configuration|api-service|joining)',
+    '^(gateway|daemon|dashboard|lab|cli)/',
+    '^library/(cluster|connect)\\.ts',
+    '^schemas/((built-in-)?kinds\\.ts|(autoscaler|diagnosis|extension|flow-control|pod|service|volume|workload)/)',
+  ].join('|'),
+);
+const USED_BY_ACTORS = [
+  // The grant of a limited service, and the permissions of a user who acts on other actors
+  'actors/access/authorizer.ts',
+  'actors/access/nats-verbs.ts',
+  'actors/access/rules.ts',
+  'actors/access/service-grant.ts',
+  // The conversion webhook of a CustomResourceDefinition
+  'actors/admission/webhooks/call.ts',
+  'schemas/extension/client-config.ts',
+  'schemas/service/backends.ts',
+  // The contexts of the nats command
+  'daemon/nats-context.ts',
+  'daemon/nats-server/durable-file.ts',
+  // Schedules, and the client's rollouts
+  'schemas/workload/cron-grammar.ts',
+  'schemas/workload/schedule.ts',
+  'schemas/workload/well-known-keys.ts',
+];
+/** The programs that need the schemas of a cluster's kinds. */
+const WITH_CLUSTER_KINDS = [
+  'index.ts',
+  'lab/index.ts',
+  'cli/run.ts',
+  'actors/host.ts',
+  'dashboard/server/cluster-source.ts',
+];
 
 /** Specs contain tables of cases, and expected strings stay on one line. */
 const MAX_SPEC_LINES = 500;
@@ -179,8 +217,9 @@ const USED_BY_SPECS = [
   'actors/node/drivers/pressure/memory.ts',
 ];
 
-/** Programs that a spec or an npm script starts as a process. */
+/** Programs that a spec or an npm script starts as a process, and the setup of Jest. */
 const SPEC_PROGRAMS = [
+  'specs/support/register-kinds.ts',
   'specs/support/pod-service.ts',
   'specs/support/call-contract/replica.ts',
   'specs/sim/support/golden-main.ts',
@@ -291,6 +330,19 @@ test.each(KERNEL)('%s names no built-in kind', (folder) => {
     `schemas/${singular}[/.]`,
   ]);
   expect(checks.forbiddenCode(sourcesIn(folder), new RegExp(names.join('|')))).toEqual([]);
+});
+
+test("troupe/actors loads none of a cluster's code that it does not use", () => {
+  const entryPoint = 'library/actors/index.ts';
+  expect(checks.boundaryViolations(product, entryPoint, OF_CLUSTER, USED_BY_ACTORS)).toEqual([]);
+  const loaded = checks.loadedBy(product, entryPoint);
+  const schemas = sourcesIn('schemas').filter(({ path }) => loaded.has(path));
+  const names = CLUSTER_KIND_NAMES.map(({ kind }) => kind).join('|');
+  expect(checks.forbiddenCode(schemas, new RegExp(`^  kind: '(${names})',$`))).toEqual([]);
+});
+
+test.each(WITH_CLUSTER_KINDS)("%s registers the schemas of a cluster's kinds", (path) => {
+  expect(checks.loadedBy(product, path).has('schemas/built-in-kinds.ts')).toBe(true);
 });
 
 test('every source file is reachable from an entry point', () => {

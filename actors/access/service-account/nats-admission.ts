@@ -21,8 +21,8 @@ import type { View } from '../../runtime/index.ts';
 import { grantFor, waitForCurrentView } from '../authorizer.ts';
 import { heldRules, missingLines } from '../escalation.ts';
 import { ruleAllows, uncoveredPermissions } from '../rules.ts';
-import { rulesOf, type ServiceGrant } from '../service-grant.ts';
-import { identityProblem, serviceGrantIn, serviceGrantOf } from './pod-identity.ts';
+import { rulesOf, type ServiceGrant, serviceGrantIn, serviceGrantOf } from '../service-grant.ts';
+import { identityProblem } from './pod-identity.ts';
 
 /** The resource and verb of the rule that gives each part of a grant. */
 const RULES: Readonly<Record<GrantPart, readonly [resource: string, verb: string]>> = {

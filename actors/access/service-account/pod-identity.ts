@@ -19,7 +19,7 @@ import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import type { PodCredentialRequest } from '../../../schemas/protocols/nats-identity.ts';
 import { summarize, ViewIndex } from '../../resources/index.ts';
 import type { View, ViewEntry } from '../../runtime/index.ts';
-import type { ServiceGrant } from '../service-grant.ts';
+import { type ServiceGrant, serviceGrantOf } from '../service-grant.ts';
 import { serviceAccountNameOf } from './automount.ts';
 
 export const POD_CREDENTIALS = 'podcredentials';
@@ -69,17 +69,6 @@ export function accountOfPod(
   if (identity?.uid !== uid || identity.hasEnded) return undefined;
   return view.get(keyOf({ plural: 'serviceaccounts', namespace, name: identity.name }));
 }
-
-/** Undefined if the account names no kind, or an invalid one. */
-export function serviceGrantOf({ metadata }: Account): ServiceGrant | undefined {
-  const { name: serviceAccount, namespace = 'default', annotations } = metadata;
-  const grant = declaredActorGrant(annotations);
-  if (!grant || actorGrantProblem(grant)) return undefined;
-  const publish = declaredGrant({ metadata })?.publish ?? [];
-  return { ...grant, publish, streams: [], namespace, serviceAccount };
-}
-
-export const serviceGrantIn = summarize(({ record }) => serviceGrantOf(record.object));
 
 /** The permissions of the pod's credential for subjects and streams. */
 export function podPermissions(account: Account, cluster: string, uid: string): Permissions {

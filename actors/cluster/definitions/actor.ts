@@ -3,7 +3,6 @@
 import * as t from 'io-ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
-import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import {
   type CustomResourceDefinition as Definition,
@@ -13,7 +12,7 @@ import {
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
-import { isBuiltInGroup } from '../../../schemas/kinds.ts';
+import { builtInKinds, isBuiltInGroup } from '../../../schemas/kind-table.ts';
 import { invalid } from '../../../schemas/validate.ts';
 import { simulatedBackendReason } from '../../admission/webhooks/call.ts';
 import type { EffectScope } from '../../machines/index.ts';
@@ -80,7 +79,7 @@ export const CustomResourceDefinition = defineKind({
 
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
-    ...(isBuiltInGroup(spec!.group) ? KINDS : [deadLetterKind]).map((kind) => ({
+    ...(isBuiltInGroup(spec!.group) ? builtInKinds() : [deadLetterKind]).map((kind) => ({
       ...kind,
       group: groupOf(kind),
     })),

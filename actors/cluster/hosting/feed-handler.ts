@@ -16,13 +16,12 @@ import {
   entryPart,
   type FeedPosition,
   type FeedRequest,
+  KERNEL_PLURALS,
   type Needs,
   type Part,
   POLL_MS,
 } from './protocol.ts';
 
-/** The kernel's own records: the cluster's settings, and how far the history is compacted. */
-export const KERNEL_PLURALS: readonly string[] = ['clusters', 'compactions'];
 /** The size of an entry's head, without its key. */
 const HEAD_BYTES = 128;
 

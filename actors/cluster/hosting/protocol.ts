@@ -6,6 +6,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { ServiceGrant } from '../../access/service-grant.ts';
 import type { ClusterSettings, IdleSummaryJson } from '../../runtime/index.ts';
 
+/** The kernel's own records: the cluster's settings, and how far the history is compacted. */
+export const KERNEL_PLURALS: readonly string[] = ['clusters', 'compactions'];
+
 export type Operation =
   | 'open'
   | 'objects'

@@ -3,9 +3,9 @@
 
 import type { Consumers } from '../../../messaging/jetstream.ts';
 import type { World } from '../../../messaging/ports.ts';
-import { KINDS } from '../../../schemas/built-in-kinds.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { builtInKinds } from '../../../schemas/kind-table.ts';
 import { OLDEST_PEER, olderProcessText } from '../../../schemas/version.ts';
 import { digestIfIdle } from '../../machines/index.ts';
 import {
@@ -30,8 +30,7 @@ import {
 import { clusterAdmission } from './cluster-admission.ts';
 import { ClusterLink } from './cluster-link.ts';
 import { Feed } from './feed.ts';
-import { KERNEL_PLURALS } from './feed-handler.ts';
-import type { Needs, Opened } from './protocol.ts';
+import { KERNEL_PLURALS, type Needs, type Opened } from './protocol.ts';
 import { RelayedBucket } from './relayed-bucket.ts';
 import { relayedBus } from './relayed-bus.ts';
 import { withSharedLeases } from './shared-leases.ts';
@@ -112,7 +111,9 @@ export async function connectService(options: ServiceOptions): Promise<ServiceCo
     view,
     builtIn: [
       // Without this kind, the service leaves the check of a new object's namespace to the hosts.
-      ...KINDS.filter(({ plural }) => plural !== 'namespaces').map(passiveActor),
+      ...builtInKinds()
+        .filter(({ plural }) => plural !== 'namespaces')
+        .map(passiveActor),
       { ...passiveActor(definitionKind), admission: [clusterAdmission(link)] },
     ],
   };

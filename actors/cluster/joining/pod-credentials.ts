@@ -35,9 +35,9 @@ import {
   identityProblem,
   POD_CREDENTIALS,
   podPermissions,
-  serviceGrantOf,
 } from '../../access/service-account/pod-identity.ts';
 import type { ServiceGrant } from '../../access/service-grant.ts';
+import { serviceGrantOf } from '../../access/service-grant.ts';
 import { plainRecord, updatePlainRecord, type View } from '../../runtime/index.ts';
 
 /** Changes within this time share one update. */

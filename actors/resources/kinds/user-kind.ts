@@ -5,7 +5,8 @@ import { WORK_NOTES, watchingKey } from '../../../messaging/simulated-invocation
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import { isStandardSchema } from '../../../schemas/custom/standard-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { findKind, type Kind } from '../../../schemas/kinds.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { findKind } from '../../../schemas/kind-table.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { checkDefinition } from '../../../schemas/options.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';

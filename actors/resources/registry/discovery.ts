@@ -5,7 +5,7 @@ import { type KindSummary, kindSummaryOf, versionedPlural } from '../../../schem
 import { TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import { kindOf } from '../../../schemas/kinds.ts';
+import { kindOf } from '../../../schemas/kind-table.ts';
 import type { Registry } from './registry.ts';
 
 const servedIn = (registry: Registry) => [

@@ -1,7 +1,7 @@
 // Client-side apply: merges a manifest into an object, and keeps it in the last-applied annotation as kubectl does.
 
 import { isPlainObject, isTooDeep, sameJson } from '../../../schemas/json.ts';
-import { kindOf } from '../../../schemas/kinds.ts';
+import { kindOf } from '../../../schemas/kind-table.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../schemas/object.ts';
 import { descriptionOf } from '../../../schemas/patch/strategy.ts';
 import { threeWayMerge, withoutNulls } from '../../../schemas/patch/three-way.ts';

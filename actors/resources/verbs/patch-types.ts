@@ -1,7 +1,7 @@
 // Turns a patch of any type into a merge patch. It runs in the actor's turn, so the object cannot change meanwhile.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { isPlainObject } from '../../../schemas/json.ts';
-import { kindOf } from '../../../schemas/kinds.ts';
+import { kindOf } from '../../../schemas/kind-table.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { applyPatch, PATCH_MEDIA_TYPES } from '../../../schemas/patch/apply-patch.ts';
 import { difference } from '../../../schemas/patch/difference.ts';

@@ -1,6 +1,7 @@
 // Validates the object of a write against its kind, according to the request's `fieldValidation`.
 import { sameJson } from '../../../schemas/json.ts';
-import { type Kind, kindOf } from '../../../schemas/kinds.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { kindOf } from '../../../schemas/kind-table.ts';
 import { longLists } from '../../../schemas/list-limits.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';

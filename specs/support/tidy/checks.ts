@@ -76,6 +76,34 @@ export function extraDependencies(
     );
 }
 
+/** The files that are evaluated with `entryPoint`, each with its first importer. Types and `import()` load nothing. */
+export function loadedBy(sources: readonly Source[], entryPoint: string): Map<string, string | undefined> {
+  const byPath = new Map(sources.map((source) => [source.path, source]));
+  const loaded = new Map<string, string | undefined>([[entryPoint, undefined]]);
+  for (const path of loaded.keys()) {
+    for (const { target, typeOnly, isDynamic } of byPath.get(path)!.imports)
+      if (!typeOnly && !isDynamic && byPath.has(target) && !loaded.has(target)) loaded.set(target, path);
+  }
+  return loaded;
+}
+
+/** The imports by which `entryPoint` loads a file that matches `beyond` and is not in `used`; and stale entries of `used`. */
+export function boundaryViolations(
+  sources: readonly Source[],
+  entryPoint: string,
+  beyond: RegExp,
+  used: readonly string[],
+): string[] {
+  const loaded = loadedBy(sources, entryPoint);
+  const isForeign = (path = '') => beyond.test(path) && !used.includes(path);
+  return [
+    ...[...loaded]
+      .filter(([path, importer]) => isForeign(path) && !isForeign(importer))
+      .map(([path, importer]) => `${importer}: makes ${entryPoint} load ${path}`),
+    ...used.filter((path) => !loaded.has(path)).map((path) => `${path}: ${entryPoint} does not load it`),
+  ];
+}
+
 /** Files that no chain of imports from an entry point reaches, and entry points that do not exist. */
 export function deadFiles(sources: readonly Source[], entryPoints: readonly string[]): string[] {
   const byPath = new Map(sources.map((source) => [source.path, source]));

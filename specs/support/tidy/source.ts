@@ -6,6 +6,8 @@ export interface Import {
   /** A path from the repository root, or the name of a package. */
   readonly target: string;
   readonly typeOnly: boolean;
+  /** A call of `import()`. */
+  readonly isDynamic: boolean;
   readonly line: number;
 }
 
@@ -95,7 +97,9 @@ export function parseSource(path: string, text: string): Source {
     const specifier = specifierOf(node);
     if (specifier !== undefined) {
       const typeOnly = node.typeOnly === true || node.type === 'TsImportType';
-      imports.push({ target: resolveImport(path, specifier), typeOnly, line: lineAt(node.span.start) });
+      const isDynamic = node.callee?.type === 'Import';
+      const line = lineAt(node.span.start);
+      imports.push({ target: resolveImport(path, specifier), typeOnly, isDynamic, line });
     }
     if (FUNCTIONS.has(node.type!)) {
       const line = lineAt(node.span.start);

@@ -1,6 +1,8 @@
-// The shortcuts of `ServedKinds` must give the results of a table of all kinds.
+// The tables of built-in kinds, with and without the schemas of a cluster's kinds.
 import { KINDS, SERVED_KINDS } from '../../../schemas/built-in-kinds.ts';
-import { groupOf, resourceOf } from '../../../schemas/kind.ts';
+import { CLUSTER_KIND_NAMES } from '../../../schemas/cluster-kind-names.ts';
+import { groupOf, type Kind, resourceOf } from '../../../schemas/kind.ts';
+import { registerKinds, STANDALONE_KINDS, withVersions } from '../../../schemas/kind-table.ts';
 import { KindTable, kindOfPlural, SECRET_PLURAL, ServedKinds } from '../../../schemas/kinds.ts';
 
 test('every built-in kind is found by its type, its plural and its names', () => {
@@ -18,6 +20,33 @@ test('every built-in kind is found by its type, its plural and its names', () =>
     );
   });
   expect(wrong.map(({ plural }) => plural)).toEqual([]);
+});
+
+test('without its schema, each kind has the same names and scope', () => {
+  const namesOf = (kinds: readonly Kind[]) =>
+    kinds
+      .map((one) => [
+        one.plural,
+        one.apiVersion,
+        one.kind,
+        one.resource,
+        one.singular,
+        one.shortNames,
+        one.namespaced,
+      ])
+      .sort();
+  expect(namesOf(withVersions([...STANDALONE_KINDS, ...CLUSTER_KIND_NAMES]))).toEqual(namesOf(SERVED_KINDS));
+});
+
+test('a table that was read before the registration has the schemas after it', () => {
+  const table = new ServedKinds([]);
+  try {
+    registerKinds(CLUSTER_KIND_NAMES);
+    expect(table.find('po')).toBe(CLUSTER_KIND_NAMES[0]);
+  } finally {
+    registerKinds(SERVED_KINDS);
+  }
+  expect(table.find('po')).toBe(KINDS[0]);
 });
 
 test('SECRET_PLURAL names the confidential kind', () => {
