@@ -179,7 +179,7 @@ async function sendWithRetries(
   const isEvent = id.plural === 'events';
   const isSentOnce = isEvent && attempts !== undefined;
   const hedgeMs = isRead(verb) ? CLIENT_LIMITS.readHedgeMs : CLIENT_LIMITS.writeHedgeMs;
-  const startedAt = clock.monotonic();
+  let startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
   let sent = 0;
   let longestMs: number = CLIENT_LIMITS.attemptMs;
@@ -214,6 +214,7 @@ async function sendWithRetries(
       // An error with causes is a rejection, such as by a disruption budget, and not a full queue.
       if (!isTransient || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
         throw error;
+      if (hasProgressed(error, lastError)) startedAt = clock.monotonic();
       if (error.code !== 'TIMEOUT') lastError = error;
       // A repeated write gets its stored outcome at once, but a repeated read takes as long again.
       else if (isRead(verb)) longestMs *= 2;
@@ -229,6 +230,11 @@ async function sendWithRetries(
       await clock.sleep(pauseMs, signal);
     }
   }
+}
+
+/** True if the host waits for work that has advanced since the last error. The timeout then starts again. */
+export function hasProgressed({ details }: TroupeError, last: TroupeError | undefined): boolean {
+  return details.progress !== undefined && details.progress !== last?.details.progress;
 }
 
 /** An overloaded host names a pause of more than a second. It is shortened to leave time for several attempts. */
@@ -269,7 +275,7 @@ function finalError(last: TroupeError, lastError: TroupeError | undefined): Trou
   });
 }
 
-function reportWarnings({ onWarning }: Requester, { headers }: Message): string[] {
+export function reportWarnings({ onWarning }: Requester, { headers }: Message): string[] {
   const text = headers[HEADER.warning];
   const warnings = text === undefined ? [] : (JSON.parse(text) as string[]);
   for (const warning of warnings) onWarning(warning);

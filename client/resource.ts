@@ -2,9 +2,12 @@
 
 import type { ActorId } from '../messaging/identity.ts';
 import { checkedOptions } from '../messaging/verb-options.ts';
+import { definitionKind } from '../schemas/custom/definition.ts';
+import { isUpgraded, UPGRADED } from '../schemas/custom/upgrade.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { findKind, isSharedName } from '../schemas/kind-table.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { definitionName } from './actor-rollback.ts';
 import type { Client } from './client.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
 import type { Kinds, Manifest, Patch } from './kind-types.ts';
@@ -20,6 +23,7 @@ import type {
   PatchOptions,
   Scale,
   ScaleOptions,
+  UntilOptions,
   WatchEvent,
   WatchOptions,
   WriteOptions,
@@ -122,6 +126,21 @@ export class Resource<T extends KubeObject<unknown, unknown>, Ref = ObjectRef<T>
   /** The existing objects, then each revision, without bookmarks. */
   watch(options?: WatchOptions): AsyncIterable<WatchEvent<T>> {
     return withoutBookmarks<T>(this.#client.watch(qualifiedKindName(this.#kind), this.#scoped(options)));
+  }
+
+  /**
+   * For a kind from `defineKind`: resolves when its actors are upgraded to the release that runs, apart from paused and
+   * stuck ones. It waits while releases are mixed. Errors: `TIMEOUT`; `BAD_REQUEST` for another kind.
+   */
+  async untilUpgraded(options: UntilOptions = {}): Promise<void> {
+    const kind = await this.#client.kinds.named(qualifiedKindName(this.#kind));
+    if (!kind.isSelectableByState)
+      throw new TroupeError('BAD_REQUEST', `${kind.singular} is not a kind from defineKind`);
+    const id = { plural: definitionKind.plural, namespace: '', name: definitionName(kind) };
+    await new ObjectRef<KubeObject>(this.#client, definitionKind, id).until(isUpgraded, {
+      expected: `the condition ${UPGRADED}`,
+      ...options,
+    });
   }
 
   async patch(name: string, patch: Patch<T>, options?: PatchOptions): Promise<T> {

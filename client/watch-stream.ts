@@ -7,7 +7,7 @@ import type { Message, Timer } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { ReorderBuffer } from './reorder-buffer.ts';
-import { type Requester, requestHeaders } from './request.ts';
+import { type Requester, reportWarnings, requestHeaders } from './request.ts';
 import { combineSignals } from './signals.ts';
 import type { WatchEvent } from './types.ts';
 
@@ -84,6 +84,7 @@ async function* decodedStream<T>(
       const { [HEADER.sequence]: number, [HEADER.id]: sender } = message.headers;
       responder ??= sender;
       if (sender !== responder) throw new TroupeError('TIMEOUT', 'the watch was answered twice');
+      if (number === '1') reportWarnings(requester, message);
       for (const next of order.add(message, number === undefined ? undefined : Number(number))) {
         yield read(next);
       }

@@ -46,6 +46,8 @@ function liveSubjects(root: string) {
     progressRequest: ofActor('resend'),
     /** A host asks a pod to publish the message of a dead letter. */
     republish: (plural: string) => `${live(plural)}.republish`,
+    /** A host asks a replica how far the upgrade of its kind has come. */
+    upgradeProgress: (plural: string) => `${live(plural)}.upgrade`,
     pageStreams: (plural: string, handler: string) => `${live(plural)}.page.${handler}`,
   };
 }

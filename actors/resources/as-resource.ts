@@ -44,6 +44,7 @@ import { ActorControl, CONTROL_EVENTS } from './operations/actor-control.ts';
 import { followsLog } from './operations/log-followers.ts';
 import { Reconciler } from './reconcile/reconciler.ts';
 import type { ResourceHost } from './registry/registry.ts';
+import { asksToUpgrade, decideRewrite } from './upgrades/actor-upgrade.ts';
 import { clientStatusStage, decideCorrection } from './verbs/client-status.ts';
 import { checkObjectSize } from './verbs/sizes.ts';
 import { KUBERNETES_VERB_RULES, USER_VERB_RULES, type VerbRules } from './verbs/verb-context.ts';
@@ -130,7 +131,11 @@ class ResourceActor implements Decider {
 
   prepare(message: ActorMessage): ActorMessage {
     if (CONTROL_EVENTS.has(message.event.type) || followsLog(message)) this.openControl();
-    if (message.event.type !== RECONCILE || this.actor.current?.record.actor.isPaused)
+    if (
+      message.event.type !== RECONCILE ||
+      asksToUpgrade(message) ||
+      this.actor.current?.record.actor.isPaused
+    )
       return this.control?.prepare(message) ?? message;
     this.reconciler ??= new Reconciler(this, this.host);
     return this.reconciler.observe(message, this.actor.current, this.host.world.clock.now());
@@ -140,7 +145,7 @@ class ResourceActor implements Decider {
   decide(message: ActorMessage): Decision | Promise<Decision> {
     const { actor, inner, host } = this;
     const { current } = actor;
-    const controlled = this.control?.decide(message);
+    const controlled = this.control?.decide(message) ?? decideRewrite(message, actor);
     if (controlled) return controlled;
     if (verbOf(message.event)) {
       inner.checkRelease?.(message);

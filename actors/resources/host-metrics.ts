@@ -59,7 +59,14 @@ export function serveHostMetrics(
 export async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
   const [store, ...actors] = await Promise.all([storeFamilies(hosts[0]!), ...hosts.map(actorFamilies)]);
   const audit = hosts[0]!.world.audit?.families() ?? [];
-  return [...hosts.flatMap(kernelFamilies), ...actors.flat(), ...store, ...audit, ...processFamilies()];
+  return [
+    ...hosts.flatMap(kernelFamilies),
+    ...hosts.flatMap(upgradeFamilies),
+    ...actors.flat(),
+    ...store,
+    ...audit,
+    ...processFamilies(),
+  ];
 }
 
 function kernelFamilies({ catalog, api, hostedKind, shardCount, shardEvents, limits }: Host): Family[] {
@@ -88,6 +95,27 @@ function kernelFamilies({ catalog, api, hostedKind, shardCount, shardEvents, lim
       { labels, value: shardEvents.pauses },
     ]),
     family('gauge', 'shards', 'Shards that the hosts share.', [{ labels, value: limits.shards }]),
+  ];
+}
+
+/** Each replica of a kind reports the same values, so aggregate them with `max`. */
+function upgradeFamilies({ upgrade, hostedKind }: Host): Family[] {
+  const progress = upgrade?.progress;
+  if (!progress) return [];
+  const gauge = (name: string, help: string, value: number) =>
+    family('gauge', name, help, [{ labels: { resource: hostedKind! }, value }]);
+  return [
+    gauge(
+      'upgrade_in_progress',
+      "Whether a kind's actors are being upgraded.",
+      Number(progress.phase !== 'Complete'),
+    ),
+    gauge(
+      'upgrade_checked_actors',
+      'Actors that the current pass of the upgrade has read.',
+      progress.checked,
+    ),
+    gauge('upgrade_skipped_actors', 'Paused or failing actors that are not upgraded.', progress.skipped),
   ];
 }
 

@@ -17,6 +17,7 @@ import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
+import { KindUpgrade } from './upgrades/kind-upgrade.ts';
 
 export class Host extends Runtime implements MachineHost {
   declare protected nodeAuthorizer: NodeRules | undefined;
@@ -26,6 +27,8 @@ export class Host extends Runtime implements MachineHost {
   readonly sharedRule: SharedRule | undefined;
   readonly inspector: Inspector;
   declare readonly api: ApiService | undefined;
+  /** @internal For the host of a user's kind. */
+  readonly upgrade: KindUpgrade | undefined;
   private readonly options: Pick<HostOptions, 'prepare' | 'nodeEpoch' | 'networks'>;
   private readonly dispatcher: Dispatcher;
 
@@ -35,7 +38,9 @@ export class Host extends Runtime implements MachineHost {
     const limits = { ...resolveLimits(options.limits), shards: settings.shards };
     const host = new Host({ ...options, limits }, buckets);
     try {
+      if (host.upgrade) await host.upgrade.prepare();
       await host.open();
+      host.upgrade?.start();
     } catch (error) {
       host.crash();
       throw error;
@@ -63,6 +68,7 @@ export class Host extends Runtime implements MachineHost {
     this.registry.onChange((plural) => this.registerKind(plural));
     this.inspector = new Inspector(this, options.isAllowed);
     this.dispatcher = new Dispatcher(this);
+    this.upgrade = this.shardGroup ? new KindUpgrade(this, () => this.heardPeers()) : undefined;
     const rules = options.nodeRules?.({ view, bucket });
     this.nodeAuthorizer = rules;
     const parts = { host: this, events: buckets.events, inspector: this.inspector };
@@ -78,6 +84,11 @@ export class Host extends Runtime implements MachineHost {
   /** True if another host would take over this one's shards. */
   get hasPeers(): boolean {
     return this.hosts.servingPeers().length > 0;
+  }
+
+  override newestCommonVersion(plural: string): number {
+    const heard = super.newestCommonVersion(plural);
+    return this.upgrade && !this.hosts.hasHeardAll ? this.upgrade.commonVersion : heard;
   }
 
   protected override hasShardGroup(plural: string): boolean {

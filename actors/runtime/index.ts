@@ -9,6 +9,7 @@ export type {
   CommitListener,
   Decider,
   Decision,
+  Release,
   RunningWork,
 } from './behavior.ts';
 export { ANNOUNCE, cloudEvent, factName } from './facts/facts.ts';

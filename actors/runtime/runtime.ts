@@ -305,6 +305,11 @@ export class Runtime implements ActivationHost, DeadlinesHost {
     this.close();
   }
 
+  /** The other hosts of its shard group. Undefined while the holder of a lease has not been heard. */
+  protected heardPeers(): readonly { readonly host: string; readonly release?: string }[] | undefined {
+    return this.hosts.hasHeard(this.leases.byShard.values()) ? this.hosts.runningPeers() : undefined;
+  }
+
   /** A subclass can know kinds that it has not registered. */
   protected hasShardGroup(plural: string): boolean {
     return this.catalog.behavior(plural)?.shardGroup !== undefined;

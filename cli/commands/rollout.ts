@@ -1,11 +1,14 @@
 // `troupe rollout`: shows the status and history of a workload's rollout, and pauses, resumes, restarts or undoes it.
 import { canonicalTemplate } from '../../actors/workload/deployment/template.ts';
+import { definitionName } from '../../client/actor-rollback.ts';
 import type { Client } from '../../client/index.ts';
 import { retryOnConflict } from '../../client/retry-on-conflict.ts';
 import { RolloutError } from '../../client/rollout/error.ts';
 import { rolloutProgress } from '../../client/rollout/progress.ts';
 import { findRollbackTarget, listRevisions, type WorkloadRevision } from '../../client/rollout/revisions.ts';
 import { rolledBack } from '../../client/rollout/undo.ts';
+import { definitionKind } from '../../schemas/custom/definition.ts';
+import { findKind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
@@ -17,7 +20,7 @@ import { UsageError } from '../errors.ts';
 import { changeText, type ObjectFormat, parseOutputFormat, typedName } from '../print/output.ts';
 import { alignTabs } from '../print/tabs.ts';
 import { parseDuration } from '../print/time.ts';
-import { parseSelections, resolveClientPaths, runForEach } from '../resources.ts';
+import { parseSelections, resolveClientPaths, resolveKindName, runForEach } from '../resources.ts';
 import type { Session } from '../session.ts';
 import { parseNonNegativeFlag } from '../workloads/generate-deployment.ts';
 
@@ -62,6 +65,9 @@ export const command: CommandDefinition<RolloutOptions> = {
           '  # Wait for the rollout to finish',
           '  troupe rollout status deploy/web',
           '',
+          '  # Wait until the actors of a kind from defineKind are upgraded',
+          '  troupe rollout status orders',
+          '',
           '  # Roll back to the previous revision',
           '  troupe rollout undo deploy/web',
         ].join('\n'),
@@ -73,6 +79,14 @@ export const command: CommandDefinition<RolloutOptions> = {
     if (!step)
       throw new UsageError(`unknown command "${word}" for "troupe rollout"`, 'rollout', { verb: word });
     if (args.length === 0) throw new UsageError('required resource not specified');
+    const definitions = word === 'status' ? await definitionsOfUserKinds(session, args) : undefined;
+    if (definitions) {
+      if (options.selector !== undefined || Number(options.revision) !== 0)
+        throw new UsageError('a kind from defineKind takes neither --selector nor --revision', 'rollout');
+      const own = { ...options, output: undefined, plural: definitionKind.plural };
+      const client = await session.client();
+      return runForEach(session, definitions, (name) => status(session, client, name, own));
+    }
     const selections = parseSelections(args, `rollout ${word}`);
     const other = selections.find(({ kind }) => !ROLLOUT_KINDS.includes(kind.plural));
     if (other) throw new UsageError(`no rollout has been implemented for ${other.kind.plural}`);
@@ -96,6 +110,18 @@ export const command: CommandDefinition<RolloutOptions> = {
     );
   },
 };
+
+/** Undefined if the arguments are not a list of users' kinds, such as `orders,carts`. */
+async function definitionsOfUserKinds(
+  session: Session,
+  [words = '', ...names]: readonly string[],
+): Promise<string[] | undefined> {
+  if (names.length > 0 || words.includes('/') || words.split(',').some((word) => findKind(word)))
+    return undefined;
+  const known = await (await session.client()).kinds.refresh();
+  const kinds = words.split(',').map((word) => resolveKindName(word, known));
+  return kinds.every((kind) => kind.isSelectableByState) ? kinds.map(definitionName) : undefined;
+}
 
 const getDeployment = async (client: Client, path: string) =>
   (await client.get('deployments', path)) as Deployment;

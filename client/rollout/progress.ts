@@ -1,4 +1,5 @@
 // Pure functions that describe the progress of a rollout, with kubectl's messages.
+import { skippedText, upgradeProgressOf, upgradeText } from '../../schemas/custom/upgrade.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
@@ -13,9 +14,24 @@ export interface RolloutStatusLine {
 
 /** `revision` is the revision to wait for; 0 means the newest. Errors: a RolloutError if the rollout has failed. */
 export function rolloutProgress(object: KubeObject, revision: number): RolloutStatusLine {
+  if (object.kind === 'CustomResourceDefinition') return upgradeProgress(object);
   if (object.kind === 'DaemonSet') return daemonProgress(object as DaemonSet);
   if (object.kind === 'StatefulSet') return statefulProgress(object as StatefulSet);
   return deploymentProgress(object as Deployment, revision);
+}
+
+function upgradeProgress(definition: KubeObject): RolloutStatusLine {
+  const progress = upgradeProgressOf(definition);
+  const { name } = definition.metadata;
+  if (progress && progress.phase !== 'Complete')
+    return {
+      text: `Waiting for the upgrade of "${name}" to finish: ${upgradeText(progress)}...`,
+      isDone: false,
+    };
+  return {
+    text: `"${name}" is upgraded${progress?.skipped ? `; ${skippedText(progress)}` : ''}`,
+    isDone: true,
+  };
 }
 
 function deploymentProgress(

@@ -16,6 +16,7 @@ import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { idOf } from '../../schemas/custom/actor-name.ts';
 import type { PublicSnapshot } from '../../schemas/custom/public-snapshot.ts';
 import { plainJson } from '../../schemas/custom/tagged-values.ts';
+import { orElse } from '../../schemas/errors.ts';
 import { isPlainObject } from '../../schemas/json.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
@@ -64,7 +65,11 @@ function storedState(definition: DurableDefinition, id: ActorId, stored: ActorRe
   const record = inNewestVersion(stored, definition, keyOf(id));
   const { object } = record;
   try {
-    if (isOutdated(record, definition)) return { state: upgradeStep(record, definition, nowMs), object };
+    if (isOutdated(record, definition)) {
+      const state = upgradeStep(record, definition, nowMs);
+      const status = orElse(undefined, () => definition.status?.({ ...state, object }));
+      return { state, object: { ...object, status: { ...object.status, ...status } } };
+    }
   } catch {
     // During a rolling update, a newer release can store a state that this one lacks.
   }

@@ -9,6 +9,7 @@ import {
   definitionKind,
   HOSTED,
 } from '../../../schemas/custom/definition.ts';
+import { upgradedCondition } from '../../../schemas/custom/upgrade.ts';
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
@@ -64,6 +65,7 @@ export const CustomResourceDefinition = defineKind({
       condition('NamesAccepted', 'NoConflicts', 'no conflicts found'),
       condition('Established', 'InitialNamesAccepted', 'the initial names have been accepted'),
     ];
+    const upgraded = upgradedCondition(object);
     if (deletionTimestamp)
       conditions.push(
         condition(
@@ -73,7 +75,11 @@ export const CustomResourceDefinition = defineKind({
           deletionTimestamp,
         ),
       );
-    return { acceptedNames: object.spec!.names, conditions, storedVersions };
+    return {
+      acceptedNames: object.spec!.names,
+      conditions: [...conditions, ...(upgraded ? [upgraded] : [])],
+      storedVersions,
+    };
   },
 });
 

@@ -17,6 +17,7 @@ import {
   definitionKind,
   HOSTED,
 } from '../../../schemas/custom/definition.ts';
+import { parseUpgradeProgress, UPGRADE_PROGRESS } from '../../../schemas/custom/upgrade.ts';
 import { deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { authorize } from '../../access/authorizer.ts';
@@ -136,9 +137,7 @@ async function toMailbox(host: Host, caller: Caller, given: Outgoing): Promise<O
   for (const field of Object.values(event)) checkDepth(field);
   if (plural === definitionKind.plural && given.headers[HEADER.from] === 'host') {
     checkKind(grant, 'kinds', storagePlural(name));
-    if (type !== 'object.apply')
-      throw new TroupeError('FORBIDDEN', 'a service may only apply its definition');
-    const body = ownDefinition(name, event.body);
+    const body = type === 'object.apply' ? ownDefinition(name, event.body) : ownProgress(type, event.body);
     return { subject: to(), data: encode({ type, body }), headers: headersOf(caller, given, 'host') };
   }
   // A service that owns dead letters writes them like any other child.
@@ -203,6 +202,15 @@ function headersOf({ user }: Caller, { headers }: Outgoing, from: string): Heade
 
 function pick(headers: Headers, names: readonly string[]): Headers {
   return Object.fromEntries(names.flatMap((name) => (name in headers ? [[name, headers[name]!]] : [])));
+}
+
+/** The only patch that a service may send to its definition. */
+function ownProgress(type: string, body: unknown): object {
+  const { resourceVersion, annotations } = (body as CustomResourceDefinition | undefined)?.metadata ?? {};
+  const progress = annotations?.[UPGRADE_PROGRESS];
+  if (type !== 'object.patch' || typeof progress !== 'string' || !parseUpgradeProgress(progress))
+    throw new TroupeError('FORBIDDEN', 'a service may only apply its definition, and report its upgrade');
+  return { metadata: { resourceVersion, annotations: { [UPGRADE_PROGRESS]: progress } } };
 }
 
 /** Keeps only what `defineKind` sets. A conversion webhook, for one, would make hosts call any address. */

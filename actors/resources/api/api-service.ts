@@ -35,7 +35,7 @@ import { matchesConverted, parseListCriteria } from './listing.ts';
 import { batchedRequests, handleNodeEvent } from './node-events.ts';
 import { PageRoutes } from './page-routes.ts';
 import { isPastRead, PastReads } from './past-reads.ts';
-import { type ApiReply, ReadHandler, withDeprecationWarning } from './reads.ts';
+import { type ApiReply, ReadHandler, withDeprecationWarning, withWarning } from './reads.ts';
 import { finalizeRefusal } from './refusals.ts';
 import { type GatedRequest, RequestGate } from './request-gate.ts';
 import type { RequestObserver } from './request-observer.ts';
@@ -46,6 +46,7 @@ import {
   STREAM_VERBS,
   streamErrorHeaders,
 } from './requests.ts';
+import { beforeCurrentRead } from './upgraded-reads.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
 
@@ -212,6 +213,8 @@ export class ApiService {
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
     if (preparing) await preparing;
+    const upgrading = isPast ? undefined : beforeCurrentRead(host, request);
+    const warning = upgrading && (await upgrading);
     if (isPast || address.verb === 'history' || address.verb === 'readlog') await gated.startPage();
     switch (address.verb) {
       case 'get': {
@@ -219,7 +222,7 @@ export class ApiService {
           ? { value: await this.pastReads.get(kind, address, options) }
           : await this.get(request);
         const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
-        return withDeprecationWarning({ ...reply, value }, kind);
+        return withWarning(withDeprecationWarning({ ...reply, value }, kind), warning);
       }
       case 'history': {
         const shown = (sender: string) => this.options.inspector.visibleTo(user, sender);
@@ -231,11 +234,11 @@ export class ApiService {
         return { value: await this.failurePages.page(kind, address.namespace, options) };
       case 'list':
         return kind.isSelectableByState && !isPast
-          ? this.pageRoutes.serve(request, () => this.list(request, gated))
+          ? this.pageRoutes.serve(request, () => this.list(request, gated, warning))
           : this.list(request, gated);
       case 'watch': {
         const criteria = parseListCriteria(kind, address.namespace, options, address.name);
-        const origin = { message, signal: this.closing.signal, output: gated.watchOutput() };
+        const origin = { message, signal: this.closing.signal, output: gated.watchOutput(), warning };
         await this.reads.watch(kind, criteria, options, origin);
         return undefined;
       }
@@ -280,6 +283,7 @@ export class ApiService {
   private async list(
     { kind, address, message, options }: AddressedRequest,
     gated: GatedRequest,
+    warning?: string,
   ): Promise<ApiReply> {
     const acceptsBatch = message.headers[HEADER.batch] !== undefined;
     const criteria = parseListCriteria(kind, address.namespace, options, address.name);
@@ -298,7 +302,7 @@ export class ApiService {
     if (kind.convertAll)
       page.items = (await kind.convertAll(page.items)).filter((item) => matchesConverted(item, criteria));
     if (criteria.convertedFields) delete page.metadata.remainingItemCount;
-    const warned = withDeprecationWarning(reply, kind);
+    const warned = withWarning(withDeprecationWarning(reply, kind), warning);
     return acceptsBatch ? asBatch(warned, kind, this.options.host.world.bus.maxPayloadBytes) : asList(warned);
   }
 

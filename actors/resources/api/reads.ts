@@ -233,6 +233,7 @@ interface WatchOrigin {
   readonly output: WatchOutput;
   readonly message: Message;
   readonly signal: AbortSignal;
+  readonly warning: string | undefined;
 }
 
 const STORE_UNAVAILABLE = new TroupeError('UNAVAILABLE', 'the store is not responding');
@@ -243,7 +244,11 @@ export function allowsStale({ resourceVersion }: Options): boolean {
 
 /** As in Kubernetes, reading a deprecated version of a custom resource returns its warning. */
 export function withDeprecationWarning(reply: ApiReply, { plural, warning }: Kind): ApiReply {
-  if (warning === undefined || !isCustomPlural(plural)) return reply;
+  return isCustomPlural(plural) ? withWarning(reply, warning) : reply;
+}
+
+export function withWarning(reply: ApiReply, warning: string | undefined): ApiReply {
+  if (warning === undefined) return reply;
   const others: string[] = JSON.parse(reply.headers?.[HEADER.warning] ?? '[]');
   return {
     ...reply,

@@ -14,6 +14,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Change, View } from '../../runtime/index.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { changesSince } from '../history/view-history.ts';
+import { truncateWarnings } from '../verbs/result-headers.ts';
 import { ConversionQueue } from './conversion-queue.ts';
 import { inNamespace, type ListCriteria, matchesConverted, selectEntries, selectedKey } from './listing.ts';
 import {
@@ -51,6 +52,8 @@ export interface WatchRequest {
   readonly subjects: Subjects;
   readonly clock: Clock;
   readonly signal: AbortSignal;
+  /** It is sent with the first message. */
+  readonly warning?: string | undefined;
 }
 
 /** Streams until the client disconnects or the timeout. Errors: `GONE`; `UNAVAILABLE` if the client should resume. */
@@ -260,7 +263,10 @@ class WatchSender {
 
   private sequenceHeaders(): Headers {
     this.sent += 1;
-    return { [HEADER.id]: this.request.id, [HEADER.sequence]: String(this.sent) };
+    const { id, warning } = this.request;
+    const headers = { [HEADER.id]: id, [HEADER.sequence]: String(this.sent) };
+    if (!warning || this.sent > 1) return headers;
+    return { ...headers, [HEADER.warning]: JSON.stringify(truncateWarnings([warning])) };
   }
 
   private fail(code: TroupeError['code'], text: string): void {

@@ -1,6 +1,6 @@
 // Finds the actors whose upgrade cannot wait for their next message, if the view omits them. After a host has acquired
 // shards, it tries the samples of the kind's shapes. If they leave a doubt, it reads the kind in the background, and
-// stores in the samples which shards are done.
+// stores in the samples which shards are done. Once a single release runs, one host does that for all shards.
 import { type ActorId, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
@@ -10,8 +10,10 @@ import type { Release } from '../behavior.ts';
 import type { RuntimeLimits } from '../limits.ts';
 import { type ActorReply, hostMessage, WAKE } from '../message.ts';
 import type { IndexReader } from '../store/index-reader.ts';
+import type { ActorRecord } from '../store/record.ts';
 import { shapeDigest } from '../store/shape.ts';
 import { OTHERS, type Pass, SAMPLE_LIMITS, type Sample, ShapeSamples } from '../store/shape-samples.ts';
+import { versionOf } from '../store/versions.ts';
 import type { View } from '../store/view.ts';
 
 /** The number of actors that are upgraded concurrently. */
@@ -36,11 +38,24 @@ export interface UpgradeHost {
   readonly nextId: () => string;
 }
 
+/** What a pass over a kind does with its records. */
+export interface Visitor {
+  /** A record in an older version is upgraded too. */
+  readonly version: number;
+  onRead(): Promise<void> | void;
+  /** Resolves to false if the actor is still outdated. */
+  upgrade(id: ActorId, record: ActorRecord): Promise<boolean>;
+}
+
 /** By the digest of each sample that records still need, the shards in which some of them must be upgraded now. */
 type Remaining = Map<string, Set<number>>;
 
 export class IdleUpgrades {
+  /** True while {@link readKind} of some host takes the place of this host's own passes. */
+  isLeftToKindPass = (): boolean => false;
   private readonly host: UpgradeHost;
+  /** The shards that were acquired meanwhile. */
+  private readonly deferred = new Set<number>();
   private readonly pending = new Set<number>();
   private readonly kinds = new Map<string, Release>();
   /** By key, the actors whose upgrade has failed for a passing reason. Nothing else would start their new timers. */
@@ -53,11 +68,43 @@ export class IdleUpgrades {
 
   /** Shards that are added during a pass share the next one. */
   add(shards: Iterable<number>): void {
-    const kinds = this.outdatedKinds();
+    for (const shard of shards) this.deferred.add(shard);
+    if (!this.isLeftToKindPass()) this.continueWithShards();
+  }
+
+  /** Call it when no pass over the kind can follow. */
+  continueWithShards(): void {
+    const shards = [...this.deferred];
+    const kinds = shards.length > 0 ? this.outdatedKinds() : [];
+    this.deferred.clear();
     if (kinds.length === 0) return;
     for (const [plural, release] of kinds) this.kinds.set(plural, release);
     for (const shard of shards) this.pending.add(shard);
     if (!this.isRunning) void this.run();
+  }
+
+  /** Call it when a pass over the kind has ended. */
+  forgetShards(): void {
+    this.deferred.clear();
+  }
+
+  /** Passes each actor whose upgrade cannot wait to the visitor, whichever host owns it. */
+  async readKind(plural: string, release: Release, visitor: Visitor): Promise<void> {
+    if (this.host.view.idle.isWhole(plural)) await this.upgradeRecords(plural, release, new Map(), visitor);
+    else await this.upgradeShards(plural, release, this.allShards, visitor);
+  }
+
+  private get allShards(): number[] {
+    return Array.from({ length: this.host.limits.shards }, (_, shard) => shard);
+  }
+
+  private ownActors(release: Release): Visitor {
+    return {
+      version: 1,
+      onRead: () => this.checkFailures(MAX_FAILED),
+      // A paused actor is upgraded when it is resumed.
+      upgrade: async (id, { actor }) => !actor.isPaused && this.upgrade(id, release),
+    };
   }
 
   /** For an actor that the view has. */
@@ -92,7 +139,8 @@ export class IdleUpgrades {
           this.upgrade(idOfKey(key), release),
         );
         if (shards.length > 0)
-          for (const [plural, release] of kinds) await this.upgradeShards(plural, release, shards);
+          for (const [plural, release] of kinds)
+            await this.upgradeShards(plural, release, shards, this.ownActors(release));
         shards.length = 0;
         this.checkFailures(0);
       } catch (error) {
@@ -112,13 +160,19 @@ export class IdleUpgrades {
     throw new Error(`${key}: ${message}`);
   }
 
-  private async upgradeShards(plural: string, release: Release, shards: readonly number[]): Promise<void> {
-    const { bucket, index, limits, signal } = this.host;
+  private async upgradeShards(
+    plural: string,
+    release: Release,
+    shards: readonly number[],
+    visitor: Visitor,
+  ): Promise<void> {
+    const { bucket, index, signal } = this.host;
     const store = new ShapeSamples(bucket, plural);
     const samples = await store.read(index, signal);
-    if (!samples) return void (await this.upgradeRecords(plural, release, new Map()));
+    if (!samples) return void (await this.upgradeRecords(plural, release, new Map(), visitor));
     const own = release.digest();
-    const others = [...samples].filter(([, { shape }]) => shape.release !== own);
+    const isBehind = ({ shape }: Sample) => (shape.version ?? 1) < visitor.version;
+    const others = [...samples].filter(([, sample]) => sample.shape.release !== own || isBehind(sample));
     const isSettled = ({ shape, pass }: Sample) => {
       const checkedBy = shards.every((shard) => pass?.shards.includes(shard)) ? pass?.release : undefined;
       // Only a pass deletes the samples that are no longer needed.
@@ -126,25 +180,25 @@ export class IdleUpgrades {
         checkedBy === own || (samples.size <= SAMPLE_LIMITS.shapes && release.canAllWait(shape, checkedBy))
       );
     };
-    if (others.every(([, sample]) => isSettled(sample))) return;
+    if (others.every(([, sample]) => !isBehind(sample) && isSettled(sample))) return;
     const since = await bucket.lastRevision();
     const passes = new Map<string, Pass>();
     await inParallel(others, BATCH, async ([digest, sample]) => {
       passes.set(digest, await store.beginPass(digest, sample, own, since));
     });
-    const remaining = await this.upgradeRecords(plural, release, samples);
-    const all = Array.from({ length: limits.shards }, (_, shard) => shard);
+    const remaining = await this.upgradeRecords(plural, release, samples, visitor);
     await inParallel([...passes], BATCH, ([digest, pass]) => {
       const urgent = remaining.get(digest);
-      return store.endPass(digest, pass, urgent && all.filter((shard) => !urgent.has(shard)));
+      return store.endPass(digest, pass, urgent && this.allShards.filter((shard) => !urgent.has(shard)));
     });
   }
 
-  /** Reads every record that was written before the call, and upgrades those of this host that cannot wait. */
+  /** Reads every record that was written before the call, and upgrades those that cannot wait. */
   private async upgradeRecords(
     plural: string,
     release: Release,
     samples: ReadonlyMap<string, Sample>,
+    visitor: Visitor,
   ): Promise<Remaining> {
     const { world, view, limits, signal } = this.host;
     const remaining: Remaining = new Map();
@@ -159,12 +213,13 @@ export class IdleUpgrades {
     await view.freshness.confirm();
     for await (const entry of view.idle.records(plural, signal)) {
       signal.throwIfAborted();
-      this.checkFailures(MAX_FAILED);
-      const [id, digest] = [idOfKey(entry.key), shapeDigest(this.host.index.rules, entry.record)];
-      // A paused actor is upgraded when it is resumed.
-      const urgent = entry.record.actor.isPaused ? undefined : id;
-      if (!release.needsUpgradeNow(entry.record, world.clock.now())) keep(digest);
-      else batch.push(this.upgrade(id, release).then((isUpgraded) => isUpgraded || keep(digest, urgent)));
+      await visitor.onRead();
+      const { record } = entry;
+      const id = idOfKey(entry.key);
+      const digest = shapeDigest(this.host.index.rules, record);
+      if (versionOf(record) < visitor.version || release.needsUpgradeNow(record, world.clock.now()))
+        batch.push(visitor.upgrade(id, record).then((isUpgraded) => isUpgraded || keep(digest, id)));
+      else keep(digest);
       entry.compact();
       if (batch.length >= BATCH) await Promise.all(batch.splice(0));
     }

@@ -26,6 +26,8 @@ const MAX_RETRY_MS = 5_000;
 export class ShardOwnership {
   /** Counts the times that another host may have served a shard that this one has now. */
   acquisitions = 0;
+  /** @internal */
+  readonly idleUpgrades: IdleUpgrades;
   private readonly options: ShardOwnershipOptions;
   private readonly mailboxes = new Map<number, Subscription>();
   /** Newly acquired shards whose actors have not been scanned yet. */
@@ -35,7 +37,6 @@ export class ShardOwnership {
   /** The actors that are being loaded for their work, each with the last record that was reported. */
   private readonly loading = new Map<string, ActorRecord | undefined>();
   private readonly acquiredRevisions = new Map<number, number>();
-  private readonly idleUpgrades: IdleUpgrades;
   private shardListener: ((shards: ReadonlySet<number>) => void) | undefined;
 
   constructor(options: ShardOwnershipOptions) {

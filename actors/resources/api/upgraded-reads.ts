@@ -1,0 +1,143 @@
+// Keeps a read of a user's kind from showing an object as a former release stored it. The host need not have the kind's
+// code: a read of one actor asks its owner to upgrade it, and a list or a watch waits for the upgrade of the kind
+// (upgrades/kind-upgrade.ts). If nothing would end that wait, the read is answered with a warning.
+
+import { asTroupeError } from '../../../messaging/envelope.ts';
+import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { poll } from '../../../messaging/retry.ts';
+import {
+  isReadable,
+  parseUpgradeProgress,
+  skippedText,
+  type UpgradeProgress,
+  upgradeProgressOf,
+  upgradeText,
+} from '../../../schemas/custom/upgrade.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { hasHost, recordIn, throwNoLeader } from '../../runtime/index.ts';
+import type { VerbHost } from '../definition/definition.ts';
+import { checkHosted } from '../registry/hosted-kinds.ts';
+import { askToUpgrade, storedDefinition } from '../upgrades/actor-upgrade.ts';
+import { type ListCriteria, parseListCriteria, selectedKey } from './listing.ts';
+import type { AddressedRequest } from './requests.ts';
+
+/** Shorter than a client's attempt, which it then repeats. */
+const HOLD_MS = 2_000;
+const POLL_MS = 25;
+const REPLICA_MS = 1_000;
+
+function progressOf({ view }: VerbHost, { plural, isSelectableByState }: Kind) {
+  return isSelectableByState ? upgradeProgressOf(storedDefinition(view, plural)) : undefined;
+}
+
+/** Returns a promise only for a read of the current objects of a kind with several releases: a warning, if any. */
+export function beforeCurrentRead(
+  host: VerbHost,
+  { kind, address, options }: AddressedRequest,
+): Promise<string | undefined> | undefined {
+  const { verb, namespace, name } = address;
+  if ((verb !== 'get' && verb !== 'list' && verb !== 'watch') || !progressOf(host, kind)) return undefined;
+  const hasVersion = Number(options.resourceVersion ?? 0) > 0;
+  if (verb === 'get') return hasVersion ? undefined : beforeReading(host, kind, address);
+  // A later page belongs to the snapshot of the first, and a watch that resumes gets the upgrade as changes.
+  const isCurrent =
+    verb === 'list'
+      ? !options.continue && options.resourceVersionMatch !== 'Exact'
+      : (options.sendInitialEvents ?? !hasVersion);
+  return isCurrent ? beforeListing(host, kind, parseListCriteria(kind, namespace, options, name)) : undefined;
+}
+
+/** Errors: `UNAVAILABLE`. */
+async function beforeListing(
+  host: VerbHost,
+  kind: Kind,
+  criteria: ListCriteria,
+): Promise<string | undefined> {
+  const key = selectedKey(kind, criteria);
+  if (key) return beforeReading(host, kind, idOfKey(key));
+  // An operator asks these in order to repair an upgrade.
+  const isAboutRecords = criteria.fields?.some(
+    ({ field, equal, value }) => field === 'recordVersion' || (field === 'stuck' && value === String(equal)),
+  );
+  if (isAboutRecords) return undefined;
+  const readable = () => {
+    const progress = progressOf(host, kind);
+    return progress && isReadable(progress) ? progress : undefined;
+  };
+  let progress = readable() ?? (await progressOfReplica(host, kind));
+  if (!progress) return noReplicaText(host, kind);
+  if (progress.phase === 'MixedReleases')
+    return `${kind.kind}: ${upgradeText(progress)}, so some actors may not be upgraded`;
+  if (!isReadable(progress)) {
+    const ended = await poll(
+      { clock: host.world.clock, delayMs: POLL_MS, withinMs: HOLD_MS },
+      undefined,
+      readable,
+    );
+    if (!ended) throw upgradingError(kind, progress);
+    progress = ended;
+  }
+  const skipped = skippedText(progress, criteria.namespace);
+  return skipped && `${kind.kind}: ${skipped}`;
+}
+
+/** Errors: `UNAVAILABLE`. */
+async function beforeReading(host: VerbHost, kind: Kind, id: ActorId): Promise<string | undefined> {
+  const progress = progressOf(host, kind);
+  if (!progress || (isReadable(progress) && progress.skipped === 0)) return undefined;
+  const ofOtherRelease = async () => {
+    const entry = await host.bucket.get(keyOf(id));
+    const record = entry && recordIn(entry);
+    return record?.actor.release?.digest === progress.release ? undefined : record;
+  };
+  // Without the store, the read itself fails, or answers from the view with its own warning.
+  const record = await ofOtherRelease().catch(() => undefined);
+  if (!record) return undefined;
+  let why = record.actor.isPaused ? 'it is paused' : await upgradeOrWhyNot(host, kind, id);
+  if (!why && (await ofOtherRelease().catch(throwNoLeader))) why = 'a replica of another release runs it';
+  return why && `${kind.kind} "${id.name}" is shown as another release stored it: ${why}`;
+}
+
+async function upgradeOrWhyNot(host: VerbHost, kind: Kind, id: ActorId): Promise<string | undefined> {
+  try {
+    await askToUpgrade(host, id, { onNoResponders: () => checkHosted(host.world.bus, host.subjects, kind) });
+    return undefined;
+  } catch (error) {
+    if (hasCode(error, 'NOT_FOUND')) return undefined;
+    if (hasCode(error, 'NO_HOST')) return 'no replica is running';
+    const progress = hasCode(error, 'UNAVAILABLE', 'TIMEOUT') && (await progressOfReplica(host, kind));
+    if (progress && (progress.phase === 'Pending' || progress.phase === 'Upgrading'))
+      throw upgradingError(kind, progress);
+    return `its upgrade has failed with ${asTroupeError(error).code}`;
+  }
+}
+
+/** Undefined if no replica works on the upgrade. */
+async function progressOfReplica(host: VerbHost, kind: Kind): Promise<UpgradeProgress | undefined> {
+  const { world, subjects } = host;
+  try {
+    const subject = subjects.upgradeProgress(kind.plural);
+    const { data } = await world.bus.request(subject, new Uint8Array(), { timeoutMs: REPLICA_MS });
+    return parseUpgradeProgress(Buffer.from(data).toString());
+  } catch (error) {
+    if (hasCode(error, 'TIMEOUT')) return progressOf(host, kind);
+    if (hasCode(error, 'UNAVAILABLE') && world.bus.status === 'connected') return undefined;
+    throw error;
+  }
+}
+
+/** COMPAT(0.5.0): its replicas report no upgrade, and a list of their kind neither waits nor warns. */
+async function noReplicaText({ world, subjects }: VerbHost, kind: Kind): Promise<string | undefined> {
+  if (await hasHost(world.bus, subjects, kind.plural)) return undefined;
+  return `${kind.kind}: no replica is running, so some actors may not be upgraded`;
+}
+
+/** A client keeps waiting for as long as `details.progress` changes. */
+function upgradingError(kind: Kind, progress: UpgradeProgress): TroupeError {
+  const { serial, by, checked, upgraded } = progress;
+  const details = { progress: `${serial} ${by} ${checked} ${upgraded}` };
+  return new TroupeError('UNAVAILABLE', `${kind.kind} is being upgraded: ${upgradeText(progress)}`, {
+    details,
+  });
+}
