@@ -119,6 +119,24 @@ export class FactLog {
     }
   }
 
+  /** The last fact of this name about an object. */
+  async last(key: string, name: string): Promise<LoggedFact | undefined> {
+    const reply = await this.#request<{ message: { seq: number; data?: string } }>(
+      `$JS.API.STREAM.MSG.GET.${this.name}`,
+      { last_by_subj: this.#subjects.storedFact(key, name) },
+    );
+    const fact = reply && factIn(reply.message.data);
+    return fact && { sequence: reply.message.seq, fact };
+  }
+
+  /** Removes the facts about an object: all, or those before `sequence`. */
+  async purge(key: string, sequence?: number): Promise<void> {
+    // nats-server takes the sequence 1 for no limit.
+    if (sequence === 1) return;
+    const filter = this.#subjects.storedFacts(key);
+    await this.#request(`$JS.API.STREAM.PURGE.${this.name}`, { filter, seq: sequence });
+  }
+
   /** The last fact, and the sequence at which the stream ends. */
   async end(): Promise<{ readonly sequence: number; readonly fact?: Fact }> {
     const { first_seq: first = 1, last_seq: sequence = 0 } = (await this.info())?.state ?? {};

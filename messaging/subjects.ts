@@ -48,6 +48,9 @@ function liveSubjects(root: string) {
     republish: (plural: string) => `${live(plural)}.republish`,
     /** A host asks a replica how far the upgrade of its kind has come. */
     upgradeProgress: (plural: string) => `${live(plural)}.upgrade`,
+    /** Tells every process to drop what it remembers of an actor. */
+    erased: ofActor('erased'),
+    erasures: (plural: string) => `${live(plural)}.erased.*.*`,
     pageStreams: (plural: string, handler: string) => `${live(plural)}.page.${handler}`,
   };
 }
@@ -293,6 +296,12 @@ export function parseTrust(subject: string): string {
 /** Reads the actor's key from `…inspect.<plural>.<namespace>.<name>`. */
 export function parseInspect(subject: string): string {
   return subject.split('.').slice(3).join('.');
+}
+
+/** Reads the actor's key from `…beat.kind.<plural>.live.erased.<namespace>.<name>`. */
+export function parseErased(subject: string): string {
+  const [plural, , , namespace, name] = subject.split('.').slice(-5);
+  return `${plural}.${namespace}.${name}`;
 }
 
 /** Reads `…beat.<node>`. */

@@ -15,6 +15,7 @@ import type { HostOptions } from './host-options.ts';
 import { indexRules } from './index-rules.ts';
 import { Inspector } from './inspect/inspector.ts';
 import { type KernelLimits, resolveLimits } from './limits.ts';
+import { forgetErasedActors } from './operations/erased-actors.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
 import { KindUpgrade } from './upgrades/kind-upgrade.ts';
@@ -114,6 +115,7 @@ export class Host extends Runtime implements MachineHost {
     this.options.prepare?.(this);
     this.dispatcher.start();
     this.inspector.start();
+    forgetErasedActors(this, (key) => this.api?.forget(key));
   }
 
   /** The shard's previous owner may have had changes queued for the actor. */

@@ -67,6 +67,7 @@ export { CompactedLog, type LogEvent } from './store/compacted-log.ts';
 export { MARK_KEY, markIn, readCompactedAt, readMark } from './store/compaction-mark.ts';
 export { Compactor } from './store/compactor.ts';
 export { epochIn, nextEpoch, withEpoch } from './store/epoch.ts';
+export { type Erasure, eraseEntries } from './store/erasure.ts';
 export type { Follower } from './store/followers.ts';
 export { succeedsWithin, throwNoLeader } from './store/freshness.ts';
 export { allowsSelection, hostView } from './store/host-view.ts';
@@ -75,6 +76,7 @@ export { readCheckpoint } from './store/index-checkpoint.ts';
 export { IndexReader } from './store/index-reader.ts';
 export { GC_TERM, type IndexRules, STUCK_TERM, WAKE_TERM, wakeTerms } from './store/index-terms.ts';
 export { lacksInputs, upgradable, withInputs, withPages } from './store/input-pages.ts';
+export { KeySearch } from './store/key-search.ts';
 export { isLargeByHeaders, SNAPSHOT_LIMITS } from './store/kind-size.ts';
 export {
   type CommittedLog,
@@ -113,6 +115,7 @@ export {
   type EventMessage,
   encodeRecord,
   encodeTombstone,
+  isErasure,
   isPending,
   type LoadedRecord,
   type LogPage,

@@ -9,7 +9,8 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { asServed, type Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { messageIdOf, requestIdentityOf } from '../../runtime/index.ts';
-import { operate } from '../operations/operate.ts';
+import { erase } from '../operations/erase.ts';
+import { type OperationRequest, operate } from '../operations/operate.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
 import type { ResourceHost } from '../registry/registry.ts';
 import { checkDepth } from '../verbs/verbs.ts';
@@ -32,7 +33,7 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
   if (verb === 'followlog') return handleFollowLog(host, kind, id, body);
   checkNotStalled(host);
   const identity = isMutation(verb, body, options) ? requestIdentityOf(message.headers) : undefined;
-  return operate(host, {
+  const operation: OperationRequest = {
     operation: verb as Operation,
     kind,
     id,
@@ -45,7 +46,8 @@ export function handleActorVerb(host: ResourceHost, request: AddressedRequest): 
       user,
       options,
     },
-  });
+  };
+  return verb === 'erase' ? erase(host, operation, request.events) : operate(host, operation);
 }
 
 async function wait(host: ResourceHost, kind: Kind, id: ActorId, body: unknown): Promise<ApiReply> {

@@ -137,6 +137,11 @@ export class ApiService {
     this.pageRoutes.close();
   }
 
+  /** Drops an erased actor from the lists that have further pages. */
+  forget(key: string): void {
+    this.indexedLists.forget(key);
+  }
+
   /** Resolves when the host has finished with the request. */
   private accept(message: Message): Promise<void> {
     const answered = this.receive(message).finally(() => this.inFlight.delete(answered));

@@ -99,6 +99,12 @@ export class IndexedLists {
     };
   }
 
+  forget(key: string): void {
+    for (const [id, matches] of this.kept)
+      if (matches.entries.some((entry) => entry.key === key))
+        this.kept.set(id, { ...matches, entries: matches.entries.filter((entry) => entry.key !== key) });
+  }
+
   private async isLarge({ plural }: Kind): Promise<boolean> {
     const { idle } = await this.host.view.ofKind(plural);
     await idle.loadIfSmall(plural);

@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { inVersion, type Kind, listKindOf } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { notFound } from '../../../schemas/qualified-resource.ts';
-import { type ActorRecord, recordIn, throwNoLeader } from '../../runtime/index.ts';
+import { type ActorRecord, isErasure, recordIn, throwNoLeader } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { changesOf, isOutcomeOnly } from '../history/changes.ts';
@@ -106,7 +106,9 @@ export class PastReads {
     if (!since) await bucket.lastRevision().catch(throwNoLeader);
     const stored = await this.versionsFrom(keyOf(id), since);
     if (since) await indexAt(this.host, stored, since);
-    const entries = stored.filter((entry) => !isOutcomeOnly(entry));
+    const entries = stored
+      .slice(stored.findLastIndex(isErasure) + 1)
+      .filter((entry) => !isOutcomeOnly(entry));
     if (entries.length === 0) throw notFound(id);
     const diffBytes = kind.confidential ? 0 : pageBytes(world.bus) / 2;
     const changes = (await changesOf(bucket, entries, diffBytes, this.host.registry.get(id.plural))).filter(
@@ -174,8 +176,10 @@ export class PastReads {
     }
     const entry = await (kind.confidential ? bucket.get(key) : bucket.getRevision(key, revision));
     if (entry?.revision !== revision) {
+      const history = await bucket.history(key);
+      if (history.some(isErasure)) return undefined;
       // Usually throws, with the exact oldest revision.
-      await indexAt(this.host, await bucket.history(key), point, !!kind.confidential);
+      await indexAt(this.host, history, point, !!kind.confidential);
       throw tooOldError(
         point,
         { revision: view.revision, createdAt: this.host.world.clock.now() },

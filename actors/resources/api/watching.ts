@@ -5,13 +5,14 @@
 import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
 import { backgroundOf } from '../../../messaging/background-clock.ts';
 import { asTroupeError, decodeReply, encode, HEADER } from '../../../messaging/envelope.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import { ABORTED } from '../../../messaging/shared-abort.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Change, View } from '../../runtime/index.ts';
+import type { Change, PastChange, View } from '../../runtime/index.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { changesSince } from '../history/view-history.ts';
 import { truncateWarnings } from '../verbs/result-headers.ts';
@@ -185,12 +186,22 @@ class WatchSender {
       revision = view.revision;
       for (const change of changes) {
         while (this.isFull) await this.waitForRoom();
-        this.sendChange(change);
+        if (change.isErased) this.sendErasure(change);
+        else this.sendChange(change);
         change.before?.compact();
         change.now?.compact();
       }
     }
     this.cleanups.push(view.onChange((change) => this.sendChange(change), [kind.plural]));
+  }
+
+  /** Nothing tells whether the object has matched the selectors, so every watch of its namespace gets the event. */
+  private sendErasure({ key, revision, erasedUid: uid }: PastChange): void {
+    const { kind, criteria } = this.request;
+    if (!inNamespace(key, criteria.namespace)) return;
+    const { namespace, name } = idOfKey(key);
+    const metadata = { name, namespace: namespace || undefined, uid, resourceVersion: String(revision) };
+    this.send('DELETED', { apiVersion: kind.apiVersion, kind: kind.kind, metadata });
   }
 
   private sendChange(change: Change): void {

@@ -15,6 +15,7 @@ import {
   factName,
   factSettingIn,
   factsIn,
+  isErasure,
   RecentCache,
   type Runtime,
   recordIn,
@@ -108,11 +109,13 @@ export class FactRelay {
       if (event.type === 'current' || event.entry.createdAt <= expiredAt) continue;
       const { key, revision, createdAt: at, operation } = event.entry;
       if (isRenumbered && revision < start.revision && at <= copied.createdAt) continue;
-      if (operation === 'delete' && isOutcomeOnly(event.entry)) continue;
+      const isErased = isErasure(event.entry);
+      if (operation === 'delete' && !isErased && isOutcomeOnly(event.entry)) continue;
       const record = recordIn(event.entry);
       let summary = record && summaryOf(record);
       if (operation === 'put') live.set(key, summary, 1);
       else summary = live.has(key) ? live.take(key) : await this.summaryBefore(event.entry);
+      if (isErased) summary = this.summaryOfKey(key, summary?.uid);
       if (!summary) continue;
       const facts = record ? factsIn(record) : [{ fact: 'deleted' }];
       const idOf = (one: CommittedFact) => `${key}/${revision}/${factName(one)}`;
@@ -140,12 +143,14 @@ export class FactRelay {
 
   /** A tombstone has no value, so the object is read from its last version, if that is retained. */
   private async summaryBefore({ key, revision }: Entry): Promise<Summary | undefined> {
-    const { bucket, registry } = this.host;
-    const entry = (await bucket.history(key)).findLast((one) => one.revision < revision);
+    const entry = (await this.host.bucket.history(key)).findLast((one) => one.revision < revision);
     const record = entry && recordIn(entry);
-    if (entry) return record && summaryOf(record);
-    const kind = registry.get(key.split('.')[0]!)?.kind.kind.toLowerCase();
-    return kind ? { kind, uid: '', state: null } : undefined;
+    return entry ? record && summaryOf(record) : this.summaryOfKey(key);
+  }
+
+  private summaryOfKey(key: string, uid = ''): Summary | undefined {
+    const kind = this.host.registry.get(key.split('.')[0]!)?.kind.kind.toLowerCase();
+    return kind ? { kind, uid, state: null } : undefined;
   }
 }
 

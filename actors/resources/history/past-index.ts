@@ -6,7 +6,7 @@
 import { MAX_HISTORY } from '../../../messaging/buckets.ts';
 import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { recordIn } from '../../runtime/index.ts';
+import { isErasure, recordIn } from '../../runtime/index.ts';
 import { isCreation, isOutcomeOnly } from './changes.ts';
 import { type HistorySource, type Stamp, tooOldError, windowStart } from './window.ts';
 
@@ -61,11 +61,14 @@ async function summarise(
     const { key, revision, createdAt, operation } = entry;
     const stamp = { revision, createdAt };
     const isLater = entry[point.by] > point.value;
-    const history: KeyHistory = keys.get(key) ?? {
+    // An erased object is absent from all of the past.
+    const isErased = isErasure(entry);
+    const history: KeyHistory = (isErased ? undefined : keys.get(key)) ?? {
       first: stamp,
       last: stamp,
       count: 0,
-      isCreatedLater: isLater && (operation === 'put' ? isCreation(recordIn(entry)) : isOutcomeOnly(entry)),
+      isCreatedLater:
+        isLater && (operation === 'put' ? isCreation(recordIn(entry)) : isErased || isOutcomeOnly(entry)),
     };
     history.last = stamp;
     history.count += 1;

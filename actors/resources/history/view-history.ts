@@ -19,7 +19,7 @@ export function changesSince(
   revision: number,
   nowMs: number,
   isWanted: (change: Change) => boolean = () => true,
-): readonly Change[] {
+): readonly PastChange[] {
   const changes = recentChanges(view, kind, revision).filter(isWanted);
   const incomplete = changes.find(({ lacksBefore }) => lacksBefore);
   if (incomplete)

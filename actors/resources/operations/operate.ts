@@ -63,7 +63,7 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
       // A busy actor commits again before a read and a write of this host are done.
       if (attempt > 0) await askOwner(host, request, { type: YIELD }).catch(() => {});
       const entry = await host.bucket.get(keyOf(id), { confirmed: true }).catch(throwNoLeader);
-      return operation === 'forcedelete' || operation === 'erase'
+      return operation === 'forcedelete'
         ? remove(host, request, entry)
         : update(host, request, entry, edit, warnings);
     });
@@ -74,7 +74,11 @@ export async function operate(host: ResourceHost, request: OperationRequest): Pr
   }
 }
 
-function askOwner({ router, world, subjects, name }: ResourceHost, request: OperationRequest, event: object) {
+export function askOwner(
+  { router, world, subjects, name }: ResourceHost,
+  request: OperationRequest,
+  event: object,
+) {
   return router.ask(request.id, event, {
     from: `host/${name}`,
     withinMs: OWNER_MS,
@@ -159,7 +163,7 @@ async function remove(
 }
 
 /** A receiver keeps an entry for each sender until it gets an ack, which a removed actor no longer sends. */
-async function releaseReceivers(
+export async function releaseReceivers(
   host: ResourceHost,
   id: ActorId,
   { record, revision }: LoadedRecord,

@@ -122,7 +122,8 @@ export class Catalog {
     if (this.idleWaiters.size > 0) this.idleWaiters.get(shardOf(id, this.host.limits.shards))?.();
   }
 
-  private deactivate(activation: Activation): void {
+  /** Senders of queued messages retry. */
+  deactivate(activation: Activation): void {
     this.activations.delete(activation.key);
     this.activationsInShardOf(activation).delete(activation);
     activation.close();

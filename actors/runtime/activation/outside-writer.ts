@@ -4,12 +4,27 @@
 import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { usernameOf } from '../../../messaging/user-header.ts';
-import { type Outcomes, pruneOutcomes, requestLedger, smallestOutcomes } from '../ledger/outcomes.ts';
+import {
+  type Outcomes,
+  pruneOutcomes,
+  requestLedger,
+  smallestOutcomes,
+  withoutUserData,
+} from '../ledger/outcomes.ts';
 import { storedTypeOf } from '../ledger/request-shape.ts';
 import type { ActorMessage } from '../message.ts';
+import { readMark } from '../store/compaction-mark.ts';
+import { encodeTerms, type IndexRules, indexedOf, isIndexed } from '../store/index-terms.ts';
 import { removeInputs, withInputs } from '../store/input-pages.ts';
-import { type ActorRecord, encodeRecord, encodeTombstone, recordIn } from '../store/record.ts';
+import {
+  type ActorRecord,
+  encodeRecord,
+  encodeTombstone,
+  recordIn,
+  type Tombstone,
+} from '../store/record.ts';
 import { inputPagesOf } from '../store/shared-values.ts';
+import { pluralOf } from '../store/view-entry.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { outcomesIn } from './cached-record.ts';
 import { commit } from './commit.ts';
@@ -21,6 +36,7 @@ export class OutsideWriter {
   private readonly host: WriterHost;
   private readonly key: string;
   private readonly message: ActorMessage;
+  private readonly entry: Entry | undefined;
   private readonly revision: number;
   private readonly table: Outcomes | undefined;
 
@@ -34,15 +50,22 @@ export class OutsideWriter {
     this.host = host;
     this.key = key;
     this.message = { ...message, answer: () => {} };
+    this.entry = entry;
     this.revision = entry?.revision ?? 0;
     this.table = entry && outcomesIn(entry, recordIn(entry));
   }
 
   /** Errors: those of {@link Ledger.find}. */
   isDuplicate(): boolean {
+    return this.earlierRevision() !== undefined;
+  }
+
+  /** For a duplicate, the revision that has stored its outcome. Errors: those of {@link Ledger.find}. */
+  earlierRevision(): number | undefined {
     const { host, key, message, revision, table } = this;
     const lookup = { message, key, revision, nowMs: host.world.clock.now(), commits: undefined };
-    return requestLedger.find(table, message.origin.identity, lookup) !== undefined;
+    const found = requestLedger.find(table, message.origin.identity, lookup);
+    return found && ('revision' in found ? found.revision : revision);
   }
 
   /** Stores the record whole, in the version that it has. Errors: those of {@link commit} and {@link withInputs}. */
@@ -59,16 +82,35 @@ export class OutsideWriter {
 
   /** Errors: those of {@link commit}. */
   remove(): Promise<number> {
-    const user = usernameOf(this.message);
-    const tombstone = (prune: typeof smallestOutcomes) =>
-      encodeTombstone({ applied: this.message.id, outcomes: this.outcomes(prune), isForced: true });
-    const whole = tombstone(pruneOutcomes);
-    const value = whole.length > MAX_MARKER_BYTES ? tombstone(smallestOutcomes) : whole;
-    return this.write(value, (expected) => this.host.bucket.delete(this.key, expected, user, value));
+    return this.delete((prune) => ({ outcomes: this.outcomes(prune) }));
   }
 
-  private outcomes(prune: typeof smallestOutcomes, isOutcomeOnly = false): Outcomes {
-    const { message, table } = this;
+  /** Writes the tombstone that begins an erasure, also if the key has no record. Errors: those of {@link commit}. */
+  async erase(rules: IndexRules): Promise<number> {
+    const { host, key, entry } = this;
+    const record = entry && recordIn(entry);
+    // Without an entry, the key's last tombstone may have been compacted.
+    const forgotten = entry ? 0 : (await readMark(host.bucket)).tombstoneRevision;
+    const table = forgotten > 0 ? { forgotten } : withoutUserData(this.table);
+    const indexed = (one?: ActorRecord) =>
+      isIndexed(key) ? indexedOf(rules, pluralOf(key), one) : undefined;
+    return this.delete(
+      (prune) => ({ outcomes: this.outcomes(prune, entry?.operation !== 'put', table), isErased: true }),
+      encodeTerms(indexed(), indexed(record)),
+    );
+  }
+
+  private delete(fields: (prune: typeof smallestOutcomes) => Tombstone, terms?: string): Promise<number> {
+    const user = usernameOf(this.message);
+    const tombstone = (prune: typeof smallestOutcomes) =>
+      encodeTombstone({ applied: this.message.id, ...fields(prune), isForced: true });
+    const whole = tombstone(pruneOutcomes);
+    const value = whole.length > MAX_MARKER_BYTES ? tombstone(smallestOutcomes) : whole;
+    return this.write(value, (expected) => this.host.bucket.delete(this.key, expected, user, value, terms));
+  }
+
+  private outcomes(prune: typeof smallestOutcomes, isOutcomeOnly = false, table = this.table): Outcomes {
+    const { message } = this;
     const nowMs = this.host.world.clock.now();
     const entry = requestLedger.entry(message.origin.identity, message, {}, nowMs);
     const type = entry.key && storedTypeOf(message.event);

@@ -224,6 +224,20 @@ export function smallestOutcomes(table: Outcomes | undefined, nowMs: number): Ou
   return { ...others, deliveries: withoutResults(deliveries, roomBytes) };
 }
 
+/** The table without what a request or a reply has held. It forgets the callers' request IDs, and no other request. */
+export function withoutUserData(table: Outcomes | undefined): Outcomes | undefined {
+  if (!table) return undefined;
+  const { sessions, keys, forgotten, deliveries } = table;
+  const marks = Object.entries(table.marks ?? {}).map(([key, { refusal: _, ...mark }]) => [key, mark]);
+  return {
+    sessions,
+    keys,
+    forgotten,
+    deliveries: withoutResults(deliveries, Infinity),
+    marks: table.marks && Object.fromEntries(marks),
+  };
+}
+
 /** The same for the request of the commit itself, and for those that it completes. A group is split instead. */
 export function withoutReceiptReply(request: CurrentRequest | undefined): CurrentRequest | undefined {
   if (!request) return undefined;

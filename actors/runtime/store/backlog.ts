@@ -14,6 +14,8 @@ export interface PastChange extends Change {
   /** True if the key may have had a value that the view had omitted. */
   lacksBefore: boolean;
   bytes: number;
+  /** For an erasure: all that is left of the object, if this view has known it. */
+  readonly erasedUid?: string | undefined;
 }
 
 interface Queue {
@@ -52,12 +54,16 @@ export class Backlog {
   /** The new value counts only if the view may drop it. Otherwise it is current, or the old value of a later change. */
   push(
     plural: string,
-    { key, revision, replaced, now, before }: Change,
+    { key, revision, replaced, now, before, isErased }: Change,
     atMs: number,
     isWhole: boolean,
   ): void {
     const queue = this.queues.get(plural) ?? { changes: [], head: 0, bytes: 0, floor: this.floor };
     this.queues.set(plural, queue);
+    if (isErased) {
+      this.erase(queue, { key, revision, now, before }, atMs);
+      return;
+    }
     const lacksBefore = !isWhole && !before && replaced !== 0;
     const change = { key, revision, replaced, now, before, atMs, lacksBefore, bytes: 0 };
     queue.changes.push(change);
@@ -114,6 +120,23 @@ export class Backlog {
     let start = changes.length;
     while (start > head && changes[start - 1]!.revision > revision) start -= 1;
     return changes.slice(start) as PastChange[];
+  }
+
+  /** Replaces all changes of a key with one that has no values. */
+  private erase(queue: Queue, { key, revision, before }: Change, atMs: number): void {
+    const own = queue.changes.filter((change): change is PastChange => change?.key === key);
+    const known = own.find((change) => change.before)?.before ?? before;
+    const erasedUid = own.find((change) => change.erasedUid)?.erasedUid ?? known?.record.object.metadata.uid;
+    if (own.length > 0) queue.changes = queue.changes.filter((change) => change?.key !== key);
+    const values = { now: undefined, before: undefined, lacksBefore: false };
+    const change = { key, revision, ...values, isErased: true, erasedUid, atMs, bytes: 0 };
+    for (const dropped of own) {
+      this.charge(queue, dropped, -dropped.bytes);
+      // A reader that still holds it must not restore its old value.
+      dropped.lacksBefore = false;
+    }
+    queue.changes.push(change);
+    this.charge(queue, change, OVERHEAD_BYTES);
   }
 
   private charge(queue: Queue, change: PastChange, bytes: number): void {

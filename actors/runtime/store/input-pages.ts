@@ -24,6 +24,10 @@ function pageId(actorKey: string, { digest, base }: PageName): ActorId {
   return { plural: groupPlural('inputs', hashOf(digest)), namespace: '', name };
 }
 
+export function inputKeysOf(actorKey: string, record: ActorRecord): string[] {
+  return inputPagesOf(record).map((page) => keyOf(pageId(actorKey, page)));
+}
+
 /** It can be repeated. Errors: those of the store. */
 export async function writeInput(bucket: Bucket, key: string, page: PageName, input: unknown): Promise<void> {
   const id = pageId(key, page);

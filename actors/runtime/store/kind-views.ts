@@ -4,6 +4,7 @@ import { backgroundOf } from '../../../messaging/background-clock.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { RuntimeLimits } from '../limits.ts';
+import { isErasure } from './record.ts';
 import type { View } from './view.ts';
 import { type Change, readEntry, type ViewEntry } from './view-entry.ts';
 
@@ -104,7 +105,14 @@ export class KindViews {
         const { key, revision, replaced, operation, value } = event.entry;
         const now = operation === 'put' ? readEntry(event.entry) : undefined;
         now?.compact();
-        changes.push({ key, revision, replaced, now, before: values.get(replaced) });
+        changes.push({
+          key,
+          revision,
+          replaced,
+          now,
+          before: values.get(replaced),
+          isErased: isErasure(event.entry),
+        });
         values.set(revision, now);
         bytes += value.length;
         if (changes.length > limits.watchBacklog || bytes > limits.watchBacklogBytes) return undefined;

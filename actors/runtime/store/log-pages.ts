@@ -23,7 +23,7 @@ const PREFIX = 'logpages-';
 export const LOG_PAGE_KIND = 'LogPage';
 /** Part of the stored format, like the number of groups. */
 export const LOG_BLOCK = 16;
-const GROUPS = 16;
+export const PAGE_GROUPS = 16;
 export const PARALLEL_PAGES = 8;
 /** Each commit writes the waiting pages again, so their writes must keep up with a burst of appends. */
 const PARALLEL_WRITES = 32;
@@ -55,7 +55,7 @@ export function isLogKey(key: string): boolean {
 
 /** The sweep checks one group at a time. */
 export function groupPlural(of: 'heads' | 'inputs', group: number): string {
-  return `${PREFIX}${of}${group % GROUPS}`;
+  return `${PREFIX}${of}${group % PAGE_GROUPS}`;
 }
 
 export function pagesPlural(head: ActorId): string {

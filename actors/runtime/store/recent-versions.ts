@@ -21,6 +21,12 @@ export class RecentVersions {
     return this.values.has(`${revision} ${key}`);
   }
 
+  /** Drops the versions of a key that precede a revision. */
+  forget(key: string, revision: number): void {
+    for (const id of this.values.keys())
+      if (id.endsWith(` ${key}`) && Number.parseInt(id, 10) < revision) this.values.take(id);
+  }
+
   recordAt(key: string, revision: number): ActorRecord | undefined {
     const value = this.values.get(`${revision} ${key}`);
     return value && decodeRecord(value, key);

@@ -29,6 +29,10 @@ export class RecentCache<T> {
     return this.young.has(key) || this.old.has(key);
   }
 
+  keys(): string[] {
+    return [...this.old.keys(), ...this.young.keys()];
+  }
+
   /** Removes the value of a key and returns it. */
   take(key: string): T | undefined {
     const generation = this.young.has(key) ? this.young : this.old;

@@ -100,7 +100,11 @@ interface ResourceFields {
 }
 
 /** The value of a delete marker: the request history for the next object with that name. It has no object data. */
-export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>> & { readonly isForced?: true };
+export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>> & {
+  readonly isForced?: true;
+  /** No reader may show an earlier entry of the key (erasure.ts). */
+  readonly isErased?: true;
+};
 
 /** The record of the kind with this plural name. */
 export type RecordOf<Plural extends string> = ActorRecord<ObjectIn<Plural>>;
@@ -435,6 +439,10 @@ export function decodeTombstone(value: Uint8Array): Tombstone {
   } catch {
     return {};
   }
+}
+
+export function isErasure({ operation, value }: Entry): boolean {
+  return operation === 'delete' && value.length > 0 && decodeTombstone(value).isErased === true;
 }
 
 /** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */

@@ -110,6 +110,8 @@ export interface Change<T = AnyObject> {
    * work, so a listener that is not a reader of the object should not decode it.
    */
   readonly isQuiet?: boolean;
+  /** @internal The object was erased, so its earlier changes must not be kept. */
+  readonly isErased?: boolean;
 }
 
 /** Narrows a change to one kind. */

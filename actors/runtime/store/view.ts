@@ -19,7 +19,7 @@ import { isIndexEntry } from './index-entries.ts';
 import { isLogKey } from './log-pages.ts';
 import { RecentCache } from './recent.ts';
 import { RecentVersions } from './recent-versions.ts';
-import type { ActorRecord, ObjectIn } from './record.ts';
+import { type ActorRecord, isErasure, type ObjectIn } from './record.ts';
 import { RevisionWaiters } from './revision-waiters.ts';
 import { type Change, type EntryOf, pluralOf, readEntry, ViewEntry } from './view-entry.ts';
 
@@ -353,7 +353,9 @@ export class View {
     }
     if (now) this.put(now);
     else this.drop(key);
-    if (now || before || !this.idle.isWhole(plural)) this.emit({ key, revision, replaced, now, before });
+    const change = { key, revision, replaced, now, before };
+    if (isErasure(entry)) this.emit({ ...change, isErased: true });
+    else if (now || before || !this.idle.isWhole(plural)) this.emit(change);
     if (this.synced) this.waiters.wakeUpTo(this.latest);
   }
 
@@ -419,6 +421,7 @@ export class View {
     const { key, now, before } = change;
     const plural = pluralOf(key);
     if (isInLog) this.backlog.push(plural, change, this.options.clock.monotonic(), this.idle.isWhole(plural));
+    if (change.isErased && !before && this.idle.isWhole(plural)) return;
     this.listeners.notify(change, plural);
     if (before) evict(before);
     this.idle.applied(key, now, !this.wasSynced);

@@ -17,7 +17,7 @@ type Entry = { -readonly [Field in keyof LoggedMessage]: LoggedMessage[Field] };
 export class MessageLog {
   private readonly clock: Clock;
   private readonly timerName: (deadline: string) => string;
-  private readonly entries: Entry[] = [];
+  private entries: Entry[] = [];
   private sinceMs: number;
   private lastMs = 0;
 
@@ -60,6 +60,11 @@ export class MessageLog {
     const entry = { atMs: this.lastMs, type, from, to, name: truncate(name) };
     this.entries.push(entry);
     return entry;
+  }
+
+  /** Drops the messages to and from an actor. */
+  forget(key: string): void {
+    this.entries = this.entries.filter(({ from, to }) => from !== key && to !== key);
   }
 
   /** The messages that an actor received, and those it sent to nodes and subscribers. */

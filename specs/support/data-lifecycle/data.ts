@@ -22,6 +22,7 @@ export const emptyModel = () => ({
     accounts: {} as Record<string, number>,
     replies: {} as Record<string, number>,
     deadLetters: [] as number[],
+    erased: [] as string[],
     outcomes: {} as Record<string, unknown>,
     calls: 0,
     lines: [] as string[],
@@ -305,6 +306,23 @@ export const DATA: Record<string, Data> = {
       await eventually(async () =>
         expect(await totals(round, 'vaults')).toEqual({ main: round.model.records.saved }),
       );
+    },
+  },
+
+  'erased actors': {
+    async write({ service, model, number, isIndexed }) {
+      // The last release cannot erase.
+      if (!isIndexed) return;
+      const name = `erased-${number}`;
+      await service.call('Diary', name, 'write', Array(40).fill(name));
+      await eventually(() => service.call('Diary', name, 'erase'));
+      model.records.erased.push(name);
+    },
+    async compare({ troupe, model }) {
+      for (const name of model.records.erased)
+        await eventually(() =>
+          expect(troupe.history('diaries', name)).rejects.toMatchObject({ code: 'NOT_FOUND' }),
+        );
     },
   },
 

@@ -196,6 +196,7 @@ export const OPERATIONS: Record<string, Operation> = {
     },
   },
   'force a deletion': { run: ({ note }) => note('unowned').forceDelete() },
+  erase: { run: ({ note }) => note('unowned').erase() },
   'list by a declared field': { run: listing({ fieldSelector: 'status.owner=ann' }, () => 3) },
   'list by name': { run: listing({ fieldSelector: 'metadata.name=aged' }, () => 1) },
   'list stuck actors': { run: listing({ fieldSelector: 'stuck=true' }, () => 0) },
