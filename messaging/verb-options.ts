@@ -33,6 +33,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   ask: ['until'],
   edit: ['dryRun'],
   get: ['resourceVersion', 'asOf'],
+  erase: ['dryRun'],
   history: ['since'],
   list: [...COLLECTION, 'limit', 'continue', 'asOf'],
   watch: [...COLLECTION, 'sendInitialEvents', 'allowWatchBookmarks', 'timeoutSeconds'],
