@@ -130,11 +130,6 @@ class Stream {
       // An event has a time limit of its own.
       const signal = channel.init.body ? channel.init.signal : AbortSignal.timeout(SILENCE_MS);
       const response = await request(channel, signal, `;join=${this.#address}`);
-      // COMPAT(0.4.0): its replicas answer with a stream for this actor alone.
-      if (isStream(response)) {
-        response.body!.cancel().catch(() => {});
-        return MISSED;
-      }
       const answer = await buffered(response);
       // Middleware may refuse the Content-Type of a GET, which a request for a new stream does not have.
       if (answer.status === 400 || answer.status === 415) return MISSED;
@@ -177,7 +172,7 @@ class Stream {
     await joining;
     if (this.#closed.signal.aborted || channel.init.body) return;
     const response = await request(channel, AbortSignal.timeout(SILENCE_MS), `;leave=${this.#address}`);
-    await (isStream(response) ? response.body!.cancel() : response.text());
+    await response.text();
   }
 
   /** The handler writes each field on one line. */

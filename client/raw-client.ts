@@ -7,7 +7,6 @@ import { taggedJson } from '../schemas/custom/tagged-values.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { isOrdinary } from '../schemas/json.ts';
 import { patchTypeOf } from '../schemas/patch/apply-patch.ts';
-import { isPatchTypeUnknown, patchInClient } from './client-side-patch.ts';
 import { type ListBatches, type ListResult, type PageLimiter, readBatches, readList } from './listing.ts';
 import { type ApiRequest, type ApiResponse, callApi, clientBackoffMs, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
@@ -67,9 +66,6 @@ export class RawClient {
       body: patch,
       options: Object.assign({}, options, { patchType }),
       acceptsBatch,
-    }).catch((error: unknown) => {
-      if (!isPatchTypeUnknown(error)) throw error;
-      return patchInClient(this.#requester, id, { patch, type, options });
     });
   }
 

@@ -38,8 +38,7 @@ export function watchStream(
   return decodedStream(requester, id, criteria, false, eventOf, firstReplyMs);
 }
 
-// COMPAT(0.1.0): also accepts single events from hosts that do not batch.
-/** Like {@link watchStream}, but in batches. Bookmarks, and all events from an older host, arrive individually. */
+/** Like {@link watchStream}, but in batches. Bookmarks arrive individually. */
 export function batchStream(
   requester: Requester,
   id: ActorId,

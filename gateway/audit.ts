@@ -77,9 +77,7 @@ export async function auditedCheck(
   try {
     const reply: UserInfo & { access?: AccessDecision } = await send({ ...check, wantsDecision: true });
     const { access, ...user } = reply;
-    // COMPAT(0.2.0): a host of an older release replies with the effective user alone.
-    const older = check.impersonate ? { user: check.user, impersonatedUser: user } : { user };
-    audit.authorized(access ?? { ...older, decision: 'allow' });
+    audit.authorized(access ?? { user, decision: 'allow' });
     return user;
   } catch (error) {
     if (!(error instanceof TroupeError)) throw error;

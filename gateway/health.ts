@@ -6,7 +6,6 @@ import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.t
 import { decodeReply } from '../messaging/envelope.ts';
 import { render } from '../messaging/telemetry/exposition.ts';
 import { METRICS_TYPE } from '../messaging/telemetry/metrics.ts';
-import { hasCode } from '../schemas/errors.ts';
 import { resourceNotFound } from './objects/target.ts';
 import type { TextResponse } from './responses.ts';
 
@@ -33,10 +32,8 @@ async function probe({ raw }: Client): Promise<Checks> {
   try {
     const reply = await bus.request(subject, new Uint8Array(), { timeoutMs: READINESS_MS + 1_000 });
     readiness = decodeReply(reply) as Readiness;
-  } catch (error) {
-    // COMPAT(0.2.0): tolerates hosts without the readiness request.
-    // During an upgrade, an older host serves requests but cannot report its readiness.
-    if (hasCode(error, 'BAD_REQUEST')) readiness = { quorum: true, view: true };
+  } catch {
+    // No host has answered, which the check `host` reports.
   }
   const { quorum = false, view = false } = readiness ?? {};
   return { ...LIVE, nats: bus.status === 'connected', host: readiness !== undefined, quorum, view };

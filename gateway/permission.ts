@@ -11,7 +11,7 @@ import {
 } from '../messaging/access.ts';
 import { ABORTED } from '../messaging/shared-abort.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
-import { type Flow, FlowClassifier } from '../schemas/flow-control/classifier.ts';
+import type { Flow } from '../schemas/flow-control/classifier.ts';
 import { requestAttributes } from './attributes.ts';
 import { auditAllowed, auditedCheck, auditOf } from './audit.ts';
 import { credentialsOf } from './identity.ts';
@@ -21,8 +21,6 @@ import type { IncomingMessage } from './server.ts';
 
 /** Probes and load balancers have no credentials. */
 const PUBLIC = /^\/(healthz|livez|readyz)\/?$/;
-
-const DEFAULT_FLOWS = new FlowClassifier();
 
 /** An authorized request. */
 export interface AuthorizedCaller {
@@ -72,8 +70,7 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
     const reply: UserInfo & { flow?: Flow } = await auditedCheck(request, check, (sent) =>
       checkAccess(client, { ...sent, wantsFlow: true }),
     );
-    // COMPAT(0.2.0): an older host does not classify requests.
-    ({ flow = DEFAULT_FLOWS.classify(reply, check.attributes), ...identity } = reply);
+    ({ flow, ...identity } = reply);
     // As in Kubernetes, an open request continues after its service account token expires.
     const recheck =
       user || token?.startsWith(ISSUED_TOKEN_PREFIX)

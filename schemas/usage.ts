@@ -94,7 +94,7 @@ export const NodeCounters = t.intersection(
       rssBytes: t.number,
       pods: t.array(PodCounters),
     }),
-    // COMPAT(0.4.0): its agents report no claims.
+    // COMPAT(0.4.0): its agents report no claims, and keep their pods until they are upgraded.
     t.partial({ claims: t.array(ClaimCounters) }),
   ],
   'NodeCounters',

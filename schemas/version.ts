@@ -7,6 +7,11 @@ export const RELEASE = 6;
 /** A release runs beside the one before it, and refuses older processes. */
 export const OLDEST_PEER = RELEASE - 1;
 
+/** True for a version of Troupe, such as `v0.4.0`, that is older than {@link OLDEST_PEER}. */
+export function isRefusedVersion(version = ''): boolean {
+  return Number(/^v0\.([1-9]\d*)\./.exec(version)?.[1]) < OLDEST_PEER;
+}
+
 /** The text for a process, such as `host "h1"`, that is older than {@link OLDEST_PEER}. */
 export function olderProcessText(process: string, version = `0.${OLDEST_PEER - 1}.0 or older`): string {
   const [peer, own] = [`0.${OLDEST_PEER}`, `0.${RELEASE}`];

@@ -6,7 +6,9 @@ import { BACKGROUND_SETTLE_MS, backgroundOf } from '../../messaging/background-c
 import { decode } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { Clock, Subscription, Timer } from '../../messaging/ports.ts';
+import type { Node } from '../../schemas/node.ts';
 import type { NodeNameGrant } from '../../schemas/protocols/node-holder.ts';
+import { isRefusedVersion, olderProcessText } from '../../schemas/version.ts';
 import type { State } from '../machines/index.ts';
 import type { Notify, SourceHost } from '../resources/index.ts';
 import type { NodeContext } from './context.ts';
@@ -37,6 +39,8 @@ interface HeartbeatRecord {
   readonly sinceAt: number;
   /** True once a heartbeat was received. Before that, a recent `sinceAt` does not mean that the node is alive. */
   readonly hasHeartbeat: boolean;
+  /** The agent's version at that heartbeat. */
+  readonly version?: string;
 }
 
 export class Liveness {
@@ -92,7 +96,13 @@ export class Liveness {
     if (epoch !== undefined && sent.epoch < epoch) return;
     this.unassignedPods.onHeartbeat(key, sent.active);
     const now = this.clock.monotonic();
-    this.nodes.set(key, { sinceAt: now, hasHeartbeat: true });
+    const { metadata, status } = entry.record.object as Node;
+    const version = status?.nodeInfo?.kubeletVersion;
+    if (version !== this.nodes.get(key)?.version && isRefusedVersion(version)) {
+      const text = olderProcessText(`the agent of node "${metadata.name}"`, version);
+      this.host.world.trace.log('error', `refused: ${text}. Until then, the node gets no new pods`);
+    }
+    this.nodes.set(key, { sinceAt: now, hasHeartbeat: true, version });
   }
 
   private check(): void {

@@ -9,8 +9,7 @@ import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { serviceAccountNameOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../machines/index.ts';
 
-// COMPAT(0.1.0): keeps the token volume out of the pod spec that agents receive.
-/** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */
+/** The token volume is a separate field, which simulated nodes skip. */
 export function runRequestBody(scope: EffectScope<Pod>): object {
   const { fence } = scope;
   const object = withNatsIdentity(withHandler(scope), scope);

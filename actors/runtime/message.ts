@@ -152,7 +152,7 @@ export function decodeActorMessage(
   const { headers } = message;
   const timeoutMs = parseNumberHeader(headers[HEADER.timeout]);
   const [event, from, options] = [eventOf(message), senderOf(headers), parseOptionsHeader(headers)];
-  // COMPAT(0.2.0): hosts of that release send writes without a session header.
+  // A write with an ID alone, as from a plain NATS client, has an identity too.
   const isWrite = (from === 'api' || verbOf(event)) && !requestsDryRun(options);
   const id = messageIdOf(headers) ?? newId();
   const identity = isWrite || headers[HEADER.session] ? requestIdentityOf(headers) : undefined;

@@ -1,5 +1,4 @@
 // Creates one pod, ReplicaSet or Job for a workload, and classifies the outcome.
-import { detailsOf } from '../../messaging/earlier-errors.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { EffectScope } from '../machines/index.ts';
@@ -37,7 +36,7 @@ export async function tryCreate(
     if (hasCode(error, 'CONFLICT')) return { outcome: 'deleted' };
     if (hasCode(error, 'ALREADY_EXISTS')) return { outcome: 'exists', message };
     // A webhook failure is a 500 too, but it happens before the commit, so the outcome is known.
-    return hasCode(error, ...UNKNOWN_OUTCOME) && !detailsOf(error).webhook
+    return hasCode(error, ...UNKNOWN_OUTCOME) && !error.details.webhook
       ? { outcome: 'unknown' }
       : { outcome: 'refused', message };
   }

@@ -225,8 +225,7 @@ async function podsOnNode(client: Client, node: string): Promise<Pod[]> {
   return (await client.list('pods', { fieldSelector })).items as Pod[];
 }
 
-// COMPAT(0.1.0): tolerates hosts without quotas and limit ranges.
-/** The user may lack permission for these lists, and an older host does not serve them. */
+/** The user may lack permission for these lists. */
 function listQuotasAndRanges(client: Client, namespace: string) {
   const itemsOf = <T>(list: Promise<{ readonly items: readonly T[] }>) =>
     list.then(

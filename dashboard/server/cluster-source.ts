@@ -2,7 +2,6 @@
 
 import type { Client } from '../../client/index.ts';
 import { collectionOf, DEFAULT_NAMESPACE, kindNamed, qualifiedKindName } from '../../client/target.ts';
-import { detailsOf } from '../../messaging/earlier-errors.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
@@ -132,7 +131,7 @@ class ClusterSource implements Source {
         const objects = await list.then(
           (found) => found.items,
           (error: unknown) => {
-            if (detailsOf(error).isOutsideWindow || !hasCode(error, 'GONE', 'FORBIDDEN')) throw error;
+            if (!hasCode(error, 'GONE', 'FORBIDDEN') || error.details.isOutsideWindow) throw error;
             unreadable[kind.kind] = problemOf(error);
             return error.code === 'GONE' ? this.#readByName(kind, namespace, atMs) : [];
           },

@@ -27,7 +27,7 @@ export function resizeFindings(before: Pod, after: Pod): Findings {
   const qos = qosClassOf(before.spec!);
   if (qos !== qosClassOf(after.spec!))
     findings.invalid('spec', qos, 'Pod QOS Class may not change as a result of resizing');
-  // COMPAT(0.3.0): an agent of that release reports no resources, and would ignore the change.
+  // As in Kubernetes: a node that reports no resources would ignore the change.
   if (before.status?.containerStatuses?.some((status) => status.state?.running && !status.resources))
     findings.forbidden('spec', 'Pod running on node without support for resize');
   for (const field of CONTAINER_LISTS) {

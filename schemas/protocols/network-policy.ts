@@ -32,7 +32,7 @@ export const NodePolicies = t.intersection(
       pods: t.record(t.string, Isolation),
       addressSets: t.array(t.array(Span)),
     }),
-    // COMPAT(0.4.0): its hosts send no local peers.
+    // COMPAT(0.4.0): an agent cannot tell that its hosts run that release, and must enforce their policies.
     t.partial({ localPeers: t.array(LocalPeers) }),
   ],
   'NodePolicies',

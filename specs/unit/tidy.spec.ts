@@ -151,9 +151,6 @@ const MESSAGE_READERS = [
   'lab/check/cause.ts',
   'lab/engine/refusal.ts',
   'lab/operator/proxy.ts',
-  // Hosts of earlier releases
-  'messaging/earlier-errors.ts',
-  'client/client-side-patch.ts',
 ];
 
 /** Folders that may import gRPC. */

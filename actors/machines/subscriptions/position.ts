@@ -57,8 +57,7 @@ export class Position {
     const { ackFloor, createdAt } = consumer;
     this.consumerCreatedAt = createdAt;
     const acknowledged = { sequence: ackFloor, timeMicros: Math.ceil(world.clock.now()) * 1_000 };
-    const found = await readPlainRecord(bucket, this.id, { confirmed: true }).catch(unlessRefused);
-    if (found === null) return acknowledged;
+    const found = await readPlainRecord(bucket, this.id, { confirmed: true });
     this.host.checkEpoch(this.epoch);
     [this.stored, this.revision] = [found?.record.object.spec, found?.revision ?? 0];
     const isRestored = this.stored !== undefined && !this.isCurrent;
@@ -106,7 +105,7 @@ export class Position {
       );
       this.stored = position;
     } catch (cause) {
-      if (!hasCode(cause, 'STALE_REVISION', 'UNSURE')) return void unlessRefused(cause);
+      if (!hasCode(cause, 'STALE_REVISION', 'UNSURE')) throw cause;
       throw new TroupeError('UNAVAILABLE', `the position was not stored: ${cause.message}`, { cause });
     }
   }
@@ -171,10 +170,4 @@ export class Position {
     const { kind, stream } = this.source;
     this.host.world.trace.log('warn', text, { kind: kind.kind, stream, ...range });
   }
-}
-
-/** COMPAT(0.4.0): its hosts do not store a position for a service with a limited credential. */
-function unlessRefused(error: unknown): null {
-  if (hasCode(error, 'FORBIDDEN')) return null;
-  throw error;
 }

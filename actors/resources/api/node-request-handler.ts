@@ -23,8 +23,7 @@ export interface ClusterNetworks {
 export interface ClusterShape {
   readonly cluster: string;
   readonly shards: number;
-  // COMPAT(0.1.0): optional in a mixed-version cluster.
-  /** Older hosts do not send it; they use the default pod network. */
+  /** Absent if the host uses the default pod network. */
   readonly networks?: ClusterNetworks;
 }
 

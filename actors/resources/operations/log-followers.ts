@@ -16,7 +16,6 @@ import {
   lastOfPage,
 } from '../../runtime/index.ts';
 
-// COMPAT(0.4.0): its replicas would pass an event of a new type to the machine.
 /**
  * Without `uid`, it waits for the actor's creation. The reply has the `uid` and the `log` of
  * the last commit, without the entries that the follower has.

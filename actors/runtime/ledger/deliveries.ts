@@ -19,7 +19,7 @@ import type { Ledger } from './ledger.ts';
 export const MAX_SENDERS = 512;
 const SENDER_LENGTH = 14;
 const MAX_RESULT_BYTES = 128 * 1024;
-/** A larger table names no further senders. Release 0.4.0 recovers no lost ack, so a rollback must leave it room. */
+/** A larger table names no further senders, which leaves room for their entries. */
 const MAX_NAMED_BYTES = 8 * 1024;
 /** The acks that one message can carry. */
 export const MAX_ACKS = 128;

@@ -171,13 +171,11 @@ export class AckQueue {
       withinMs: this.isOpen ? limits.attemptTimeoutMs : MIN_ATTEMPT_MS,
     };
     try {
-      if (isAcked(await router.ask(idOfKey(to), { type: FORGET }, sender))) return;
+      await router.ask(idOfKey(to), { type: FORGET }, sender);
     } catch (error) {
-      // COMPAT(0.2.0): such a receiver has no entry, and refuses the event.
+      // The receiver or its kind is gone, or may no longer be addressed, so a retry cannot help.
       if (!hasCode(error, 'FORBIDDEN', 'BAD_REQUEST', 'INVALID', 'NOT_FOUND', 'UNSUPPORTED')) throw error;
     }
-    // COMPAT(0.4.0): its receivers take only the ack in the stamp.
-    await Promise.all(batch.slice(1).map((queued) => this.request([queued])));
   }
 }
 

@@ -12,10 +12,7 @@ export interface CompactionMark {
   readonly tombstoneRevision: number;
 }
 
-/**
- * COMPAT(0.4.0): it adds no offset to revisions, and would never load a view if the mark were above them. So the mark
- * is stored as sequence numbers, with the offset of their epoch.
- */
+/** The revisions are stored as sequence numbers, with the offset of their epoch. */
 type MarkStatus = Partial<CompactionMark> & { readonly compactedAt?: number; readonly offset?: number };
 
 declare module './record.ts' {

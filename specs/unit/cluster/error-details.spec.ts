@@ -2,8 +2,6 @@
 import { createMachine } from 'xstate';
 import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
 import { defineKind } from '../../../index.ts';
-import { detailsOf } from '../../../messaging/earlier-errors.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 import { configMapOf } from '../../support/retention.ts';
 
@@ -19,7 +17,6 @@ test('a read before the retention window says so', async () => {
   await clock.advance(45_000);
   const error = await clock.until(client.list('pods', { asOf }).catch((thrown) => thrown));
   expect(error).toMatchObject({ code: 'GONE', details: { isOutsideWindow: true } });
-  expect(detailsOf(new TroupeError('GONE', error.message))).toEqual({ isOutsideWindow: true });
 });
 
 test("a kind does not take over a user's CustomResourceDefinition", async () => {

@@ -1,5 +1,5 @@
 // A gateway forwards a host's lists, watch events and written objects without decoding them. Clients see the same as
-// through an older host, which sends no batches.
+// through a host that sends no batches.
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { clientOf } from '../../../client/index.ts';

@@ -1,8 +1,6 @@
 // Every workload backs off when the API rejects its create requests, for any cause, and recovers afterwards.
 import { webhookDenial } from '../../../actors/admission/webhooks/review.ts';
 import { type Cluster, startCluster } from '../../../index.ts';
-import { detailsOf } from '../../../messaging/earlier-errors.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { rulesFor, webhookConfiguration } from '../../support/extension-server.ts';
 import {
@@ -204,7 +202,4 @@ test.each([
 test('treats a webhook denial with code 500 as a webhook error, unlike other internal errors', () => {
   const denial = webhookDenial('check.example.dev', { code: 500 });
   expect(denial.details.webhook).toBe('check.example.dev');
-  // A host of 0.4.0 sends only the message.
-  expect(detailsOf(new TroupeError('INTERNAL', denial.message)).webhook).toBe('check.example.dev');
-  expect(detailsOf(new TroupeError('INTERNAL', 'the store failed')).webhook).toBeUndefined();
 });

@@ -2,7 +2,6 @@
 // Events of one namespace that occur close together share a request. The recorder limits how many can wait.
 import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { hasCode } from '../../../../schemas/errors.ts';
 import { type EventSink, type EventWrite, MAX_EVENT_BATCH } from '../../../resources/index.ts';
 import type { AgentClient } from './agent-client.ts';
 
@@ -33,13 +32,7 @@ export function batchedEventSink(client: Pick<AgentClient, 'callApi'>, clock: Cl
   };
 }
 
-async function send(client: Pick<AgentClient, 'callApi'>, writes: readonly EventWrite[]): Promise<unknown> {
+function send(client: Pick<AgentClient, 'callApi'>, writes: readonly EventWrite[]): Promise<unknown> {
   const items = writes.map(({ event }) => event);
-  try {
-    return await client.callApi('apply', idOfKey(writes[0]!.key), { kind: 'EventList', items });
-  } catch (error) {
-    if (!hasCode(error, 'FORBIDDEN')) throw error;
-    // COMPAT(0.2.0): an older host refuses a list.
-    return Promise.all(writes.map(({ key, event }) => client.callApi('apply', idOfKey(key), event)));
-  }
+  return client.callApi('apply', idOfKey(writes[0]!.key), { kind: 'EventList', items });
 }

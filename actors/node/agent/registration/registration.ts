@@ -248,7 +248,7 @@ export class Registration {
     }
     if (!storage.csiDrivers) return;
     await reconcileCsiNode(client, node, storage.csiDrivers).catch((error: unknown) => {
-      // A retry cannot help if a driver reports an invalid ID, or the hosts are too old to have the kind.
+      // A retry cannot help if a driver reports an invalid ID, or the hosts refuse the kind.
       if (!hasCode(error, 'INVALID', 'FORBIDDEN', 'NOT_FOUND')) throw error;
       trace.log('warn', 'failed to update the CSINode', { node, error: String(error) });
     });

@@ -103,13 +103,7 @@ export class PodAttachments {
   }
 
   private async readDriver(name: string): Promise<CsiDriverSpec | undefined> {
-    try {
-      return (await this.options.node.references.get({ plural: 'csidrivers', namespace: '', name }))?.spec;
-    } catch (error) {
-      // COMPAT(0.2.0): its hosts have no such kind.
-      if (hasCode(error, 'FORBIDDEN')) return undefined;
-      throw error;
-    }
+    return (await this.options.node.references.get({ plural: 'csidrivers', namespace: '', name }))?.spec;
   }
 
   private async token({ audience, expirationSeconds }: TokenSettings): Promise<TokenRequest['status']> {
