@@ -50,9 +50,7 @@ test.each([
       expect(await after.call('add', kind, id, {})).toMatchObject({ count: 3 });
       expect(await after.call('add', kind, 'done', {})).toMatchObject({ count: 3 });
       expect(await after.call('add', kind, 'done', {}, 'last')).toEqual(last);
-      // 0.4.0 finds only the last result that this version has stored. It does not run an earlier call again.
-      const displaced = { code: 'TIMEOUT', message: expect.stringContaining('was applied') };
-      expect(await after.call('add', kind, 'done', {}, 'early')).toEqual(to === LAST ? displaced : early);
+      expect(await after.call('add', kind, 'done', {}, 'early')).toEqual(early);
       expect(await after.call('add', kind, 'done', { fails: true }, 'failed')).toEqual(REFUSED);
     }
   },

@@ -16,18 +16,22 @@ beforeAll(async () => {
 }, 90_000);
 afterAll(() => cluster?.remove(), 60_000);
 
-test.each(['this', 'last'])(
-  'two replicas serve a page with a credential of %s release',
+test.each(['this', '0.4.0'])(
+  'two replicas serve a page with a credential of the release: %s',
   async (release) => {
     const node = async (...args: string[]) =>
       (await promisify(execFile)(process.execPath, args, { env: npmEnvironment() })).stdout.trim();
-    const main = join(release === 'last' ? await node('setup/last-release.mjs') : '.', 'dist/bin/main.js');
-    const command = `credential create ${release} --kind seats.actors.troupe.dev`.split(' ');
+    const main = join(
+      release === 'this' ? '.' : await node('setup/last-release.mjs', release),
+      'dist/bin/main.js',
+    );
+    const name = release.replaceAll('.', '-');
+    const command = `credential create ${name} --kind seats.actors.troupe.dev`.split(' ');
     const file = await node(
       main,
       ...command,
       '--nats',
-      join(cluster.directory, release),
+      join(cluster.directory, name),
       '--directory',
       cluster.directory,
     );
@@ -48,7 +52,7 @@ test.each(['this', 'last'])(
     await using second = await serve(options);
     const site = siteOf(...[first, second].map((app) => app.handler({ authorize: () => true })));
     const seats = [...'abc'].map((id) =>
-      remoteActor(`${site.url}/seats/${release}-${id}`, { fetch: site.fetch }),
+      remoteActor(`${site.url}/seats/${name}-${id}`, { fetch: site.fetch }),
     );
     const shows = (part: object) =>
       eventually(() => expect(seats.map((seat) => seat.getSnapshot())).toMatchObject(seats.map(() => part)));

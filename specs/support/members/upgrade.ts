@@ -5,7 +5,6 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { roleProcesses } from '../../../daemon/roles.ts';
-import type { CheckName, Finding } from '../../../lab/history/checks/finding.ts';
 import { newerServer } from '../newer-server.ts';
 import { MAIN } from '../real-cluster.ts';
 import type { Site } from './life-cycle.ts';
@@ -18,27 +17,6 @@ const SIMULATED = ['--runtime', 'simulated'];
 
 /** Long enough for a client to send its writes again. */
 const STALL_MS = 2_500;
-const RETRY_CHECKS: readonly CheckName[] = [
-  'applied-twice',
-  'foreign-reply',
-  'false-conflict',
-  'refused-applied',
-  'unavailable-applied',
-];
-
-// COMPAT(0.2.0): a host remembers only an object's last eight requests, so it takes an older one's retry for a new write.
-function retryFaults(findings: readonly Finding[]): Finding[] {
-  const requestOf = ({ message }: Finding) => /^request \d+/.exec(message)?.[0];
-  const refused = findings.filter(({ check }) => check === 'refused-applied').map(requestOf);
-  return findings.filter(
-    (one) =>
-      RETRY_CHECKS.includes(one.check) ||
-      // A second application that no client saw.
-      (one.check === 'lost-write' && one.message.endsWith('reverted')) ||
-      // The 404 for the second copy of a deletion also counts as a read.
-      (one.check === 'stale-read' && refused.includes(requestOf(one))),
-  );
-}
 
 const serverDirectory = ({ directory }: Machine) => `${directory}-nats`;
 const nodeDirectory = ({ directory }: Machine) => `${directory}-node`;
@@ -50,13 +28,10 @@ export async function runUpgrade(site: Site, checkout: string): Promise<number> 
   await installEarlierRelease(site, checkout);
   await using observer = await Observer.of(first, folder);
   // The control, which shows the findings that the earlier release causes by itself.
-  await observer.stage('stalled hosts before the upgrade', () => stall(machines), {
-    selectKnown: retryFaults,
-  });
+  await observer.stage('stalled hosts before the upgrade', () => stall(machines), {});
   for (const machine of machines)
     await observer.stage(`upgrade of ${machine.name}`, () => upgrade(machine, machine === first), {
       planned: true,
-      selectKnown: retryFaults,
     });
   await observer.stage('stalled hosts after the upgrade', () => stall(machines));
   await rotateClusterKeys([first], observer);

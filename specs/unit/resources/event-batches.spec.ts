@@ -4,10 +4,9 @@ import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
 import { EventRecorder } from '../../../actors/resources/index.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import { countedCluster } from '../../support/counted-cluster.ts';
 
-async function start({ acceptsLists = true } = {}) {
+async function start() {
   const clock = new ManualClock();
   const { world, client, take } = await clock.until(countedCluster(clock));
   const agent = new AgentClient({
@@ -17,11 +16,7 @@ async function start({ acceptsLists = true } = {}) {
     shards: 1,
     limits: AGENT_LIMITS,
   });
-  const callApi = (verb: string, id: any, body: any) =>
-    body.items && !acceptsLists
-      ? Promise.reject(new TroupeError('FORBIDDEN', 'not allowed to record Events for another source'))
-      : agent.callApi(verb, id, body);
-  const sink = batchedEventSink({ callApi }, clock);
+  const sink = batchedEventSink(agent, clock);
   const source = { component: 'kubelet', instance: 'n1', inFlight: 1_000 };
   const recorder = new EventRecorder({ sink, clock, trace: silentTrace, ...source });
   const record = (name: string, reason: string, namespace = 'default') =>
@@ -47,16 +42,13 @@ test('a node sends the 400 Events of 100 pods in 7 requests, which the host writ
   expect(await stored()).toHaveLength(400);
 });
 
-test.each([true, false])(
-  'keeps namespaces and counts apart (host accepts lists: %s)',
-  async (acceptsLists) => {
-    const { clock, record, stored } = await start({ acceptsLists });
-    for (let count = 0; count < 3; count += 1) record('web', 'BackOff');
-    record('dns', 'Started', 'kube-system');
-    await clock.advance(1_000);
-    expect([await stored(), await stored('kube-system')]).toEqual([['web BackOff 3'], ['dns Started 1']]);
-  },
-);
+test('keeps namespaces and counts apart', async () => {
+  const { clock, record, stored } = await start();
+  for (let count = 0; count < 3; count += 1) record('web', 'BackOff');
+  record('dns', 'Started', 'kube-system');
+  await clock.advance(1_000);
+  expect([await stored(), await stored('kube-system')]).toEqual([['web BackOff 3'], ['dns Started 1']]);
+});
 
 test('refuses a list with an Event of another node, namespace or no name, and a list that is too long', async () => {
   const { clock, agent, stored } = await start();
