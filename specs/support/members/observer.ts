@@ -7,7 +7,6 @@ import { loadContext, saveContext } from '../../../daemon/context.ts';
 import { statePaths } from '../../../daemon/state-directory.ts';
 import { libraryClient } from '../../../lab/history/api-client.ts';
 import { checkHistory, summarize } from '../../../lab/history/check.ts';
-import type { Finding } from '../../../lab/history/checks/finding.ts';
 import { hasSucceeded, isRefused } from '../../../lab/history/history.ts';
 import { Workload } from '../../../lab/history/workload.ts';
 import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
@@ -30,8 +29,6 @@ const clock = systemClock();
 export interface StageOptions {
   /** No steady write may fail. */
   readonly planned?: boolean;
-  /** Selects the findings that are printed, but do not fail the stage. */
-  readonly selectKnown?: (findings: readonly Finding[]) => Finding[];
 }
 
 export class Observer implements AsyncDisposable {
@@ -71,7 +68,7 @@ export class Observer implements AsyncDisposable {
 
   /** Runs `change` under the workload, and prints the verdict. */
   async stage(title: string, change: () => Promise<unknown>, options: StageOptions = {}): Promise<void> {
-    const { planned = false, selectKnown } = options;
+    const { planned = false } = options;
     this.#stages += 1;
     const namespace = `stage-${this.#stages}`;
     await this.#client.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
@@ -101,19 +98,14 @@ export class Observer implements AsyncDisposable {
     const writes = (await Promise.all(steady)).flat();
     const history = await workload.finish();
     const findings = withoutRenumbering(checkHistory(history), history);
-    const known = selectKnown?.(findings) ?? [];
     const failed = writes.flatMap(({ error }) => error ?? []);
-    const problems = [
-      ...summarize(findings.filter((one) => !known.includes(one))),
-      ...(planned ? new Set(failed) : []),
-    ];
+    const problems = [...summarize(findings), ...(planned ? new Set(failed) : [])];
     const { operations, watches } = history;
     const [succeeded, refused] = [hasSucceeded, isRefused].map((holds) => operations.filter(holds).length);
     const counts = `${succeeded} succeeded, ${refused} refused, ${operations.length - succeeded! - refused!} unknown`;
     const slowest = (writes.reduce((most, { ms }) => Math.max(most, ms), 0) / 1_000).toFixed(1);
     const steadyCounts = `${failed.length} of ${writes.length} steady writes failed, slowest ${slowest} s`;
     console.log(`${problems.length > 0 ? 'FAIL' : 'ok  '} ${title}: ${counts}; ${steadyCounts}`);
-    for (const line of summarize(known)) console.log(`       known: ${line}`);
     if (problems.length === 0) return;
     this.failures += 1;
     const file = join(this.#folder, `${namespace}.json`);

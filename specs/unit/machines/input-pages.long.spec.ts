@@ -109,7 +109,7 @@ test('upgrades get the input and can change it, also in history', async () => {
   await host.run(requestRollback(host.api, Thing.kind, {}));
   await host.clock.advance(500);
   await tick(2);
-  expect(await places()).toEqual(['record']);
+  expect(await places()).toEqual(['page']);
   await host.crash([Thing]);
   // A second restart has a back-off.
   await host.clock.advance(10_000);

@@ -40,15 +40,15 @@ test('an upgrade, a restarted invocation and an operator get whole values', asyn
   expect(inputs).toEqual([text, text]);
 });
 
-test('a rollback rewrites the record without restarting its work', async () => {
+test('a rollback has nothing to wait for, since every release that may run reads format 5', async () => {
   const { host, Thing, send, inputs, copies } = await start();
   const count = async (version: number) =>
     (await host.run(host.api.resource(Thing).list({ fieldSelector: `recordVersion=${version}` }))).items
       .length;
-  expect([await count(1), await count(501)]).toEqual([1, 1]);
-  expect(await host.run(requestRollback(host.api, Thing.kind, {}))).toEqual([501]);
+  // The command of 0.5.0 waits until no record has version 501.
+  expect([await count(1), await count(501)]).toEqual([1, 0]);
+  expect(await host.run(requestRollback(host.api, Thing.kind, {}))).toEqual([]);
   await host.clock.advance(500);
-  expect([await count(1), await count(501), await copies()]).toEqual([1, 0, 3]);
   await send({ type: 'view' });
-  expect([await copies(), inputs.length]).toEqual([3, 1]);
+  expect([await copies(), inputs.length]).toEqual([1, 1]);
 });
