@@ -50,6 +50,8 @@ export {
 } from './actors/resources/index.ts';
 export type { ActorLimits, Publication, RecordUpgrade, Retention } from './actors/runtime/index.ts';
 export * as toolkit from './actors/workload/toolkit.ts';
+export type { ActorSelector, ActorSet, BulkOptions } from './client/actor-set.ts';
+export type { BulkProgress } from './client/bulk-operations.ts';
 export type { Failure, FailuresOptions } from './client/failures.ts';
 export type { ActorRef, TypedKind } from './client/handle.ts';
 export {

@@ -30,6 +30,7 @@ import { WEBHOOK_CONFIGURATIONS } from './admission/webhooks/webhooks.ts';
 import { apiOnly } from './api-only.ts';
 import { namespacesInUse, untilStandaloneStopped } from './cluster/adoption.ts';
 import { APIService } from './cluster/api-service/api-service.ts';
+import { BulkOperation } from './cluster/bulk/actor.ts';
 import { ConfigMap, Secret } from './cluster/configuration/actor.ts';
 import { DeadLetter } from './cluster/dead-letters/actor.ts';
 import { CustomResourceDefinition } from './cluster/definitions/actor.ts';
@@ -147,6 +148,7 @@ function definitionsFor(
     ...RBAC_DEFINITIONS,
     CustomResourceDefinition,
     DeadLetter,
+    BulkOperation,
     ...JETSTREAM_DEFINITIONS,
   ];
 }

@@ -14,6 +14,7 @@ import type { KubeObject, UntypedObject } from '../schemas/object.ts';
 import { checkArgument } from '../schemas/options.ts';
 import type { PlacementReport } from '../schemas/placement-report.ts';
 import type { MetricsList } from '../schemas/usage.ts';
+import { type ActorSelector, ActorSet } from './actor-set.ts';
 import { DirectRoutes } from './direct-routes.ts';
 import { Discovery } from './discovery.ts';
 import { FactStream } from './facts.ts';
@@ -340,6 +341,15 @@ export class Client implements AsyncDisposable {
     id: ActorAddress,
   ): ActorRef<T, E, R, S> {
     return new ActorRef(this, kind, resolveActor(kind, id));
+  }
+
+  /** A typed handle on the actors of a kind that a selector or a cause selects. Errors: `BAD_REQUEST`. */
+  // Untyped: as for `resource`.
+  actors<T extends UntypedObject, E, R, S extends string = string>(
+    { kind }: TypedKind<T, E, R, S>,
+    selector: ActorSelector,
+  ): ActorSet<E, S> {
+    return new ActorSet(this.#requester, kind, selector);
   }
 
   /** Closes the client's streams and pending requests. A bus that the caller supplied stays open. */

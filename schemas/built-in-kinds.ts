@@ -3,6 +3,7 @@
 import { RBAC_KINDS } from './access/rbac.ts';
 import { signingRequestKind } from './access/signing-request.ts';
 import { autoscalerKind } from './autoscaler/kind.ts';
+import { bulkOperationKind } from './bulk-operation.ts';
 import { configMapKind } from './config-map.ts';
 import { definitionKind } from './custom/definition.ts';
 import { deadLetterKind } from './dead-letter.ts';
@@ -110,6 +111,7 @@ export const KINDS: readonly Kind[] = [
   ...RBAC_KINDS,
   definitionKind,
   deadLetterKind,
+  bulkOperationKind,
   natsStreamKind,
   natsConsumerKind,
   natsBucketKind,

@@ -1,6 +1,7 @@
 // Finds kinds by name or by an object's type. A cluster's kinds have only their names and scopes here, until it
 // registers their schemas. Code that `troupe/actors` loads imports this file, and other code imports kinds.ts.
 
+import { bulkOperationKind } from './bulk-operation.ts';
 import { CLUSTER_KIND_NAMES } from './cluster-kind-names.ts';
 import { definitionKind } from './custom/definition.ts';
 import { deadLetterKind } from './dead-letter.ts';
@@ -53,7 +54,12 @@ export class KindTable {
 }
 
 /** The built-in kinds that exist without a cluster. */
-export const STANDALONE_KINDS: readonly Kind[] = [eventKind, definitionKind, deadLetterKind];
+export const STANDALONE_KINDS: readonly Kind[] = [
+  eventKind,
+  definitionKind,
+  deadLetterKind,
+  bulkOperationKind,
+];
 const STANDALONE_TABLE = new KindTable(STANDALONE_KINDS);
 
 let served = withVersions([...STANDALONE_KINDS, ...CLUSTER_KIND_NAMES]);
@@ -84,7 +90,7 @@ export function isBuiltInGroup(group: string): boolean {
  * these names before the built-in kinds existed, so add those of every new kind.
  */
 export function isSharedName(kindName: string): boolean {
-  return /^((deadletter|nats(stream|consumer|bucket))s?|vac)(\.v1)?$/i.test(kindName);
+  return /^((deadletter|bulkoperation|nats(stream|consumer|bucket))s?|vac)(\.v1)?$/i.test(kindName);
 }
 
 /** The plural of a kind, with its group if the plural alone could mean another kind. */

@@ -3,6 +3,7 @@
 import type { Role, RoleBinding } from './access/rbac.ts';
 import type { SigningRequest } from './access/signing-request.ts';
 import type { HorizontalPodAutoscaler } from './autoscaler/spec.ts';
+import type { BulkOperation } from './bulk-operation.ts';
 import type { ConfigMap } from './config-map.ts';
 import type { CustomResourceDefinition } from './custom/definition.ts';
 import type { DeadLetter } from './dead-letter.ts';
@@ -64,6 +65,7 @@ export interface Kinds {
   volumeattributesclasses: AttributesClass;
   customresourcedefinitions: CustomResourceDefinition;
   daemonsets: DaemonSet;
+  bulkoperations: BulkOperation;
   deadletters: DeadLetter;
   deployments: Deployment;
   endpoints: Endpoints;

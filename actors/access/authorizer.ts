@@ -4,11 +4,13 @@ import { keyOf } from '../../messaging/identity.ts';
 import { type Attributes, denial } from '../../schemas/access/attributes.ts';
 import type { PolicyRule, Role, RoleBinding, RoleRef } from '../../schemas/access/rbac.ts';
 import {
+  CREDENTIAL_GROUP,
   isAdministrator,
   serviceAccountOf,
   serviceAccountUser,
   type UserInfo,
 } from '../../schemas/access/user.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import { summarize, type VerbHost, ViewIndex } from '../resources/index.ts';
 import type { View, ViewEntry } from '../runtime/index.ts';
 import { ruleAllows } from './rules.ts';
@@ -103,4 +105,16 @@ export async function authorize(host: PolicyHost, user: UserInfo, attributes: At
   if (isAdministrator(user) || grantFor(host.view, user, attributes)) return;
   await waitForCurrentView(host);
   if (!grantFor(host.view, user, attributes)) throw denial(user, attributes);
+}
+
+/**
+ * For work that outlasts its request: the user's issued credential must still be active. A pod's credential ends with
+ * the pod, but its ServiceAccount keeps the permissions. Errors: `UNAUTHORIZED`.
+ */
+export function checkCredentialOf({ view }: PolicyHost, { username, groups }: UserInfo, nowMs: number): void {
+  const name = groups.find((group) => group.startsWith(CREDENTIAL_GROUP))?.slice(CREDENTIAL_GROUP.length);
+  if (name === undefined || serviceAccountOf(username)) return;
+  const stored = view.get(keyOf({ plural: 'usercredentials', namespace: '', name }))?.record.object.spec;
+  if (!stored || stored.isRevoked || Number(stored.expiresAt) <= nowMs)
+    throw new TroupeError('UNAUTHORIZED', `credential "${name}" is revoked or has expired`);
 }

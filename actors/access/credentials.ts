@@ -4,7 +4,12 @@ import { ISSUED_TOKEN_PREFIX } from '../../messaging/access.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { sha256 } from '../../messaging/system/digest.ts';
 import type { NatsGrant } from '../../schemas/access/nats-grant.ts';
-import { AUTHENTICATED, serviceAccountUser, type UserInfo } from '../../schemas/access/user.ts';
+import {
+  AUTHENTICATED,
+  CREDENTIAL_GROUP,
+  serviceAccountUser,
+  type UserInfo,
+} from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { VerbHost } from '../resources/index.ts';
@@ -67,7 +72,7 @@ export function credentialFromRecord({ object }: RecordOf<'usercredentials'>): C
 
 /** A group with this credential as its only member, so that a role binding lasts only as long as the credential. */
 export function credentialGroup(id: string): string {
-  return `troupe:credential:${id}`;
+  return CREDENTIAL_GROUP + id;
 }
 
 export function credentialState(

@@ -1,6 +1,6 @@
-// Runs users' kinds without a cluster. The process is then a host with only two built-in kinds, the definitions and the
-// dead letters, and it serves the NATS API. Records and subjects are a cluster's, so a cluster can adopt the store.
-// There is no Namespace kind, so a namespace needs no object.
+// Runs users' kinds without a cluster. The process is then a host that serves the NATS API, and whose only built-in
+// kinds are definitions, dead letters and bulk operations. Records and subjects are a cluster's, so a cluster can
+// adopt the store. There is no Namespace kind, so a namespace needs no object.
 import { isUnanswered, whileProgressing } from '../../messaging/start-up.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { kindOf } from '../../schemas/kind-table.ts';
@@ -26,6 +26,7 @@ import {
   Waker,
 } from '../runtime/index.ts';
 import { answerAsStandalone, belongsToCluster, STANDALONE, untilAdopted } from './adoption.ts';
+import { BulkOperation } from './bulk/actor.ts';
 import { DeadLetter } from './dead-letters/actor.ts';
 import { CustomResourceDefinition } from './definitions/actor.ts';
 import { type KindHosts, startKindHosts } from './definitions/kind-hosts.ts';
@@ -52,7 +53,7 @@ export interface Standalone extends Omit<KindHosts, 'crash'> {
   readonly adopted: Promise<void>;
 }
 
-const BUILT_IN = [CustomResourceDefinition, DeadLetter];
+const BUILT_IN = [CustomResourceDefinition, DeadLetter, BulkOperation];
 
 /**
  * Resolves when the process serves the API and holds its share of the actors, or to undefined if the store belongs to a

@@ -4,7 +4,7 @@ export { decodeMutated, type PendingRequest, runPhase } from './admission/chain.
 export { checkCreation } from './admission/creation.ts';
 export { findObject, forbidden } from './admission/objects.ts';
 export { paced } from './admission/pacing.ts';
-export { parseListCriteria, selectEntries } from './api/listing.ts';
+export { matchesCriteria, parseListCriteria, selectEntries } from './api/listing.ts';
 export { generatedName } from './api/naming.ts';
 export { MAX_EVENT_BATCH } from './api/node-events.ts';
 export type { ClusterNetworks, ClusterShape } from './api/node-request-handler.ts';

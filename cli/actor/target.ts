@@ -30,7 +30,8 @@ export async function actorTarget(
   const command = `actor ${verb}`;
   if (args.length !== length + count) {
     const more = count > 0 ? `, and ${count} more argument` : '';
-    throw new UsageError(`expected one actor, as KIND NAME or KIND/NAME${more}`, command);
+    const many = 'for many, give KIND with --selector, --field-selector, --cause or --all';
+    throw new UsageError(`expected one actor, as KIND NAME or KIND/NAME${more}; ${many}`, command);
   }
   const [selection, ...others] = await discoverSelections(session, args.slice(0, length), command);
   if (!selection || others.length > 0) throw new UsageError('expected one kind', command);

@@ -1,8 +1,10 @@
 // `troupe actor`: operates the actors of kinds from `defineKind`. Each subcommand is a file in cli/actor.
 
+import { bulk } from '../actor/bulk.ts';
 import { exportActors } from '../actor/export.ts';
 import { edit, pause, remove, resume } from '../actor/operations.ts';
 import { redeliver } from '../actor/redeliver.ts';
+import { cancel, erase, retry } from '../actor/repair.ts';
 import { rollback } from '../actor/rollback.ts';
 import { send } from '../actor/send.ts';
 import { stuck } from '../actor/stuck.ts';
@@ -13,10 +15,14 @@ const SUBCOMMANDS: Readonly<Record<string, CommandDefinition>> = {
   send,
   rollback,
   stuck,
+  retry,
+  cancel,
   pause,
   resume,
   edit,
   delete: remove,
+  erase,
+  bulk,
   redeliver,
   export: exportActors,
 };

@@ -36,11 +36,16 @@ function kindOf(definition: ActorDefinition): ActorDefinition['kind'] {
   throw new TroupeError('BAD_REQUEST', 'kind must be a result of defineKind or defineHandlers');
 }
 
-function inNamespace(client: Client, namespace: string): Pick<Client, 'actor' | 'resource' | 'redeliver'> {
+function inNamespace(
+  client: Client,
+  namespace: string,
+): Pick<Client, 'actor' | 'actors' | 'resource' | 'redeliver'> {
   const resource = (kind: string, options?: { readonly namespace?: string }) =>
     client.resource(kind, { ...options, namespace: options?.namespace ?? namespace });
   return {
     actor: (definition, id) => client.actor(definition, resolveActor(definition.kind, id, namespace)),
+    actors: (definition, selector) =>
+      client.actors(definition, { ...selector, namespace: selector?.namespace ?? namespace }),
     resource: resource as Client['resource'],
     redeliver: (name, options) =>
       client.redeliver(name.includes('/') ? name : `${namespace}/${name}`, options),
@@ -60,6 +65,16 @@ export class App implements AsyncDisposable {
    * ```
    */
   readonly actor: Client['actor'];
+  /**
+   * A typed handle on the actors that a selector or a cause selects, to repair or change all of them.
+   *
+   * @example
+   * ```ts
+   * const { actors, failed } = await app.actors(Booking, { cause: '8fe7f59f' }).retry();
+   * await app.actors(Booking, { fieldSelector: 'state=held' }).send({ type: 'pay' }, { rate: 50 });
+   * ```
+   */
+  readonly actors: Client['actors'];
   /**
    * A typed handle on a kind, to list and watch its actors.
    *
@@ -105,6 +120,7 @@ export class App implements AsyncDisposable {
     const { client, namespace } = parts;
     const handles = namespace === undefined ? client : inNamespace(client, namespace);
     this.actor = handles.actor.bind(handles);
+    this.actors = handles.actors.bind(handles);
     this.resource = handles.resource.bind(handles);
     this.dashboard = client.dashboard.bind(client);
     this.redeliver = handles.redeliver.bind(handles);

@@ -13,6 +13,8 @@ export const ADMINISTRATORS = 'system:masters';
 export const AUTHENTICATED = 'system:authenticated';
 export const UNAUTHENTICATED = 'system:unauthenticated';
 export const ANONYMOUS = 'system:anonymous';
+/** Followed by its ID, the group of an issued credential. */
+export const CREDENTIAL_GROUP = 'troupe:credential:';
 
 /** The user of a request that has unrestricted NATS credentials and does not impersonate another user. */
 export const ADMINISTRATOR: UserInfo = { username: 'admin', groups: [ADMINISTRATORS, AUTHENTICATED] };

@@ -8,7 +8,8 @@ export const ALL_KINDS: readonly string[] = DEFINITIONS.map(({ kind }) => kind.p
 export const BASE_KINDS: readonly string[] = [
   ...['namespaces', 'serviceaccounts', 'priorityclasses', 'services', 'configmaps', 'secrets'],
   ...['roles', 'rolebindings', 'clusterroles', 'clusterrolebindings'],
-  ...['customresourcedefinitions', 'deadletters', 'resourcequotas', 'horizontalpodautoscalers'],
+  ...['customresourcedefinitions', 'deadletters', 'bulkoperations'],
+  ...['resourcequotas', 'horizontalpodautoscalers'],
   ...['mutatingwebhookconfigurations', 'validatingwebhookconfigurations'],
   ...['validatingadmissionpolicies', 'validatingadmissionpolicybindings'],
 ];

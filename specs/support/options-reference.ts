@@ -13,6 +13,7 @@ import {
 import { RENAME_STATES_OPTIONS } from '../../actors/machines/upgrades/rename-states.ts';
 import { KIND_OPTIONS } from '../../actors/resources/index.ts';
 import { REMOTE_ACTOR_OPTIONS, REMOTE_LOG_OPTIONS } from '../../browser/options.ts';
+import { ACTOR_SELECTOR, BULK_OPTIONS } from '../../client/actor-set.ts';
 import { UNTIL_OPTIONS } from '../../client/object-ref.ts';
 import { CLIENT_OPTIONS } from '../../client/options.ts';
 import { ALWAYS_OPTIONS, EVENTUALLY_OPTIONS } from '../../lab/engine/user-invariants.ts';
@@ -121,6 +122,12 @@ const SECTIONS: readonly Section[] = [
     title: 'connectApp',
     table: CONNECT_APP_OPTIONS,
     types: ['library/actors/options.ts ConnectAppOptions', 'library/actors/options.ts ServeOptions'],
+  },
+  { title: 'app.actors', table: ACTOR_SELECTOR, types: ['client/actor-set.ts ActorSelector'] },
+  {
+    title: 'A bulk operation',
+    table: BULK_OPTIONS,
+    types: ['client/actor-set.ts BulkOptions', 'client/bulk-operations.ts FollowOptions'],
   },
   {
     title: 'app.handler',

@@ -3,6 +3,7 @@
 import * as t from 'io-ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
+import { bulkOperationKind } from '../../../schemas/bulk-operation.ts';
 import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import {
   type CustomResourceDefinition as Definition,
@@ -85,7 +86,7 @@ export const CustomResourceDefinition = defineKind({
 
 function checkNamesFree({ metadata, spec }: Definition, view: View): void {
   const taken = [
-    ...(isBuiltInGroup(spec!.group) ? builtInKinds() : [deadLetterKind]).map((kind) => ({
+    ...(isBuiltInGroup(spec!.group) ? builtInKinds() : [deadLetterKind, bulkOperationKind]).map((kind) => ({
       ...kind,
       group: groupOf(kind),
     })),

@@ -51,6 +51,7 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     daemonsets: {} as apps.DaemonSet,
     deployments: {} as apps.Deployment,
     apiservices: {},
+    bulkoperations: {},
     deadletters: {},
     natsbuckets: {},
     natsconsumers: {},

@@ -57,6 +57,7 @@ describe('protobuf field tables', () => {
       'VolumeSnapshotContent',
       'VolumeSnapshotClass',
       'DeadLetter',
+      'BulkOperation',
       'NatsStream',
       'NatsConsumer',
       'NatsBucket',

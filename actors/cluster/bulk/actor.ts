@@ -1,0 +1,44 @@
+// The BulkOperation kind. An operation proceeds in steps: each is the effect of a reconcile, and commits its progress.
+// A reconcile waits for the effect of the one before, so an owner runs one step at a time.
+import * as t from 'io-ts';
+import { bulkOperationKind } from '../../../schemas/bulk-operation.ts';
+import { timestamp } from '../../../schemas/time.ts';
+import { defineKind } from '../../resources/index.ts';
+import { bulkAdmission } from './admission.ts';
+import { bulkMachine } from './machine.ts';
+import { selections } from './selections.ts';
+import { step } from './step.ts';
+
+/** How long an operation is kept after its end. */
+const KEPT_MS = { applied: 24 * 3_600_000, dryRun: 600_000 };
+/** No pause between two steps is longer, unless the clock was set back. */
+const MAX_PAUSE_MS = 5_000;
+
+export const BulkOperation = defineKind({
+  schema: bulkOperationKind,
+  machine: bulkMachine,
+  events: t.type({ type: t.literal('bulk.stepped'), progress: t.UnknownRecord }),
+  admission: bulkAdmission,
+  watches: [selections],
+  effects: { step },
+  observe({ context: { object, progress, end }, view, nowMs, requeueIn }) {
+    const { dryRun, cancelled } = object.spec!;
+    if (end) {
+      selections.of(view).drop(object.metadata.uid!);
+      const leftMs = end.at + (dryRun ? KEPT_MS.dryRun : KEPT_MS.applied) - nowMs;
+      if (leftMs <= 0) return { type: 'object.delete', body: {} };
+      return void requeueIn(leftMs);
+    }
+    if (cancelled) return { type: 'bulk.cancelled' };
+    const pauseMs = progress.nextAt - nowMs;
+    if (pauseMs > 0 && pauseMs <= MAX_PAUSE_MS) return void requeueIn(pauseMs);
+    // The commit of the step's result causes the next reconcile, unless it fails.
+    requeueIn(MAX_PAUSE_MS);
+    return { type: 'step.due' };
+  },
+  status({ context: { progress, end } }) {
+    const phase = end?.phase ?? (progress.selectedAt === undefined ? 'Selecting' : 'Running');
+    const message = end?.phase === 'Cancelled' ? undefined : progress.message;
+    return { phase, ...progress.counts, message, completionTime: end && timestamp(end.at) };
+  },
+});

@@ -1,0 +1,179 @@
+// Finds the next targets of a BulkOperation: a window of the lowest positions after its cursor.
+//
+// A position derives from a name, which no write changes. So an actor at or before the cursor is never selected again,
+// whatever the operation has done to it, and an owner that has lost its window only needs to select again.
+import { failurePages } from '../../../client/failures.ts';
+import { RawClient } from '../../../client/raw-client.ts';
+import type { FailedWork } from '../../../messaging/failure-list.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { inParallel } from '../../../messaging/parallel.ts';
+import { failureOfActor } from '../../../schemas/custom/failures.ts';
+import { type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { recordIn } from '../../runtime/index.ts';
+import type { Selected } from './machine.ts';
+import type { Plan } from './plan.ts';
+import { type ScanSource, scan } from './scan.ts';
+
+/** A window holds about 120,000 short names. */
+export const WINDOW_LIMITS = { bytes: 24 * 2 ** 20 };
+/** The memory of a candidate besides its key. */
+const CANDIDATE_BYTES = 150;
+const PARALLEL_READS = 16;
+/** Sorts after every key. */
+const LETTER_POSITION = '~';
+
+export interface Window {
+  /** Ascending, and all after the cursor. */
+  readonly targets: readonly Selected[];
+  /** It covers the positions up to this one. Undefined if it covers all. */
+  readonly end: string | undefined;
+  /** The store had reached this revision before the selection began. */
+  readonly revision: number;
+}
+
+interface Candidate extends Selected {
+  messages: number;
+  hasLetter: boolean;
+  hasFailed: boolean;
+  isMatch: boolean;
+}
+
+class Candidates {
+  readonly byPosition = new Map<string, Candidate>();
+  end: string | undefined;
+  private readonly cursor: string;
+  private bytes = 0;
+
+  constructor(cursor: string) {
+    this.cursor = cursor;
+  }
+
+  /** Adds the candidate if it is new. Undefined if it is outside of the window. */
+  at(key: string, position = key): Candidate | undefined {
+    if (position <= this.cursor || position > (this.end ?? position)) return undefined;
+    if (!this.byPosition.has(position)) {
+      const candidate = { position, key, messages: 0, hasLetter: false, hasFailed: false, isMatch: false };
+      this.byPosition.set(position, candidate);
+      this.bytes += position.length + CANDIDATE_BYTES;
+      if (this.bytes > WINDOW_LIMITS.bytes) this.shrink();
+    }
+    return this.byPosition.get(position);
+  }
+
+  private shrink(): void {
+    const positions = [...this.byPosition.keys()].sort();
+    for (const position of positions.splice(Math.ceil(positions.length * 0.75))) {
+      this.byPosition.delete(position);
+      this.bytes -= position.length + CANDIDATE_BYTES;
+    }
+    this.end = positions.at(-1);
+  }
+}
+
+/** True if the actor has failed with the operation's cause, or the operation has none. */
+export function hasCause({ spec }: Plan, object: KubeObject): boolean {
+  return spec.cause === undefined || failureOfActor(object)?.cause === spec.cause;
+}
+
+/** An actor that was created after the operation is not one of its targets. Timestamps have whole seconds. */
+export function isNewer({ object: operation }: Plan, { metadata }: KubeObject): boolean {
+  return metadata.creationTimestamp! > operation.metadata.creationTimestamp!;
+}
+
+/** Errors: those of a list and of the store. */
+export async function selectWindow(source: ScanSource, plan: Plan, cursor: string): Promise<Window> {
+  const { kind, namespace, spec } = plan;
+  const { labelSelector, fieldSelector, verb, cause } = spec;
+  const revision = await source.bucket.lastRevision();
+  const candidates = new Candidates(cursor);
+  const { byPosition } = candidates;
+  const isOfFailures = cause !== undefined || verb === 'retry' || verb === 'cancel';
+  if (verb === 'retry' || (cause !== undefined && verb !== 'cancel'))
+    await addLetters(source, plan, candidates);
+  if (isOfFailures) await addFailedActors(source, plan, candidates);
+  if (isOfFailures && labelSelector === undefined && fieldSelector === undefined) {
+    await inParallel([...byPosition.values()], PARALLEL_READS, async (one) => {
+      // Only `retry` and `erase` apply to a receiver that does not exist.
+      const needsNoRead = one.hasFailed || verb === 'retry' || verb === 'erase';
+      one.isMatch = needsNoRead || (await source.bucket.get(one.key))?.operation === 'put';
+    });
+  } else if (!isOfFailures || byPosition.size > 0) {
+    await scan(source, { kind, namespace, labelSelector, fieldSelector }, (object) => {
+      // The first window is the start of the operation, so it need not rely on the clocks of two hosts.
+      if (cursor !== '' && isNewer(plan, object)) return;
+      const key = keyOf({
+        plural: kind.plural,
+        namespace: object.metadata.namespace ?? '',
+        name: object.metadata.name,
+      });
+      const candidate = isOfFailures ? byPosition.get(key) : candidates.at(key);
+      if (candidate) candidate.isMatch = true;
+    });
+  }
+  const targets = [...byPosition.values()]
+    .filter(({ isMatch, hasFailed, hasLetter }) => isMatch && (hasFailed || hasLetter || !isOfFailures))
+    .sort((left, right) => (left.position < right.position ? -1 : 1));
+  return { targets, end: candidates.end, revision };
+}
+
+async function* failedWork({ requester }: ScanSource, collection: ActorId, cause?: string) {
+  for await (const page of failurePages({ raw: new RawClient(requester) }, collection, { cause }))
+    yield page.items;
+}
+
+async function addFailedActors(source: ScanSource, plan: Plan, candidates: Candidates): Promise<void> {
+  const { plural } = plan.kind;
+  for await (const items of failedWork(
+    source,
+    { plural, namespace: plan.namespace, name: '' },
+    plan.spec.cause,
+  )) {
+    for (const { actor } of items) {
+      const candidate = candidates.at(keyOf({ plural, ...actor! }));
+      if (candidate) candidate.hasFailed = true;
+    }
+  }
+}
+
+/**
+ * A dead letter is in the namespace of the actor that gave up on it, so those of all namespaces are read. `retry`
+ * redelivers all dead letters of an actor, so it also counts those of other causes.
+ */
+async function addLetters(
+  source: ScanSource,
+  { kind, namespace, spec }: Plan,
+  candidates: Candidates,
+): Promise<void> {
+  const isRetry = spec.verb === 'retry';
+  const { plural } = deadLetterKind;
+  const isWanted = (work: FailedWork) =>
+    work.kind === spec.kind &&
+    (isRetry || work.actor !== undefined) &&
+    (namespace === '' || (work.actor ?? work.deadLetter!).namespace === namespace);
+  const add = async ({ actor, deadLetter, cause }: FailedWork) => {
+    const own = keyOf({ plural, ...deadLetter! });
+    const key = actor ? keyOf({ plural: kind.plural, ...actor }) : own;
+    let position = key;
+    if (isRetry) {
+      const entry = await source.bucket.get(own);
+      const letter = (entry && recordIn(entry)?.object) as DeadLetter | undefined;
+      if (!letter || !isRetried(letter)) return;
+      if (!actor) position = LETTER_POSITION + String(entry!.revision).padStart(16, '0');
+    }
+    const candidate = candidates.at(key, position);
+    if (!candidate) return;
+    if (isRetry) candidate.messages += 1;
+    candidate.hasLetter ||= spec.cause === undefined || cause === spec.cause;
+  };
+  for await (const items of failedWork(
+    source,
+    { plural, namespace: '', name: '' },
+    isRetry ? undefined : spec.cause,
+  ))
+    await inParallel(items.filter(isWanted), PARALLEL_READS, add);
+}
+
+function isRetried({ spec }: DeadLetter): boolean {
+  return spec!.code !== 'FORBIDDEN' && !('final' in spec!);
+}

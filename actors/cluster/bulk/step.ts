@@ -1,0 +1,169 @@
+// One step of a BulkOperation: applies the stored batch, and returns the progress with the next one.
+//
+// A batch is committed before any of its requests is sent. So after a crash, every target before the cursor either is
+// counted or is still in the batch, and apply.ts recognizes those of the batch that were applied already.
+import { asTroupeError } from '../../../messaging/envelope.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
+import { inParallel } from '../../../messaging/parallel.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { type BulkCounts, type BulkOperation, doneCount } from '../../../schemas/bulk-operation.ts';
+import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import type { EffectScope } from '../../machines/index.ts';
+import { applyTo, isLetter, type Outcome } from './apply.ts';
+import type { Progress, Selected, Target } from './machine.ts';
+import { authorizeOperation, checkReleases, type Plan, planOf } from './plan.ts';
+import type { Window } from './select.ts';
+import { selections } from './selections.ts';
+
+/** So few requests are in flight that other callers keep their share of a host, whatever the rate. */
+const CONCURRENCY = 8;
+const MAX_BATCH = 250;
+/** A batch has the targets of this time, at the operation's rate. */
+const BATCH_MS = 500;
+/** The pause after a request that had no outcome. */
+const RETRY_MS = 1_000;
+const MAX_ATTEMPTS = 30;
+/** The pause while the operation cannot go on. */
+const WAIT_MS = 5_000;
+/** A step waits this long for a window, so that the operation can be cancelled meanwhile. */
+const SELECT_MS = 2_000;
+const MAX_FAILURES = 20;
+const MAX_MESSAGE_LENGTH = 512;
+
+type Selections = ReturnType<typeof selections.of>;
+
+export async function step({ progress }: { progress: Progress }, scope: EffectScope<BulkOperation>) {
+  const { world, object, view } = scope;
+  const held = selections.of(view);
+  const startedAt = world.clock.now();
+  let next: Progress = { ...progress, steps: progress.steps + 1, message: undefined };
+  let isAbortable = true;
+  try {
+    await view.freshness.confirm();
+    const plan = planOf(held.host, object);
+    await authorizeOperation(held.host, plan);
+    // During a rollback the operation waits.
+    isAbortable = false;
+    checkReleases(held.host, plan);
+    next = await withBatchApplied(held, plan, next, startedAt);
+    next = await withNextBatch(held, plan, next);
+  } catch (thrown) {
+    const error = asTroupeError(thrown);
+    const isAborted =
+      isAbortable && hasCode(error, 'FORBIDDEN', 'UNAUTHORIZED', 'UNSUPPORTED', 'BAD_REQUEST');
+    next = { ...next, message: textOf(error), isAborted, nextAt: world.clock.now() + WAIT_MS };
+  }
+  if (next.message !== undefined && next.message !== progress.message) {
+    const fields = { name: object.metadata.name, message: next.message };
+    world.trace.log('warn', `a bulk operation ${next.isAborted ? 'is aborted' : 'waits'}`, fields);
+  }
+  return { type: 'bulk.stepped' as const, progress: next };
+}
+
+async function withBatchApplied(
+  { host }: Selections,
+  plan: Plan,
+  progress: Progress,
+  startedAt: number,
+): Promise<Progress> {
+  const { batch, selectedAt = 0 } = progress;
+  const outcomes = new Map<Target, Outcome>();
+  const apply = async (target: Target) => outcomes.set(target, await applyTo(host, plan, target, selectedAt));
+  await inParallel(
+    batch.filter((target) => !isLetter(target)),
+    CONCURRENCY,
+    apply,
+  );
+  // A later publication must not overtake one that may still be sent.
+  for (const letter of batch.filter(isLetter)) if ((await apply(letter)).get(letter)!.type === 'open') break;
+  let { counts } = progress;
+  let blocker: TroupeError | undefined;
+  const open: Target[] = [];
+  for (const target of batch) {
+    const outcome = outcomes.get(target) ?? { type: 'continued', target };
+    const attempts = (target.attempts ?? 0) + 1;
+    if (outcome.type === 'continued') open.push(outcome.target);
+    else if (outcome.type !== 'open' && outcome.type !== 'failed')
+      counts = { ...counts, [outcome.type]: counts[outcome.type] + 1 };
+    else if (outcome.type === 'failed' || attempts > MAX_ATTEMPTS)
+      counts = withFailure(counts, target, outcome.error);
+    else {
+      // Without a replica every actor would fail, so these attempts do not count.
+      open.push(outcome.error.code === 'NO_HOST' ? target : { ...target, attempts });
+      blocker ??= outcome.error;
+    }
+  }
+  const pauseMs = blocker?.code === 'NO_HOST' ? WAIT_MS : blocker ? RETRY_MS : 0;
+  const nextAt = Math.max(
+    startedAt + Math.ceil((batch.length * 1_000) / plan.spec.rate!),
+    host.world.clock.now() + pauseMs,
+  );
+  return { ...progress, counts, batch: open, nextAt, message: blocker && textOf(blocker) };
+}
+
+function withFailure(counts: BulkCounts, { key }: Target, error: TroupeError): BulkCounts {
+  const { namespace, name } = idOfKey(key);
+  const failure = { ...(namespace && { namespace }), name, code: error.code, message: textOf(error) };
+  const failures = [...counts.failures, failure].slice(0, MAX_FAILURES);
+  return { ...counts, failed: counts.failed + 1, failures };
+}
+
+function textOf({ message }: TroupeError): string {
+  return message.slice(0, MAX_MESSAGE_LENGTH);
+}
+
+/** Fills the batch from the window, and brings the totals up to date. */
+async function withNextBatch(held: Selections, plan: Plan, progress: Progress): Promise<Progress> {
+  const { batch, cursor, counts, messagesTaken, isExhausted, selectedAt } = progress;
+  const { rate, dryRun } = plan.spec;
+  const { world, bucket } = held.host;
+  const uid = plan.object.metadata.uid!;
+  if (isExhausted) return progress;
+  const window = await within(world.clock, SELECT_MS, held.windowOf(plan, cursor)).catch((error: unknown) => {
+    held.drop(uid);
+    throw error;
+  });
+  if (!window) return progress;
+  const { targets, end } = window;
+  const left = targets.slice(indexAfter(window, cursor));
+  const size = Math.min(Math.ceil((rate! * BATCH_MS) / 1_000), MAX_BATCH);
+  const taken = dryRun ? left : left.slice(0, Math.max(0, size - batch.length));
+  const isUsedUp = taken.length === left.length;
+  const since = await bucket.lastRevision();
+  const added = dryRun ? [] : taken.map((one) => targetOf(one, since));
+  const earlier = dryRun ? counts.actors : doneCount(counts) + batch.length;
+  if (isUsedUp) held.drop(uid);
+  return {
+    ...progress,
+    counts: {
+      ...counts,
+      actors: earlier + left.length,
+      messages: messagesTaken + messagesOf(left),
+    },
+    cursor: (isUsedUp ? end : undefined) ?? taken.at(-1)?.position ?? cursor,
+    messagesTaken: messagesTaken + messagesOf(taken),
+    batch: [...batch, ...added],
+    selectedAt: batch.length > 0 ? Math.min(selectedAt!, window.revision) : window.revision,
+    isExhausted: isUsedUp && end === undefined,
+  };
+}
+
+function targetOf({ position, key, messages, hasLetter }: Selected, since: number): Target {
+  return { position, key, messages, since, ...(hasLetter && { hasLetter }) };
+}
+
+function messagesOf(targets: readonly Selected[]): number {
+  return targets.reduce((sum, { messages }) => sum + messages, 0);
+}
+
+function indexAfter({ targets }: Window, cursor: string): number {
+  const index = targets.findIndex(({ position }) => position > cursor);
+  return index < 0 ? targets.length : index;
+}
+
+/** Undefined if `work` takes longer than `ms`. */
+async function within<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
+  const timeout = new AbortController();
+  const elapsed = clock.sleep(ms, timeout.signal).then(() => undefined);
+  return Promise.race([work, elapsed]).finally(() => timeout.abort());
+}

@@ -1,0 +1,141 @@
+// A typed handle on the actors that a selector or a cause selects. Each of its methods runs a BulkOperation.
+import type { ActorEdit } from '../messaging/actor-operations.ts';
+import { type BulkVerb, MAX_RATE } from '../schemas/bulk-operation.ts';
+import { taggedJson } from '../schemas/custom/tagged-values.ts';
+import type { Kind } from '../schemas/kind.ts';
+import { checkArgument, fields, integer, must, ofType, refuse, text } from '../schemas/options.ts';
+import {
+  type BulkProgress,
+  bulkOperationId,
+  type FollowOptions,
+  followOperation,
+  startOperation,
+} from './bulk-operations.ts';
+import type { Requester } from './request.ts';
+import { DEFAULT_NAMESPACE, qualifiedKindName } from './target.ts';
+
+/** An actor must match all that is given. To select every actor, set `all`. */
+export interface ActorSelector {
+  /** Such as `tier=gold`. */
+  readonly labelSelector?: string;
+  /** Such as `state=held`, with the fields of a list. */
+  readonly fieldSelector?: string;
+  /** The ID of a cause from `failures`. */
+  readonly cause?: string;
+  /** Selects every actor. It excludes the three above. */
+  readonly all?: true;
+  /** Default: `default`, or the namespace of the pod. */
+  readonly namespace?: string;
+  /** Selects in all namespaces. */
+  readonly allNamespaces?: boolean;
+}
+
+export interface BulkOptions extends FollowOptions {
+  /** Only counts the actors. */
+  readonly dryRun?: boolean;
+  /** The maximum number of actors per second. Default: 200. */
+  readonly rate?: number;
+  /** Names the operation. While one of this name exists, a repeated call follows it. Default: a new name. */
+  readonly name?: string;
+}
+
+const selection = must('a non-empty string', (value) => typeof value === 'string' && /[^\s,]/.test(value));
+
+export const ACTOR_SELECTOR = fields<ActorSelector>({
+  labelSelector: selection,
+  fieldSelector: selection,
+  cause: selection,
+  all: must('true', (value) => value === true),
+  namespace: text,
+  allNamespaces: ofType('boolean'),
+});
+
+export const BULK_OPTIONS = fields<BulkOptions>({
+  dryRun: ofType('boolean'),
+  rate: integer(1, MAX_RATE),
+  name: text,
+  onProgress: ofType('function'),
+  signal: must('an AbortSignal', (signal) => signal instanceof AbortSignal),
+});
+
+/**
+ * Each method applies the method of `ActorRef` with that name once to each selected actor, and resolves at the end,
+ * also if it failed for some: check `phase`. The operation is stored, so it goes on if this process or a replica exits.
+ * Errors: `BAD_REQUEST`, `INVALID`, `FORBIDDEN`; `UNSUPPORTED` while a process of 0.5.0 runs.
+ */
+export class ActorSet<Event, State extends string = string> {
+  readonly #requester: Requester;
+  readonly #kind: Kind;
+  readonly #selector: ActorSelector;
+
+  /** @internal */
+  constructor(requester: Requester, kind: Kind, selector: ActorSelector) {
+    if (!kind?.resource) refuse('actors: kind', 'must be a result of defineKind or defineHandlers');
+    checkArgument(ACTOR_SELECTOR, selector, 'actors: selector');
+    const { labelSelector, fieldSelector, cause, all } = selector;
+    if (((labelSelector ?? fieldSelector ?? cause) === undefined) !== (all === true))
+      refuse('actors: selector', 'must have a labelSelector, a fieldSelector or a cause, or else all: true');
+    this.#requester = requester;
+    this.#kind = kind;
+    this.#selector = { ...selector };
+  }
+
+  /** Continues failed work, and redelivers dead letters in their order, also to actors that do not exist yet. */
+  retry(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('retry', options);
+  }
+
+  /** Gives failed work up. */
+  cancel(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('cancel', options);
+  }
+
+  async edit(edit: Omit<ActorEdit<State>, 'revision'>, options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('edit', options, taggedJson(edit));
+  }
+
+  /** An actor whose state does not handle the event counts as `unchanged`. */
+  async send(event: Event, options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('send', options, taggedJson(event));
+  }
+
+  pause(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('pause', options);
+  }
+
+  resume(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('resume', options);
+  }
+
+  delete(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('delete', options);
+  }
+
+  forceDelete(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('forcedelete', options);
+  }
+
+  erase(options?: BulkOptions): Promise<BulkProgress> {
+    return this.run('erase', options);
+  }
+
+  /** @internal */
+  async run(verb: BulkVerb, options: BulkOptions = {}, body?: unknown): Promise<BulkProgress> {
+    checkArgument(BULK_OPTIONS, options, `${verb}: options`);
+    options.signal?.throwIfAborted();
+    const requester = this.#requester;
+    const { namespace = DEFAULT_NAMESPACE, allNamespaces, ...criteria } = this.#selector;
+    const { dryRun, rate, name = `${verb}-${this.#kind.resource}-${requester.random.token(8)}` } = options;
+    const id = bulkOperationId(namespace, name);
+    await startOperation(requester, id, {
+      kind: qualifiedKindName(this.#kind),
+      verb,
+      body: JSON.stringify(body),
+      ...criteria,
+      allNamespaces: allNamespaces || undefined,
+      dryRun: dryRun || undefined,
+      rate,
+    });
+    return followOperation(requester, id, options);
+  }
+}
