@@ -1,8 +1,17 @@
-// Takes the transitions that an upgrade has enabled, so that no actor rests where xstate would not: `always`, and those
-// for a state, an invoke or a timer that has already ended. xstate runs them, with their exit and entry actions. Pure.
+// Takes the transitions that an upgrade has enabled, so that no actor rests where xstate would not. Pure.
+//
+// A new release can enable two sorts of transition in a state that is already active:
+//
+//   an `always`   whose state the actor would have left at once
+//   an ending     `onDone`, `onError` or `after`, for a state, an invoke or a timer that has already ended
+//
+// `settle` finds them, and sends the machine one event, the trigger. The trigger raises the event of each ending again,
+// and xstate checks `always` as it does after any event. So xstate runs the exit, transition and entry actions in its
+// usual order. Troupe only selects the transition for each ending, since the former release may have handled its event.
 
 import {
   type AnyEventObject,
+  type AnyStateMachine,
   type AnyStateNode,
   type AnyTransitionDefinition,
   and,
@@ -45,99 +54,161 @@ export function settle(
   ended: readonly Ending[],
   nowMs: number,
 ): void {
-  const { actor, chart } = member;
   if (!isActive(member)) return;
+  const endings = new Map<AnyEventObject, Ending>();
   const open = [...doneStates(member, comparison), ...ended].filter(
-    (one) => isOpen(one) && !isIntercepted(one),
+    (ending) => mayBeUnhandled(ending) && !mayBeIntercepted(ending),
   );
-  const endings = new Map(open.map((one) => [{ type: one.type, ...one.payload?.() }, one]));
-  const transient = actor.getSnapshot()._nodes.find((node) => isTransient(node, actor.getSnapshot(), nowMs));
+  for (const ending of open) endings.set({ type: ending.type, ...ending.payload?.() }, ending);
+  const snapshot: XSnapshot = member.actor.getSnapshot();
+  const transient = snapshot._nodes.find((node: AnyStateNode) => isTransient(node, snapshot, nowMs));
   if (!transient && endings.size === 0) return;
   noteDataUse();
-  let refusal: UpgradeNeeded | undefined;
+  takeTransitions(member, endings, transient, nowMs);
+}
+
+/** Runs the step. `transient` is a state with an enabled `always`. Throws `UpgradeNeeded`. */
+function takeTransitions(
+  member: Member,
+  endings: ReadonlyMap<AnyEventObject, Ending>,
+  transient: AnyStateNode | undefined,
+  nowMs: number,
+): void {
+  // xstate would take an exception in the step for an error of the machine, so the first problem is thrown afterwards.
+  let problem: UpgradeNeeded | undefined;
   const trigger = watchedEvent(nowMs, (field) => {
-    if (field !== 'type' && transient) refusal ??= readsEvent(transient);
+    if (field !== 'type' && transient) problem ??= readsEvent(transient);
   });
-  const { machine } = chart!;
-  const select = machine.getTransitionData;
-  const actions = [...endings.keys()].map((event) => raise(event));
-  const left = new Set<AnyStateNode>();
-  // The machine is a private copy, and the step is synchronous. No wildcard receives these events.
-  machine.getTransitionData = (snapshot, event) => {
-    if (event === trigger) return [{ source: machine.root, actions } as unknown as AnyTransitionDefinition];
-    const ending = endings.get(event);
-    if (!ending) return select.call(machine, snapshot, event);
-    const taken = left.has(ending.node) ? [] : transitionsFor(ending, event, snapshot);
-    if (taken.length > 0) refusal ??= ending.doubt?.();
-    return taken;
-  };
+  const { machine } = member.chart!;
+  const raiseEndings = { source: machine.root, actions: [...endings.keys()].map((event) => raise(event)) };
   const nodes = [...endings.values()].map(({ node }) => node);
-  for (const node of nodes)
-    node.exit.push(enqueueActions(({ self }) => self === (actor as unknown) && left.add(node)));
+  const exits = watchExits(member, nodes);
+  const restoreSelection = overrideSelection(machine, (event, snapshot) => {
+    if (event === trigger) return [raiseEndings as unknown as AnyTransitionDefinition];
+    const ending = endings.get(event);
+    if (!ending) return undefined;
+    // An earlier transition of this step has left the state. If that is active again, the ending is not of this visit.
+    if (exits.exited.has(ending.node)) return [];
+    const transition = transitionFor(ending, event, snapshot);
+    if (!transition) return [];
+    problem ??= ending.doubt?.();
+    return [transition];
+  });
   try {
-    actor._send(trigger);
+    member.actor._send(trigger);
   } finally {
-    machine.getTransitionData = select;
-    for (const node of nodes) node.exit.pop();
+    restoreSelection();
+    exits.stop();
   }
-  if (refusal) throw refusal;
+  if (problem) throw problem;
+}
+
+/**
+ * Lets `select` choose the transitions for an event, so that no wildcard receives it. If it returns undefined, xstate
+ * chooses. The machine is a private copy and a step is synchronous, so no other actor sees the change.
+ */
+function overrideSelection(
+  machine: AnyStateMachine,
+  select: (event: AnyEventObject, snapshot: XSnapshot) => AnyTransitionDefinition[] | undefined,
+): () => void {
+  const usual = machine.getTransitionData;
+  machine.getTransitionData = (snapshot, event) =>
+    select(event, snapshot) ?? usual.call(machine, snapshot, event);
+  return () => {
+    machine.getTransitionData = usual;
+  };
+}
+
+/** Collects which of these states the actor exits until `stop`. Other actors of the step can run the same machine. */
+function watchExits(
+  { actor }: Member,
+  nodes: readonly AnyStateNode[],
+): { readonly exited: ReadonlySet<AnyStateNode>; stop(): void } {
+  const exited = new Set<AnyStateNode>();
+  for (const node of nodes)
+    node.exit.push(enqueueActions(({ self }) => self === (actor as unknown) && exited.add(node)));
+  const stop = () => {
+    for (const node of nodes) node.exit.pop();
+  };
+  return { exited, stop };
 }
 
 /** False if the former release has had its chance to take a transition for the event. */
-function isOpen({ node, type, former, isNew }: Ending): boolean {
+function mayBeUnhandled({ node, type, former, isNew }: Ending): boolean {
   if (!node.transitions.has(type)) return false;
-  return isNew || leaves(node, type) || (!!former && !former.targets && !!reactionTo(node, type).targets);
+  if (isNew) return true;
+  // The state is still active, so a transition that leaves it has not been taken.
+  if (leaves(node, type)) return true;
+  const hadNoTarget = former !== undefined && !former.targets;
+  return hadNoTarget && !!reactionTo(node, type).targets;
 }
 
 /** True if an inner state may have taken the event in place of a transition that has not changed. */
-function isIntercepted({ node, type, former, isNew }: Ending): boolean {
-  if (isNew || (former && former.targets !== reactionTo(node, type).targets)) return false;
+function mayBeIntercepted({ node, type, former, isNew }: Ending): boolean {
+  if (isNew) return false;
+  const hasOtherTargets = former !== undefined && former.targets !== reactionTo(node, type).targets;
+  if (hasOtherTargets) return false;
   // The state was done when its own event was raised, so its other inner states were not active.
   if (node.type === 'compound' && type.startsWith('xstate.done.state.')) return false;
   const inner = nodesOf(node).slice(1);
   return inner.some(({ transitions }) => [...transitions.keys()].some((one) => describes(one, type)));
 }
 
-function transitionsFor(
-  ending: Ending,
+/** The first enabled transition. If the machine has got the event before, only one that moves the actor on counts. */
+function transitionFor(
+  { node, type, former, isNew, skipsActions }: Ending,
   event: AnyEventObject,
   snapshot: XSnapshot,
-): AnyTransitionDefinition[] {
-  const { node, type, former, isNew, skipsActions } = ending;
-  const found = node.transitions.get(type)!.find((one) => passes(one, snapshot, event));
-  if (!found || isNew) return found ? [found] : [];
-  // A target inside the state must not take back an actor that has moved on.
-  const isAtStart = node.type === 'compound' && snapshot._nodes.includes(node.initial.target[0]!);
-  if (!exitsSource(found) && !(found.target && isAtStart)) return [];
-  const haveRun = former && !former.guards && former.actions === reactionTo(node, type).actions;
-  return [skipsActions || haveRun ? { ...found, actions: [] } : found];
+): AnyTransitionDefinition | undefined {
+  const enabled = node.transitions.get(type)!.find((one) => passesGuard(one, snapshot, event));
+  if (!enabled || isNew) return enabled;
+  // A target inside the state must not take back an actor that has left the initial one.
+  const isInInitialState = node.type === 'compound' && snapshot._nodes.includes(node.initial.target[0]!);
+  const movesOn = exitsSource(enabled) || (!!enabled.target && isInInitialState);
+  if (!movesOn) return undefined;
+  // Without guards, the former release has run its actions for the event.
+  const actionsHaveRun = former && !former.guards && former.actions === reactionTo(node, type).actions;
+  return skipsActions || actionsHaveRun ? { ...enabled, actions: [] } : enabled;
 }
 
-/** A guard that reads the event is left to the next event, unless the state is exited in any case. */
+/** True if the state has an `always` that xstate would take now. */
 function isTransient({ always = [] }: AnyStateNode, snapshot: XSnapshot, nowMs: number): boolean {
-  const isExit = (one: AnyTransitionDefinition) => !mayRest(one, snapshot);
-  const last = always.findIndex(({ guard }) => !guard);
-  if (always[last]?.target && always.slice(0, last + 1).every(isExit)) return true;
+  const hasEffect = (transition: AnyTransitionDefinition) => !mayRestAfter(transition, snapshot);
+  // If every branch up to one without a guard moves the actor, the guards do not matter.
+  const fallback = always.findIndex(({ guard }) => !guard);
+  if (always[fallback]?.target && always.slice(0, fallback + 1).every(hasEffect)) return true;
+  // Otherwise a guard that reads the event is left to the next event.
   const event = watchedEvent(nowMs, () => {
     throw new Error('the event is not stored');
   });
-  const enabled = orElse(undefined, () => always.find((one) => passes(one, snapshot, event)));
-  return (enabled?.guard ?? enabled?.target) !== undefined && isExit(enabled!);
+  const enabled = orElse(undefined, () => always.find((one) => passesGuard(one, snapshot, event)));
+  if (!enabled || (enabled.guard === undefined && enabled.target === undefined)) return false;
+  return hasEffect(enabled);
 }
 
 /** xstate rests after an `always` that changes neither the state nor the context, and repeats it after each event. */
-function mayRest({ source, target = [], actions }: AnyTransitionDefinition, snapshot: XSnapshot): boolean {
-  const isAtStart = (node: AnyStateNode): boolean =>
-    snapshot._nodes.includes(node) &&
-    (node.type === 'compound' ? node.initial.target : Object.values(node.states)).every(isAtStart);
-  const continues = (given: ActionInternals) => {
-    const { type, delay } = Object(source.machine.implementations.actions[nameOf(given) ?? ''] ?? given);
+function mayRestAfter(
+  { source, target = [], actions }: AnyTransitionDefinition,
+  snapshot: XSnapshot,
+): boolean {
+  const isAsEntered = (node: AnyStateNode): boolean => {
+    const entered = node.type === 'compound' ? node.initial.target : Object.values(node.states);
+    return snapshot._nodes.includes(node) && entered.every(isAsEntered);
+  };
+  const continuesStep = (action: ActionInternals) => {
+    const named = source.machine.implementations.actions[nameOf(action) ?? ''];
+    const { type, delay } = Object(named ?? action);
     return type === 'xstate.assign' || (type === 'xstate.raise' && delay === undefined);
   };
-  return target.every(isAtStart) && !actions.some(continues);
+  return target.every(isAsEntered) && !actions.some(continuesStep);
 }
 
-function passes({ guard }: AnyTransitionDefinition, snapshot: XSnapshot, event: AnyEventObject): boolean {
+/** xstate does not export its evaluation of guards, but `and` calls it. */
+function passesGuard(
+  { guard }: AnyTransitionDefinition,
+  snapshot: XSnapshot,
+  event: AnyEventObject,
+): boolean {
   if (guard) noteDataUse();
   const all = and((guard ? [guard] : []) as never) as unknown as GuardInternals;
   return all.check(snapshot, { context: snapshot.context, event }, all);
@@ -163,30 +234,32 @@ function readsEvent({ id }: AnyStateNode): UpgradeNeeded {
   );
 }
 
-/** The innermost first, as xstate raises their events. */
+/** The endings of the active states that are done. The innermost comes first, as xstate raises their events. */
 function doneStates(member: Member, { former, isEdited }: Comparison): Ending[] {
-  const nodes: AnyStateNode[] = member.actor.getSnapshot()._nodes;
-  const childrenOf = (node: AnyStateNode) => nodes.filter(({ parent }) => parent === node);
+  const active: AnyStateNode[] = member.actor.getSnapshot()._nodes;
+  const activeIn = (node: AnyStateNode) => active.filter(({ parent }) => parent === node);
+  const isFinal = ({ type }: AnyStateNode) => type === 'final';
   const isDone = (node: AnyStateNode): boolean =>
-    node.type === 'parallel'
-      ? childrenOf(node).every(isDone)
-      : [node, ...childrenOf(node)].some(({ type }) => type === 'final');
-  const isMoved =
-    isEdited || nodes.some((one) => one.type === 'final' && former.paths.get(pathOf(one)) !== pathOf(one));
-  const done = nodes.filter((node) => node.type !== 'final' && isDone(node));
-  return done
+    node.type === 'parallel' ? activeIn(node).every(isDone) : isFinal(node) || activeIn(node).some(isFinal);
+  const isRenamed = (node: AnyStateNode) => former.paths.get(pathOf(node)) !== pathOf(node);
+  // An edit or a rename has put the actor into its final state, so no transition was taken for that.
+  const wasPutThere = isEdited || active.some((node) => isFinal(node) && isRenamed(node));
+  const knowsFormerStates = former.outline?.states !== undefined;
+  const endingOf = (node: AnyStateNode): Ending => {
+    const completion = former.completionOf(pathOf(node));
+    const final = node.type === 'compound' ? activeIn(node)[0] : undefined;
+    return {
+      node,
+      type: `xstate.done.state.${node.id}`,
+      payload: () => ({ output: final && evaluate(final.output, member, final, 'the output') }),
+      former: completion ?? (wasPutThere ? {} : undefined),
+      isNew: knowsFormerStates && !completion,
+    };
+  };
+  return active
+    .filter((node) => !isFinal(node) && isDone(node))
     .sort((left, right) => right.path.length - left.path.length)
-    .map((node) => {
-      const completion = former.completionOf(pathOf(node));
-      const [last] = node.type === 'compound' ? childrenOf(node) : [];
-      return {
-        node,
-        type: `xstate.done.state.${node.id}`,
-        payload: () => ({ output: last && evaluate(last.output, member, last, 'the output') }),
-        former: completion ?? (isMoved ? {} : undefined),
-        isNew: former.outline?.states !== undefined && !completion,
-      };
-    });
+    .map(endingOf);
 }
 
 /** Computes the output of a machine that the upgrade has left in a final state. */
