@@ -54,7 +54,7 @@ export {
   type HandlersKind,
   type HandlersOptions,
 } from './handlers/define-handlers.ts';
-export type { HandlerContext, HandlerScope, QueryContext } from './handlers/types.ts';
+export type { HandlerContext, HandlerScope, QueryContext, Refusing } from './handlers/types.ts';
 export type { ConnectAppOptions, ServeLimits, ServeOptions } from './options.ts';
 export { connectApp, serve } from './serve.ts';
 export type { Health } from './tier.ts';

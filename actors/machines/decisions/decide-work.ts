@@ -5,6 +5,7 @@ import type { ActorRecord, Ref, StoredTimer } from '../../runtime/index.ts';
 import { shortMessageOf } from '../effects/user-code.ts';
 import { ATTEMPT_TIMEOUT, policyOf } from '../invocations/retry.ts';
 import { traceOfWork, workNameOf, workRefOf } from '../invocations/work.ts';
+import { Refusal } from '../record/stored-call.ts';
 import { invocationsOf, withFields } from '../record/stored-machine.ts';
 import { ATTEMPT } from '../xstate/invoke-identity.ts';
 import { localEffect, REPORT, type ReportEvent } from '../xstate/protocol.ts';
@@ -16,7 +17,8 @@ export function withFailure(decision: Commit, turn: DurableTurn): Commit {
   const machine = before?.actor.machine;
   if (!machine?.actors) return decision;
   const report = (message.event as ReportEvent)[REPORT];
-  if (report?.type === 'error') return failed(decision, turn, report.from, report.value);
+  if (report?.type === 'error')
+    return report.value instanceof Refusal ? decision : failed(decision, turn, report.from, report.value);
   const timer = timerOf(turn);
   if (timer?.id !== ATTEMPT_TIMEOUT) return decision;
   const ref = machine.actors[timer.from]?.children?.[ATTEMPT];

@@ -1,12 +1,14 @@
 // Reports a handler's call that has failed while no caller waited for it: in the log, as an Event and as a dead letter.
 // The report follows the commit, because a call whose failure is not stored runs again, and may then succeed. That
 // commit puts the dead letter in the outbox, if there is room, so that a crash cannot skip it.
+// A refusal is no fault of the handler, so it becomes only a dead letter, with the code CONFLICT.
 
 import type { AnyEventObject } from 'xstate';
 import { taggedJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, EventMessage, LoadedRecord } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
+import { Refusal } from '../record/stored-call.ts';
 import {
   type DeadLetterHost,
   type FailedMessage,
@@ -33,8 +35,10 @@ export function reportFailedCall(
 ): void {
   const { id, from, event, error } = call;
   const details = { reason: 'ActionFailed', message: `the handler "${event.type}" failed: ${error.message}` };
-  host.world.trace.log('warn', 'machine error', { key: actor.key, ...details });
-  host.recordEvent(record.object, { type: 'Warning', ...details });
+  if (!error.details.refused) {
+    host.world.trace.log('warn', 'machine error', { key: actor.key, ...details });
+    host.recordEvent(record.object, { type: 'Warning', ...details });
+  }
   actor.deadLetter(actor.id, { event, id, from }, error);
   if (!call.isInOutbox) void storeInBackground(host, letterOf(actor, call)).finally(actor.begin());
 }
@@ -44,7 +48,7 @@ export function failureMessage({ key }: ActorHandle, { id, from, event, error }:
   return {
     to: key,
     event: taggedJson({ type: CALL_FAILED, call: event }),
-    failure: { id, from, message: error.message },
+    failure: { id, from, message: error.message, isRefusal: error.details.refused ? true : undefined },
   };
 }
 
@@ -54,8 +58,8 @@ export function storeFailedCall(
   actor: ActorHandle,
   { event, failure }: EventMessage,
 ): Promise<void> {
-  const { id, from, message } = failure!;
-  const error = new TroupeError('STEP_FAILED', message);
+  const { id, from, message, isRefusal } = failure!;
+  const error = isRefusal ? new Refusal(message) : new TroupeError('STEP_FAILED', message);
   return storeDeadLetter(host, letterOf(actor, { id, from, event: event.call, error }));
 }
 

@@ -68,7 +68,7 @@ export function publish<
 
 /**
  * An action that refuses the event: nothing of this step is stored or sent, and the sender gets `CONFLICT` with the
- * reason as its message.
+ * reason as its message. A handler takes `refuse` from its first argument instead.
  *
  * @example
  * createMachine({
@@ -82,10 +82,16 @@ export function refuse<
   P extends Params,
   E extends EventObject,
 >(reason: ValueOr<string, C, X, E, P>): Action<C, X, E, P> {
-  return enqueueActions((args: ActionArgs<C, X, E>, params: P) => {
+  const action = enqueueActions((args: ActionArgs<C, X, E>, params: P) => {
     const text = typeof reason === 'function' ? reason(args, params) : reason;
     throw new TroupeError('CONFLICT', text, { details: { refused: true } });
-  }) as never;
+  });
+  return Object.assign(action, { isRefuse: true }) as never;
+}
+
+/** True for a result of {@link refuse}. */
+export function isRefuseAction(value: unknown): boolean {
+  return typeof value === 'function' && 'isRefuse' in value;
 }
 
 /**

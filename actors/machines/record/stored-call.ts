@@ -1,6 +1,7 @@
 // The context of an actor from `defineHandlers`: its state, and the call that it runs. Pure.
 
 import type { WaitTicket } from '../../../messaging/state-wait.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord, PendingRequest } from '../../runtime/index.ts';
 import { outboxOf } from './stored-machine.ts';
 
@@ -32,9 +33,16 @@ export interface CallResult<Output = unknown> {
   readonly error?: { readonly name: string; readonly message: string };
 }
 
+/** What `refuse` throws in a handler or a query. The refusal of another actor is a plain `TroupeError`. */
+export class Refusal extends TroupeError {
+  constructor(reason: string) {
+    super('CONFLICT', reason, { details: { refused: true } });
+  }
+}
+
 export interface CallEnd {
   readonly output?: unknown;
-  readonly error?: NonNullable<CallResult['error']> & { readonly fields?: object };
+  readonly error?: NonNullable<CallResult['error']> & { readonly fields?: object; readonly isRefusal?: true };
 }
 
 export interface RunningCall extends Pick<CallEvent, 'type' | 'call'> {
@@ -59,11 +67,11 @@ export type HandlersContext = {
   readonly ended?: CallEnd;
 } & FormerResults;
 
-// COMPAT(0.4.0): its replicas keep results in the context, and look for them only there.
+// COMPAT(0.4.0): it has stored results in the context.
 export type FormerResults = {
   /** The oldest comes first. */
   readonly results: readonly CallResult[];
-  /** The `call` of the one result that this version has added. */
+  /** The `call` of the one result that 0.5.0 has added. */
   readonly copied?: string;
   /** The calls that have ended while `results` had entries of 0.4.0. */
   readonly resultsAge?: number;

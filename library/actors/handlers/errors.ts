@@ -1,10 +1,11 @@
-// The exception of a handler or a query, as it is stored and as a caller in the library gets it.
-import { type CallEnd, showStored, toJson } from '../../../actors/machines/index.ts';
+// The exception or the refusal of a handler or a query, as it is stored and as a caller in the library gets it.
+import { type CallEnd, isRefuseAction, Refusal, showStored, toJson } from '../../../actors/machines/index.ts';
 import { hasCode, orElse } from '../../../schemas/errors.ts';
 
 const MAX_ERROR_FIELDS = 100;
 const MAX_ERROR_FIELDS_BYTES = 4 * 1024;
 const MAX_MESSAGE_LENGTH = 1_000;
+const WRONG_REFUSE = 'the imported refuse is an action for machines; take refuse from the first argument';
 
 /** Copies the exception's own fields from `details.fields` to the error, except names that it has, such as `code`. */
 export function throwWithOwnFields(error: unknown): never {
@@ -13,7 +14,19 @@ export function throwWithOwnFields(error: unknown): never {
   throw Object.assign(error, Object.fromEntries(own));
 }
 
+export function refuse(reason: string): never {
+  if (typeof reason !== 'string') throw new TypeError('refuse takes the reason, as a string');
+  throw new Refusal(reason.slice(0, MAX_MESSAGE_LENGTH));
+}
+
+/** The imported `refuse` only makes an action, so a handler that returns it would commit its changes. */
+export function checkResult(result: unknown): void {
+  if (isRefuseAction(result)) throw new TypeError(WRONG_REFUSE);
+}
+
 export function errorOf(thrown: unknown): NonNullable<CallEnd['error']> {
+  if (thrown instanceof Refusal) return { name: thrown.name, message: thrown.message, isRefusal: true };
+  if (isRefuseAction(thrown)) return { name: 'TypeError', message: WRONG_REFUSE };
   const { name = 'Error', message = thrown } = Object(thrown) as { name?: unknown; message?: unknown };
   return {
     name: orElse('Error', () => String(name)).slice(0, 100),

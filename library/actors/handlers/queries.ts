@@ -1,7 +1,7 @@
 // The `queries` of `defineHandlers`. Each is the reply to an event that has no transition, so it takes no turn.
 import { failureOf } from '../../../actors/machines/index.ts';
 import { plainJson } from '../../../schemas/custom/tagged-values.ts';
-import { errorOf } from './errors.ts';
+import { checkResult, errorOf, refuse } from './errors.ts';
 import type { QueryFunction } from './types.ts';
 
 interface Asked<Context> {
@@ -19,7 +19,11 @@ export function queryReplies<Context, State>(
     ({ id, context, event }: Asked<Context>) => {
       try {
         // A copy, because even `state.items.sort()` would change what the next commit stores.
-        const result = queries[name]!({ id, state: structuredClone(stateOf(context)) }, event.input as never);
+        const result = queries[name]!(
+          { id, state: structuredClone(stateOf(context)), refuse },
+          event.input as never,
+        );
+        checkResult(result);
         if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function')
           return plainJson(result);
         Promise.resolve(result).catch(() => {});

@@ -72,11 +72,20 @@ export interface QueryContext<State> {
   readonly id: string;
 }
 
+/** What every handler and query gets besides its context, as in `HandlerScope<State> & Refusing`. */
+export interface Refusing {
+  /**
+   * Ends the call by throwing. Its changes are dropped, it is not retried or reported as a failure, and the caller gets
+   * `CONFLICT` with the reason as its message and `details.refused`. Pages see the reason too.
+   */
+  readonly refuse: (reason: string) => never;
+}
+
 export type HandlerFunction<State, Entry = unknown> = (
-  context: HandlerScope<State, Entry>,
+  context: HandlerScope<State, Entry> & Refusing,
   input: never,
 ) => unknown;
-export type QueryFunction<State> = (context: QueryContext<State>, input: never) => unknown;
+export type QueryFunction<State> = (context: QueryContext<State> & Refusing, input: never) => unknown;
 
 export type None = Record<never, never>;
 export type AnyKind = Pick<TypedKind<unknown, unknown>, 'kind'>;
