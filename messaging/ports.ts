@@ -379,6 +379,8 @@ export interface World {
   readonly trace: Trace;
   /** @internal */
   readonly onError?: ErrorHook;
+  /** @internal Runs work in the async context in which the replica was started. */
+  readonly inStartContext?: <T>(work: () => T) => T;
   /** Absent when distributed tracing is off. */
   readonly tracer?: Tracer;
   /** @internal The audit log, if any. The kernel only exports its metrics; writers call `auditLogOf`. */

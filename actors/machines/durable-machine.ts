@@ -3,6 +3,7 @@
 
 import type { LogQuery, LogRange } from '../../messaging/actor-log.ts';
 import type { Span } from '../../messaging/telemetry/tracer.ts';
+import { hasLongKeys } from '../../schemas/custom/releases.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import {
   type ActorHandle,
@@ -40,7 +41,7 @@ import { storeIfDropped } from './failures/dead-letters.ts';
 import { CALL_FAILED, type FailedCall, reportFailedCall } from './failures/failed-calls.ts';
 import { StuckTracker } from './failures/stuck.ts';
 import { awaitsHandler, checkRebuiltReply } from './handlers/call-outcomes.ts';
-import { CallSteps } from './handlers/call-steps.ts';
+import { stepsOfCalls } from './handlers/call-steps.ts';
 import { Callers, mayEndCall } from './handlers/callers.ts';
 import { type InvocationOwner, Invocations } from './invocations/invocations.ts';
 import { isOutdated } from './lifecycle/release.ts';
@@ -64,7 +65,13 @@ import type { Effect } from './xstate/step.ts';
 
 export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
   const { kind, limits, upgrades, packing, stepper, layout, handlers } = definition;
-  const rules = { ...DURABLE_RULES, stepper: handlers ? new CallSteps(stepper, handlers) : stepper, layout };
+  const kindRules = stepper.charts.rules;
+  const rules = {
+    ...DURABLE_RULES,
+    stepper: handlers ? stepsOfCalls(stepper, handlers) : stepper,
+    layout,
+    hasLongKeys: () => hasLongKeys(releasesIn(host.view, definition), kindRules),
+  };
   // A record stores the facts of only its last step.
   const mayStartNextCall = ({ record, object, fact }: Decision) =>
     record?.actor.value === IDLE && !record.actor.failure && !object && !fact && !factSettingIn(host.view);
@@ -75,14 +82,14 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
       upgrades,
       packing,
       isModifiedInPlace: true,
-      share: sharedFormOf,
+      share: (record, objectBytes) => sharedFormOf(record, objectBytes, kindRules.storesWholeContext),
       largeInputs: (record) => record.actor.machine?.actors && largeInputsOf(record),
       heldVersion: upgrades && (() => heldVersion(releasesIn(host.view, definition), definition)),
     },
     attach: (actor) => new (handlers ? HandlersActor : DurableActor)(definition, rules, host, actor),
     keepsReplies: true,
     repeatReply(request, record) {
-      if (handlers) checkRebuiltReply(handlers, request, record);
+      if (handlers) checkRebuiltReply(definition, request, record);
       return replyTo(definition, request, record);
     },
     storesResult: ({ from, origin }) => from !== undefined && origin.type !== 'observation',
@@ -353,7 +360,7 @@ class DurableActor implements MachineDecider<DurableTurn>, RunningWork, EffectHo
 class HandlersActor extends DurableActor {
   override readonly callers: Callers = new Callers(this);
   readonly receive = (message: ActorMessage): ActorMessage => this.callers.receive(message);
-  readonly joins = (message: ActorMessage): boolean => awaitsHandler(this.definition.handlers!, message);
+  readonly joins = (message: ActorMessage): boolean => awaitsHandler(this.definition, message);
   readonly pending = (): PendingRequest[] => {
     const request = runningCallOf(this.actor.current?.record)?.request;
     return request ? [request] : [];

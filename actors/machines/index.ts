@@ -42,6 +42,7 @@ export {
   type StreamSubscription,
 } from './definition/subscription.ts';
 export { durableMachine } from './durable-machine.ts';
+export { CALL_ACTIONS, type Returned } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
 export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
@@ -50,7 +51,7 @@ export { shapeText } from './lifecycle/shape-text.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';
 export { canUpgradeAll } from './lifecycle/upgrade-shape.ts';
 export { defineLog, type Log } from './log/define-log.ts';
-export { type ActorTarget, actorOf, defer, publish, refuse } from './outbox/actions.ts';
+export { type ActorTarget, actorOf, defer, isRefuseAction, publish, refuse } from './outbox/actions.ts';
 export { type AskInput, askActor } from './outbox/ask-actor.ts';
 export type { StreamFitness } from './outbox/destinations.ts';
 export { messagesOfInvocation } from './outbox/handler-messages.ts';
@@ -66,6 +67,7 @@ export {
   type HandlersDefinition,
   IDLE,
   RETURNED,
+  Refusal,
   RUNNING,
   withNewFields,
 } from './record/stored-call.ts';
@@ -108,7 +110,6 @@ export { invokesOf, isRetryMachine } from './xstate/invoke-identity.ts';
 export { fromJson, readStored, refOf, showStored, toJson } from './xstate/json.ts';
 export { type KindRules, rulesOf } from './xstate/kind-rules.ts';
 export { type Layout, PLAIN_LAYOUT, SPEC_LAYOUT } from './xstate/layout.ts';
-export { LOG, LOG_TARGET } from './xstate/protocol.ts';
 export { type Effect, Stepper } from './xstate/step.ts';
 export { stepTime } from './xstate/step-time.ts';
 export { prepareMachine } from './xstate/user-machine.ts';

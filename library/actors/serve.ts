@@ -1,6 +1,6 @@
 // The two ways to get an app: as a replica, which runs actors, or as a web tier, which does not.
 import { jetStreamOf } from '../../messaging/jetstream.ts';
-import { detached } from '../../messaging/system/detached.ts';
+import { currentContext, detached } from '../../messaging/system/detached.ts';
 import { checkArgument } from '../../schemas/options.ts';
 import { createStreams } from '../cluster-streams.ts';
 import type { App } from './app.ts';
@@ -31,7 +31,10 @@ import { WebTier } from './web-tier.ts';
  * ```
  */
 export async function serve(options: ServeOptions): Promise<App> {
-  return open('serve', options, (given) => startReplica(options, given));
+  const inStartContext = currentContext();
+  return open('serve', options, (given) =>
+    startReplica(options, { ...given, world: { ...given.world, inStartContext } }),
+  );
 }
 
 /**

@@ -40,6 +40,8 @@ export interface CheckedRelease {
   // COMPAT(0.4.0): that release does not write this field.
   /** Identifies how it derives status, expiry and schedules, with the digests of the releases that do so alike. */
   readonly derived?: { readonly digest: string; readonly releases: readonly string[] };
+  /** See {@link hasLongKeys}. */
+  readonly shortKeys?: true;
 }
 
 /** It applies to the releases up to `serial`, so it ends for one that is deployed again. */
@@ -95,6 +97,14 @@ export function releaseAnnotation(checked: CheckedRelease): string {
     activeAt: 0,
   };
   return JSON.stringify({ ...checked, releases: [mark, ...(checked.releases ?? [])] });
+}
+
+/**
+ * COMPAT(0.5.0): that release computes another idempotency key for work that has a short one, and would repeat it. So a
+ * kind that it has registered keeps its long keys, until a release with the option `shortKeys` starts.
+ */
+export function hasLongKeys({ checked }: Releases, own: { readonly shortKeys: boolean }): boolean {
+  return !own.shortKeys && checked?.derived !== undefined && !checked.shortKeys;
 }
 
 /** The releases by their last start, the latest first. */

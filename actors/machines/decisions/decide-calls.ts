@@ -77,7 +77,7 @@ function started(decision: Commit, { message, before, definition, actor }: Durab
   const context = handlersContextOf(record);
   const withCaller = (caller: Partial<RunningCall>) =>
     withContext(decision, { ...context, running: { ...context.running!, ...caller } });
-  if (!awaitsHandler(definition.handlers!, message)) {
+  if (!awaitsHandler(definition, message)) {
     const recalled = before?.actor.deferred?.find((one) => !record.actor.deferred?.includes(one));
     const { id, from = 'api', event } = recalled ?? message;
     const sent = definition.eventCodec ? textIfJson(event) : undefined;
@@ -99,7 +99,7 @@ function ended(given: Commit, running: RunningCall, { before, message, memory, a
   const { ended: stored, copied: _copied, resultsAge: _age, ...context } = whole;
   const end: CallEnd = readStored(stored!);
   const decision = {
-    ...withContext(given, { ...context, ...formerResultsAfter(whole, running, stored!) }),
+    ...withContext(given, { ...context, ...formerResultsAfter(whole, running) }),
     completes: completionsOfSend(running, end),
   };
   const { request, from, call } = running;

@@ -20,7 +20,7 @@ import type { StuckTracker } from '../failures/stuck.ts';
 import type { Callers } from '../handlers/callers.ts';
 import type { LogWriter } from '../log/log-writer.ts';
 import type { Layout } from '../xstate/layout.ts';
-import type { Step, Steps } from '../xstate/step.ts';
+import type { KeyRule, Step, Steps } from '../xstate/step.ts';
 
 /** An admitted write of the object. */
 export interface ObjectWrite {
@@ -47,7 +47,7 @@ export interface Turn {
 }
 
 /** How a kind's machine is stepped and stored. It is built with the behavior. */
-export interface StepRules {
+export interface StepRules extends KeyRule {
   readonly stepper: Steps;
   readonly layout: Layout;
   /** Further fields of the record after a step. */

@@ -14,13 +14,19 @@ import {
   type LoadedRecord,
   type Origin,
 } from '../../runtime/index.ts';
-import type { CommonDefinition, EffectScope, EventDetails, MachineHost } from '../definition/definition.ts';
+import type {
+  CommonDefinition,
+  DurableOwner,
+  EffectScope,
+  EventDetails,
+  MachineHost,
+} from '../definition/definition.ts';
 import type { CallActor, HandlerMessages, HandlerRun } from '../definition/outbox-protocol.ts';
 import type { Effect } from '../xstate/step.ts';
 import { runUserCode, stackOf } from './user-code.ts';
 
 /** What a durable machine adds to its effects. */
-export interface EffectHooks {
+export interface EffectHooks extends DurableOwner {
   readLog(started: ActorRecord, log: object, query: LogQuery): Promise<LogRange>;
   /** The signal of an entry effect, which is aborted when its state is left. */
   signalOf(effect: Effect): AbortSignal | undefined;
@@ -76,7 +82,7 @@ export class EffectRunner {
     signal: AbortSignal | undefined,
     call: () => Promise<T>,
   ): Promise<T> {
-    const result = runUserCode(span, call);
+    const result = runUserCode(this.hooks!, span, call);
     if (signal?.aborted !== false) return result;
     const allowMove = this.host.departures.begin(this.actor.id);
     const end = () => {

@@ -1,18 +1,19 @@
 // The outcome of a handler's call, as the ledger stores it and as each sort of caller gets it. Pure.
 //
-// A result is the reply `{ output }`, and an exception is STEP_FAILED. A caller with `until` expects a ticket.
-// If the call ends soon, the ticket has the result. Otherwise the ledger keeps the outcome under the ticket's name.
+// A result is the reply `{ output }`, a refusal is CONFLICT, and an exception is STEP_FAILED. A caller with `until`
+// expects a ticket. If the call ends soon, the ticket has the result.
+// Otherwise the ledger keeps the outcome under the ticket's name.
 
 import type { Reply } from '../../../messaging/envelope.ts';
 import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { WaitRequest, WaitTicket } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorHandle, ActorMessage, ActorRecord, ActorReply, Completion } from '../../runtime/index.ts';
+import type { DurableDefinition } from '../definition/definition.ts';
 import {
   type CallEnd,
   type CallResult,
   type FormerResults,
-  type HandlersDefinition,
   RUNNING,
   type RunningCall,
   runningCallOf,
@@ -26,9 +27,14 @@ const MAX_RESULTS_AGE = 400;
 type Request = Pick<ActorMessage, 'event' | 'options'>;
 
 /** True if the sender of the message waits for the end of a handler. */
-export function awaitsHandler({ names }: HandlersDefinition, { event, options }: Request): boolean {
-  if (!options?.mustHandle || !names.has(event.type)) return false;
+export function awaitsHandler(
+  { handlers, stepper }: DurableDefinition,
+  { event, options }: Request,
+): boolean {
+  if (!options?.mustHandle || !handlers!.names.has(event.type)) return false;
   if (options.until) return ![options.until].flat().includes(RUNNING);
+  // The `call` of another handler has this mark, and always needs the result.
+  if (stepper.charts.rules.answersAtStart && event.call !== 0) return false;
   return options.wants === undefined || options.wants === 'reply';
 }
 
@@ -36,8 +42,12 @@ export function awaitsHandler({ names }: HandlersDefinition, { event, options }:
  * Precedes the rebuilding of a reply from the record that a request has stored, which has no result yet. Errors:
  * `TIMEOUT`, unless 0.4.0 has started the call and the repeat wants its ticket.
  */
-export function checkRebuiltReply(handlers: HandlersDefinition, request: Request, record: ActorRecord): void {
-  if (!awaitsHandler(handlers, request)) return;
+export function checkRebuiltReply(
+  definition: DurableDefinition,
+  request: Request,
+  record: ActorRecord,
+): void {
+  if (!awaitsHandler(definition, request)) return;
   const { deferred, applied, visits } = record.actor;
   const wasSent = runningCallOf(record)?.from !== undefined || deferred?.some(({ id }) => id === applied);
   if (wasSent || !visits || !request.options!.until)
@@ -45,9 +55,10 @@ export function checkRebuiltReply(handlers: HandlersDefinition, request: Request
 }
 
 export function failureOf(
-  { name, message, fields }: NonNullable<CallEnd['error']>,
+  { name, message, fields, isRefusal }: NonNullable<CallEnd['error']>,
   thrown?: ErrorOptions,
 ): TroupeError {
+  if (isRefusal) return new TroupeError('CONFLICT', message, { details: { refused: true } });
   return new TroupeError('STEP_FAILED', message, { ...thrown, details: { name, ...(fields && { fields }) } });
 }
 
@@ -136,17 +147,13 @@ export function withErrorAsResult(reply: ActorReply, event: object): ActorReply 
   return { ok: true, value: { kind: 'Reply', value: { call, error: { name: details.name, message } } } };
 }
 
-// COMPAT(0.4.0): keeps the results that it has stored for as long as it would, and copies the last one for it.
+// COMPAT(0.4.0): keeps the results that it has stored for as long as it would. `copied` names one that 0.5.0 has added.
 export function formerResultsAfter(
   { results, copied, resultsAge = 0 }: FormerResults,
   { call }: RunningCall,
-  { output, error }: CallEnd,
 ): FormerResults {
-  const fits = (result: CallResult) => bytesOf(result) <= MAX_FORMER_RESULT_BYTES;
-  const isKept = (one: CallResult) => one.call !== copied && one.call !== call && fits(one);
+  const isKept = (one: CallResult) =>
+    one.call !== copied && one.call !== call && bytesOf(one) <= MAX_FORMER_RESULT_BYTES;
   const kept = resultsAge < MAX_RESULTS_AGE ? results.filter(isKept) : [];
-  const former = { results: kept, ...(kept.length > 0 && { resultsAge: resultsAge + 1 }) };
-  if (typeof call !== 'string') return former;
-  const last = error ? { call, error: { name: error.name, message: error.message } } : { call, output };
-  return fits(last) ? { ...former, results: [...kept, last], copied: call } : former;
+  return { results: kept, ...(kept.length > 0 && { resultsAge: resultsAge + 1 }) };
 }

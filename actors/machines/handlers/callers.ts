@@ -54,8 +54,7 @@ export class Callers {
       };
       return { ...message, answer };
     }
-    if (!awaitsHandler(this.owner.definition.handlers!, message) || hasOption(message, IS_RECEIVED))
-      return message;
+    if (!awaitsHandler(this.owner.definition, message) || hasOption(message, IS_RECEIVED)) return message;
     const options = { ...message.options, [IS_RECEIVED]: true };
     if (!message.options!.until)
       return { ...message, options, answer: (reply) => this.answerAsk(message, reply) };

@@ -12,7 +12,7 @@ import { type LoadedRecord, objectAttributes, type Ref } from '../../runtime/ind
 import type { DurableOwner, EffectScope, MachineHost } from '../definition/definition.ts';
 import type { EffectRunner } from '../effects/effect-runner.ts';
 import { callErrorHook, reportError, runUserCode, shortMessageOf, stackOf } from '../effects/user-code.ts';
-import { runningCallOf } from '../record/stored-call.ts';
+import { Refusal, runningCallOf } from '../record/stored-call.ts';
 import { messageOf, ROOT, wantedInvocations } from '../record/stored-machine.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { type ActorReader, REPORT, type Report, type StepRuntime } from '../xstate/protocol.ts';
@@ -222,7 +222,7 @@ export class Invocations implements StepRuntime {
     try {
       // No step has produced a record that was loaded, and work must not start if its result could not be applied.
       if (isRestart) this.read().snapshotOf(ROOT);
-      runUserCode(run.span, () => actor.start());
+      runUserCode(this.owner, run.span, () => actor.start());
     } catch (error) {
       run.span?.fail(error);
       this.end(run);
@@ -251,7 +251,7 @@ export class Invocations implements StepRuntime {
 
   failed(ref: Ref, error: unknown): void {
     const run = this.runs.get(ref);
-    if (!run || run.ended.signal.aborted) return;
+    if (!run || run.ended.signal.aborted || error instanceof Refusal) return;
     const type = this.owner.definition.handlers ? 'handler' : 'invocation';
     run.span?.fail(error);
     reportError(this.owner, error, { type, ...run.work }, run.span);
@@ -271,7 +271,7 @@ export class Invocations implements StepRuntime {
 
   forward(ref: Ref, event: AnyEventObject): void {
     const run = this.runs.get(ref);
-    if (!run?.earlyEvents) runUserCode(run?.span, () => run?.actor?.send(event));
+    if (!run?.earlyEvents) runUserCode(this.owner, run?.span, () => run?.actor?.send(event));
     else if (run.earlyEvents.length < MAX_EARLY_EVENTS) run.earlyEvents.push(event);
     else
       this.warn('EventFailed', `${event.type}: ${run.id} has not started, and too many events wait for it`);
@@ -285,7 +285,7 @@ export class Invocations implements StepRuntime {
     const { simulateAction } = this.host.world;
     try {
       const simulated = simulateAction?.({ name, object: this.current.record.object, run: action });
-      Promise.resolve(simulated ?? runUserCode(undefined, action)).catch(onError);
+      Promise.resolve(simulated ?? runUserCode(this.owner, undefined, action)).catch(onError);
     } catch (error) {
       onError(error);
     }

@@ -12,6 +12,7 @@ import type { InvocationResult } from '../../../messaging/simulated-invocation.t
 import { idOf } from '../../../schemas/custom/actor-name.ts';
 import type { Ref, StoredMachine } from '../../runtime/index.ts';
 import type { EffectScope } from '../definition/definition.ts';
+import { idempotencyKeyOf } from '../xstate/causes.ts';
 import type { XActor, XSnapshot } from '../xstate/internals.ts';
 import { ASKING_LOGIC, isInline, RETRY_MACHINE } from '../xstate/invoke-identity.ts';
 import { fromJson, REF, refOf } from '../xstate/json.ts';
@@ -27,6 +28,12 @@ export interface LiveActorHost {
 }
 
 const scopes = new WeakMap<object, EffectScope>();
+const workRefs = new WeakMap<object, Ref>();
+
+/** For the `self` of an invocation: its ref, or that of its retry machine. */
+export function refOfWork(self: object): Ref {
+  return workRefs.get(self)!;
+}
 
 /** The kernel's services for the `self` of an invocation. Undefined outside Troupe. */
 export function scopeOfInvocation(self: object): EffectScope | undefined {
@@ -54,7 +61,9 @@ export class LiveActor {
     this.actor = actor;
     // All attempts of `withRetry` share one idempotency key.
     const isAttempt = (reader.logicOf(parent) as AnyStateMachine).id === RETRY_MACHINE;
-    actor.sessionId = this.sessionIdOf(isAttempt ? parent : from);
+    const work = isAttempt ? parent : from;
+    actor.sessionId = this.sessionIdOf(work);
+    workRefs.set(actor, work);
     actor[REF] = from;
     actor._parent = this.handle(parent) as XActor;
     scopes.set(actor, host.scope);
@@ -70,7 +79,7 @@ export class LiveActor {
       this.run(actor, finish);
       return;
     }
-    const { src, id: workId } = host.stored()!.actors![isAttempt ? parent : from]!;
+    const { src, id: workId } = host.stored()!.actors![work]!;
     simulateInvocation({
       name: isInline(src) ? workId : src,
       object: host.scope.object,
@@ -125,7 +134,7 @@ export class LiveActor {
   }
 
   private sessionIdOf(ref: Ref): string {
-    return `${this.host.scope.uid}.${ref}`;
+    return idempotencyKeyOf(this.host.scope.uid, { ref, cause: this.host.stored()?.actors?.[ref]?.cause });
   }
 
   private handle(ref: Ref): object {

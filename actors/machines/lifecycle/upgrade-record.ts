@@ -4,7 +4,7 @@
 // own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
 
 import type { Outline } from '../../../schemas/custom/outline.ts';
-import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
+import { hasLongKeys, latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, inputPagesOf, localDeadlines } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
@@ -42,6 +42,7 @@ export function upgradeStep(
     deadlines: localDeadlines(actor, nowMs),
     input: definition.layout.inputOf(object),
     nowMs,
+    hasLongKeys: () => hasLongKeys(releases, definition.stepper.charts.rules),
   });
   if (actor.release?.digest !== definition.release())
     checkEffects(record, outlines[0], step, definition.stepper.charts);

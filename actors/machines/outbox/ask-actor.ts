@@ -4,7 +4,7 @@ import type { ReplyTo, TypedKind } from '../../../client/handle.ts';
 import type { ActorAddress } from '../../../messaging/actor-address.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { checkDefinition, checkedLater, fields, mandatory, must } from '../../../schemas/options.ts';
-import { scopeOfInvocation } from '../invocations/live-actor.ts';
+import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
 import { ASKING_LOGIC } from '../xstate/invoke-identity.ts';
 import { runOfInvocation } from './runs.ts';
 import { targetOf } from './targets.ts';
@@ -68,7 +68,7 @@ export function askActor<
       if (!scope?.callActor)
         throw new TroupeError('UNSUPPORTED', 'askActor runs only in a kind from defineKind');
       const { to, event, timeoutMs } = check(input);
-      const run = runOfInvocation(Number(self.sessionId.slice(`${scope.uid}.`.length)));
+      const run = runOfInvocation(refOfWork(self));
       const reply = scope.callActor(to, event, 'reply', run) as Promise<Reply>;
       if (timeoutMs === null) return reply;
       return new Promise((resolve, reject) => {

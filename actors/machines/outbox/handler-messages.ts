@@ -6,7 +6,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { EventMessage } from '../../runtime/index.ts';
 import type { DurableOwner } from '../definition/definition.ts';
 import type { HandlerMessages, HandlerRun, HandlerSend } from '../definition/outbox-protocol.ts';
-import { scopeOfInvocation } from '../invocations/live-actor.ts';
+import { refOfWork, scopeOfInvocation } from '../invocations/live-actor.ts';
 import { bytesOf, checkMessagesFit } from '../record/stored-outbox.ts';
 import { toJson } from '../xstate/json.ts';
 import { HandlerCalls } from './handler-calls.ts';
@@ -25,7 +25,7 @@ export function messagesOfInvocation(
   const scope = scopeOfInvocation(self);
   if (!scope?.handlerMessages)
     throw new TroupeError('UNSUPPORTED', 'call and send work only in a served kind');
-  const run = runOfInvocation(Number(self.sessionId.slice(`${scope.uid}.`.length)));
+  const run = runOfInvocation(refOfWork(self));
   return scope.handlerMessages({ uid: scope.uid, run, signal });
 }
 

@@ -23,11 +23,15 @@ type Reference = SharedForm['shared'][number];
 type Path = Reference[0];
 
 /** Undefined if the record repeats no large value, and names no page. */
-export function sharedFormOf({ object, actor }: ActorRecord, objectBytes: number): SharedForm | undefined {
+export function sharedFormOf(
+  { object, actor }: ActorRecord,
+  objectBytes: number,
+  keepsContext = false,
+): SharedForm | undefined {
   if (objectBytes < SHARING_LIMITS.minBytes && !actor.machine?.actors) return undefined;
   const sharing = new Sharing();
   for (const part of ['status', 'spec'] as const) sharing.offer(object[part], ['object', part]);
-  const context = sharing.without(actor.context, ['actor', 'context']);
+  const context = keepsContext ? actor.context : sharing.without(actor.context, ['actor', 'context']);
   let { machine } = actor;
   if (machine?.actors) sharing.offer(actor.context, ['actor', 'context']);
   for (const [ref, child] of Object.entries(machine?.actors ?? {})) {

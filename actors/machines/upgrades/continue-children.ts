@@ -1,7 +1,7 @@
 // Assigns the stored children of another release to the invokes and the logic of this one. Pure.
 //
-// An idempotency key consists of the object's uid and a ref, so a child that keeps its ref keeps its key. With
-// `withRetry` that is the ref of the retry machine, which therefore takes the ref of the promise that it replaces.
+// An idempotency key follows from the object's uid and a child's ref and cause, so a child that keeps both keeps its
+// key. With `withRetry` they are those of the retry machine, which takes them from the promise that it replaces.
 
 import type { AnyActorLogic, AnyStateNode } from 'xstate';
 import type { Outline } from '../../../schemas/custom/outline.ts';

@@ -1,6 +1,6 @@
-// Derives the refs of a step's new children from the cause of that step. An idempotency key is the actor's uid and a
-// ref, so work that is repeated after the store went back gets its former key, and other work gets a new one. A counter
-// would go back with the store, and nothing need have seen that happen (docs/decisions/0081-keys-from-causes.md). Pure.
+// Derives the names of a step's new children from the cause of that step. An idempotency key is a digest of the actor's
+// uid and such a name, so work that is repeated after the store went back gets its former key, and other work gets a
+// new one. A counter would go back with the store, unnoticed (docs/decisions/0081-keys-from-causes.md). Pure.
 import type { AnyActorLogic } from 'xstate';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import type {
@@ -17,7 +17,7 @@ import type { Charts } from './charts.ts';
 import { isMachine } from './internals.ts';
 import { ASKING_LOGIC, isRetryMachine, withoutRetry } from './invoke-identity.ts';
 import { REPORT, type ReportEvent } from './protocol.ts';
-import type { StepOrigin } from './step.ts';
+import type { KeyRule, StepOrigin } from './step.ts';
 
 /** Counted refs are below this, or between it and its double. Derived refs are above, or are fractions. */
 export const REF_BASE = 2 ** 44;
@@ -42,8 +42,17 @@ export function digestOfCause(...parts: readonly unknown[]): string {
 /** The uid of an actor that this message creates, if that is the same whenever the message is repeated. */
 export function uidFrom(message: ActorMessage, cluster: string, key: string): string | undefined {
   const { type, id } = causeOf(message);
-  if (type !== 'once') return undefined;
-  return sha256(`${cluster} ${key} ${id}`).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5');
+  return type === 'once' ? uuidOf(`${cluster} ${key} ${id}`) : undefined;
+}
+
+/** The idempotency key of a stored child. Only its record decides it, so it is the same in every replica. */
+export function idempotencyKeyOf(uid: string, { ref, cause }: ChildName): string {
+  // COMPAT(0.5.0): the work of that and earlier releases has no cause.
+  return cause === undefined ? `${uid}.${ref}` : uuidOf(`${uid} ${cause}`);
+}
+
+function uuidOf(text: string): string {
+  return sha256(text).replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5');
 }
 
 export interface ChildName {
@@ -57,15 +66,18 @@ export class StepNames {
   readonly stored: StoredCauses;
   private readonly seed: string;
   private readonly counts = new Map<string, number>();
+  private readonly keys: KeyRule | undefined;
 
-  /** `event` is undefined for the initial step, and `origin` for an upgrade. */
+  /** `event` is undefined for the initial step. An upgrade has no message. */
   constructor(
     charts: Charts,
-    origin: StepOrigin | undefined,
+    given: StepOrigin | Pick<StepOrigin, 'rules'> | undefined,
     machine: StoredMachine | undefined,
     event?: ReportEvent,
     nowMs?: number,
   ) {
+    const origin = given && 'message' in given ? given : undefined;
+    this.keys = given?.rules;
     const { type, id }: Cause = origin
       ? (causeOfResult(charts, event, machine) ?? origin.cause ?? causeOf(origin.message, origin.before))
       : { type: 'once', id: `upgrade ${machine?.sequence ?? 0}` };
@@ -78,16 +90,14 @@ export class StepNames {
     this.seed = JSON.stringify([name, type === 'once' ? [] : type ? [since, round] : [counters, nowMs]]);
   }
 
-  /**
-   * Names the next child that runs this logic. COMPAT(0.4.0): it reads a ref as a number, so the ref in a key is one of
-   * the 2^62 doubles below 2. It needs an integer for a child machine and for `askActor`, which have no key.
-   */
+  /** Names the next child that runs this logic. */
   child(src: string, logic: AnyActorLogic): ChildName {
     const digest = sha256(this.next(src));
     const work = withoutRetry(logic);
-    const integer = 2 * REF_BASE + Number.parseInt(digest.slice(0, 13), 16);
-    if (ASKING_LOGIC.has(work)) return { ref: integer, cause: digestOfCause(digest) };
-    if (isMachine(work)) return { ref: integer };
+    const ref = 2 * REF_BASE + Number.parseInt(digest.slice(0, 13), 16);
+    if (isMachine(work)) return { ref };
+    if (ASKING_LOGIC.has(work) || !this.keys?.hasLongKeys?.()) return { ref, cause: digestOfCause(digest) };
+    // COMPAT(0.5.0): its key ends in the ref, which is one of the 2^62 doubles below 2.
     const bytes = Buffer.from(digest, 'hex');
     bytes[0]! &= 0x3f;
     return { ref: bytes.readDoubleBE() };

@@ -7,6 +7,14 @@ import { asJsonWould, copyJson } from './json.ts';
 export interface KindRules {
   /** False if the kind has no `compatibility`. */
   readonly isChosen: boolean;
+  /** That option of the kind. */
+  readonly shortKeys: boolean;
+  /** Whether a plain `ask` of a handler is answered at its start, and not with its result. */
+  readonly answersAtStart: boolean;
+  /** Whether users' code sees the async context in which its replica was started. */
+  readonly keepsAsyncContext: boolean;
+  /** Whether a record has its whole `actor.context`, also where that repeats the object. */
+  readonly storesWholeContext: boolean;
   readonly queryCreatesActor: boolean;
   /** Whether the time of the step replaces an undeclared `at` in a sender's event, and in an effect's result. */
   readonly stampsEvents: boolean;
@@ -23,6 +31,9 @@ export interface KindRules {
 }
 
 const CURRENT = {
+  answersAtStart: false,
+  keepsAsyncContext: false,
+  storesWholeContext: false,
   queryCreatesActor: false,
   stampsResults: false,
   retriedEffect: 'counted',
@@ -35,7 +46,10 @@ const CURRENT = {
 // COMPAT(0.2.0): a kind with an io-ts spec may have been written for that release.
 const WITH_CODEC = { stampsResults: true, retriedEffect: 'continued', storedContext: asJsonWould } as const;
 
-// COMPAT(0.3.0): what `compatibility: '0.3'` selects.
+// COMPAT(0.4.0): what `compatibility: '0.4'` selects.
+const OF_0_4 = { answersAtStart: true, keepsAsyncContext: true, storesWholeContext: true } as const;
+
+// COMPAT(0.3.0): what `compatibility: '0.3'` selects besides.
 const OF_0_3: Partial<KindRules> = {
   queryCreatesActor: true,
   stampsEvents: false,
@@ -49,8 +63,15 @@ const OF_0_3: Partial<KindRules> = {
   storedStatus: (status) => copyJson(status, 'status'),
 };
 
-export function rulesOf(compatibility?: '0.3' | '0.4', spec?: object): KindRules {
-  const rules = { ...CURRENT, isChosen: compatibility !== undefined, stampsEvents: spec !== undefined };
-  if (compatibility === '0.3') return { ...rules, ...OF_0_3 };
+interface Choices {
+  readonly compatibility?: '0.3' | '0.4' | '0.5';
+  readonly shortKeys?: boolean;
+}
+
+export function rulesOf({ compatibility, shortKeys = false }: Choices = {}, spec?: object): KindRules {
+  const isChosen = compatibility !== undefined;
+  const own = { ...CURRENT, isChosen, shortKeys, stampsEvents: spec !== undefined };
+  if (compatibility === '0.3') return { ...own, ...OF_0_4, ...OF_0_3 };
+  const rules = compatibility === '0.4' ? { ...own, ...OF_0_4 } : own;
   return spec && !isStandardSchema(spec) ? { ...rules, ...WITH_CODEC } : rules;
 }

@@ -64,6 +64,12 @@ export interface StepOrigin {
   readonly before: ActorRecord | undefined;
   /** Default: that of the message. */
   readonly cause?: Cause;
+  readonly rules?: KeyRule;
+}
+
+export interface KeyRule {
+  /** COMPAT(0.5.0): true if new work must get the idempotency keys that this release computes. */
+  hasLongKeys?(): boolean;
 }
 
 /** The steps of one kind's machine. `nowMs` becomes the `at` of the event. */

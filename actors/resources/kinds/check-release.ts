@@ -71,16 +71,23 @@ export async function checkRelease(given: ActorDefinition, host: CheckHost): Pro
         `${definition.kind.kind}: this release needs an upgrade:\n${problems.join('\n')}`,
       );
   }
-  // COMPAT(0.3.0): only that release lists no releases. This start lists its own, so the next one does not warn.
-  if (last && started.length === 0 && !definition.stepper.charts.rules.isChosen)
-    process.emitWarning(
-      `${definition.kind.kind} was registered by Troupe 0.3.0, which treated dates in events, ` +
-        'queries, `at`, NaN and retries differently. ' +
-        "Set compatibility: '0.3' in defineKind to keep that, or '0.4'. See docs/reference/kinds.md#compatibility.",
-      { code: 'TROUPE_COMPATIBILITY' },
-    );
+  if (last && !definition.stepper.charts.rules.isChosen) warnOfFormerBehaviour(definition.kind.kind, last);
   const annotations = { ...crd.metadata.annotations, [CHECKED_RELEASE]: releaseAnnotation(own) };
   return { ...crd, metadata: { ...crd.metadata, annotations } };
+}
+
+// COMPAT(0.4.0): it writes no `derived`, and 0.3.0 no `releases` either. A start writes both, so it warns once.
+function warnOfFormerBehaviour(kind: string, { derived, releases }: CheckedRelease): void {
+  if (derived) return;
+  const [release, differences] = releases?.length
+    ? ['0.4', 'a plain ask of a handler, the async context and the stored `actor.context`']
+    : ['0.3', 'dates in events, queries, `at`, NaN and retries'];
+  process.emitWarning(
+    `${kind} was registered by Troupe ${release}.0, which treated ${differences} differently. ` +
+      `Set the kind's option compatibility: '${release}' to keep that, or '0.5'. ` +
+      'See docs/reference/kinds.md#compatibility.',
+    { code: 'TROUPE_COMPATIBILITY' },
+  );
 }
 
 async function passesSamples(

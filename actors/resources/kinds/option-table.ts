@@ -134,5 +134,6 @@ export const KIND_OPTIONS = fields<Options>({
     (isPlainObject(value) ? CONCURRENCY : orEmptyArray(limit))(value, ...at),
   ),
   crashLimit: limit,
-  compatibility: oneOf('0.3', '0.4'),
+  compatibility: oneOf('0.3', '0.4', '0.5'),
+  shortKeys: ofType('boolean'),
 });

@@ -3,6 +3,7 @@
 import { sha256 } from '../../../messaging/system/digest.ts';
 import {
   type CheckedRelease,
+  hasLongKeys,
   latestFirst,
   type Releases,
   type StartedRelease,
@@ -65,10 +66,12 @@ export function publishedRelease(
   const { charts } = definition.stepper;
   const outline = charts.all.map((chart) => outlineOf(charts, chart));
   const derived = derivedAlike(definition, last);
+  const shortKeys = hasLongKeys({ checked: last, started }, charts.rules) ? undefined : true;
   if (latest?.id === id)
     return {
       ...last!,
       derived,
+      shortKeys,
       releases: withinLimit(former.map((one) => (one === latest ? { ...one, outline } : one))),
     };
   // COMPAT(0.4.0): that release publishes only its invokes, and only until another one starts.
@@ -89,6 +92,7 @@ export function publishedRelease(
       type === 'history' ? [] : path.join('.'),
     ),
     derived,
+    shortKeys,
     invokes: invokesOf(definition.stepper.charts.root),
     releases: withinLimit(all.filter((one) => kept.includes(one))),
   };

@@ -53,7 +53,7 @@ export function fromUserOptions(options: Options & { readonly [HANDLERS]?: Handl
   const { kind, spec, events, status, upgrades, limits, [HANDLERS]: handlers } = options;
   const refuse = (text: string) => new TroupeError('INVALID', `${kind}: ${text}`);
   const resolve = (related: RelatedKind) => relatedKindOf(related, refuse);
-  const rules = rulesOf(options.compatibility, spec);
+  const rules = rulesOf(options, spec);
   const owns = (options.owns ?? []).map(resolve);
   const watches = (options.watches ?? []).map((watch): SelectorWatch | ReferenceWatch => {
     if ('references' in watch) return { ...watch, kind: resolve(watch.kind) } as ReferenceWatch;

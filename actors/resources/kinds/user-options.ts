@@ -185,8 +185,13 @@ export interface UserKindOptions<
   readonly publicLog?: (entry: NoInfer<Plain<Entry>>) => PublicEntry | undefined;
   /** How long an actor remembers the `requestId` of a call, with its reply. Default: two minutes. */
   readonly requestIds?: RequestIdOptions;
-  /** The release whose behaviour the kind gets where 0.3.0 and 0.4.0 differ. Default: `'0.4'`. */
-  readonly compatibility?: '0.3' | '0.4';
+  /** The release of Troupe whose behaviour the kind gets where releases differ. Default: `'0.5'`. */
+  readonly compatibility?: '0.3' | '0.4' | '0.5';
+  /**
+   * Gives idempotency keys of at most 40 characters to a kind that Troupe 0.5.0 has run. Set it once you will not go
+   * back to that release. Default: only other kinds have such keys.
+   */
+  readonly shortKeys?: boolean;
   /** JetStream messages that become events. Each is applied once, and in order for its actor. */
   readonly subscribes?: readonly NoInfer<StreamSubscription<Event>>[];
   /** Kinds of its children. They are deleted with it, and their changes arrive as `related.changed`. */

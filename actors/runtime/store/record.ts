@@ -210,7 +210,7 @@ export interface StoredChild extends StoredSnapshot {
   readonly src: string;
   /** For the child of an `invoke`: helps a later release to recognise it. */
   readonly code?: string;
-  /** For `askActor`: a longer digest than its ref, from which its event and its result derive their keys. */
+  /** For an invocation: a longer digest than its ref, from which its key and the names of what follows it derive. */
   readonly cause?: string;
   readonly parent: Ref;
   readonly systemId?: string;
@@ -289,7 +289,12 @@ export interface EventMessage {
   /** What the caller waits for. */
   readonly wants?: 'object' | 'reply';
   /** The message is not sent: it becomes the dead letter of the failed call in `event.call`. */
-  readonly failure?: { readonly id: string; readonly from?: string; readonly message: string };
+  readonly failure?: {
+    readonly id: string;
+    readonly from?: string;
+    readonly message: string;
+    readonly isRefusal?: true;
+  };
 }
 
 export interface Publication {

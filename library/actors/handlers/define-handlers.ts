@@ -55,6 +55,7 @@ import type {
   OutputOf,
   QueryContext,
   QueryFunction,
+  Refusing,
   Schemas,
   Validated,
   WithInputs,
@@ -72,6 +73,8 @@ const SHARED = [
   'upgrades',
   'subscribes',
   'publicProgress',
+  'compatibility',
+  'shortKeys',
 ] as const;
 type Shared = (typeof SHARED)[number];
 
@@ -105,11 +108,11 @@ export interface HandlersOptions<
   /** Each takes at most one input. An actor runs one at a time. */
   readonly handlers: Handlers &
     Readonly<Record<string, HandlerFunction<NoInfer<State>, NoInfer<Entry>>>> &
-    Validated<HandlerScope<NoInfer<State>, NoInfer<Entry>>, NoInfer<Inputs>>;
+    Validated<HandlerScope<NoInfer<State>, NoInfer<Entry>> & Refusing, NoInfer<Inputs>>;
   /** Synchronous functions that read the committed state. They do not wait for a running handler. */
   readonly queries?: Queries &
     Readonly<Record<string, QueryFunction<NoInfer<State>>>> &
-    Validated<QueryContext<NoInfer<State>>, NoInfer<Inputs>>;
+    Validated<QueryContext<NoInfer<State>> & Refusing, NoInfer<Inputs>>;
   /** A Standard Schema for the input of each handler or query with that name. Default: inputs are not checked. */
   readonly inputs?: Inputs;
   /** Gives each actor a log, which handlers get as `log`. */
@@ -168,8 +171,9 @@ export type HandlersKind<
     /** For the types of `app.project` only. It has no value. */
     readonly '~state'?: { readonly state: Plain<State> };
     /**
-     * The methods of the actor with this ID. Errors: `STEP_FAILED` with the message of an exception, whose name is in
-     * `details.name` and whose own fields are in `details.fields`; and those of `ask` with `until`.
+     * The methods of the actor with this ID. Errors: `CONFLICT` with the reason of `refuse` and `details.refused`;
+     * `STEP_FAILED` with the message of an exception, whose name is in `details.name` and whose own fields are in
+     * `details.fields`; and those of `ask` with `until`.
      */
     of(app: Pick<Client, 'actor'>, id: ActorAddress): Methods<Handlers> & HandlerCalls<Queries>;
   };

@@ -1,23 +1,22 @@
 // The state machine behind `defineHandlers`. It is idle, or runs one handler as an invocation and defers other calls.
-// The kernel takes its two usual steps itself (actors/machines/handlers/call-steps.ts), so change both together.
+// The kernel has a shortcut for its usual steps, which it drops if this machine gains an action on their path.
 
-import { type AnyActorRef, type AnyStateMachine, assign, enqueueActions, fromPromise, setup } from 'xstate';
+import { type AnyActorRef, type AnyStateMachine, assign, fromPromise, setup } from 'xstate';
 import {
+  CALL_ACTIONS,
   type CallEvent,
   defer,
   fromJson,
   HANDLER,
-  type HandlerSend,
   type HandlersContext,
   IDLE,
   invocationOf,
-  LOG,
-  LOG_TARGET,
   type Log,
-  type LogChange,
   messagesOfInvocation,
   RETURNED,
+  Refusal,
   type RetryPolicy,
+  type Returned,
   RUNNING,
   scopeOfInvocation,
   toJson,
@@ -29,10 +28,10 @@ import { plainJson } from '../../../schemas/custom/tagged-values.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { progressOf } from '../../progress/writer.ts';
 import { OtherActors } from './context.ts';
-import { errorOf, sizeOf } from './errors.ts';
+import { checkResult, errorOf, refuse, sizeOf } from './errors.ts';
 import { handlerLog } from './log.ts';
 import { runObserved } from './observed.ts';
-import type { HandlerFunction, HandlerScope } from './types.ts';
+import type { HandlerFunction, HandlerScope, Refusing } from './types.ts';
 
 /** A record holds the state twice, with its status, and one large result. Together they fit in a message of 1 MiB. */
 const MAX_VALUE_BYTES = 256 * 1024;
@@ -41,12 +40,6 @@ const MAX_VALUE_BYTES = 256 * 1024;
 class HandlerRemoved extends TroupeError {}
 
 type Handlers = Readonly<Record<string, HandlerFunction<never>>>;
-type Returned = {
-  readonly state: object;
-  readonly output: unknown;
-  readonly sends?: readonly HandlerSend[];
-  readonly changes?: readonly LogChange[];
-};
 type Run = { readonly actor: AnyActorRef; readonly event: CallEvent };
 
 function handlerLogic(initial: object, handlers: Handlers, declaredLog: Log<unknown> | undefined) {
@@ -68,13 +61,16 @@ function handlerLogic(initial: object, handlers: Handlers, declaredLog: Log<unkn
       send,
       log,
       progress,
+      refuse,
       ...invocationOf(self),
     });
-    const [run, scope] = [handlers[event.type]!, context as HandlerScope<never>];
+    const run = handlers[event.type]!;
+    const scope = context as HandlerScope<never> & Refusing;
     const notes = WORK_NOTES.get(scopeOfInvocation(self)?.signal ?? signal);
     const output = await (notes
       ? runObserved(handlers, scope, event, notes)
       : run.call(handlers, scope, event.input as never));
+    checkResult(output);
     const changes = end();
     const sends = await others.end();
     return {
@@ -104,7 +100,7 @@ export function handlersMachine(
     states: {
       [IDLE]: { on: on({ target: RUNNING }) },
       [RUNNING]: {
-        entry: assign({ running: ({ event: { type, call } }) => ({ type, call }) }),
+        entry: CALL_ACTIONS.start,
         on: on({ actions: defer() }),
         invoke: {
           id: HANDLER,
@@ -112,12 +108,7 @@ export function handlersMachine(
           input: ({ self, event }) => ({ actor: self, event }),
           onDone: {
             target: RETURNED,
-            actions: enqueueActions(({ event: { output }, enqueue }) => {
-              enqueue.assign({ state: output.state, ended: { output: output.output } });
-              if (output.changes) enqueue.sendTo(() => LOG_TARGET, { type: LOG, changes: output.changes });
-              for (const { to, event, delayMs } of output.sends ?? [])
-                enqueue.sendTo(() => to as unknown as AnyActorRef, event, { delay: delayMs });
-            }),
+            actions: CALL_ACTIONS.return,
           },
           onError: {
             target: RETURNED,
@@ -125,7 +116,7 @@ export function handlersMachine(
           },
         },
       },
-      [RETURNED]: { entry: assign({ running: undefined }), always: IDLE },
+      [RETURNED]: { entry: CALL_ACTIONS.end, always: IDLE },
     },
   });
 }
@@ -147,7 +138,8 @@ function contextOf(actor: AnyActorRef, self: object): HandlersContext {
 
 function policyOf(retry: RetryPolicy): RetryPolicy {
   const { retryIf = () => true } = retry;
-  const mayRetry = (error: unknown) => !(error instanceof HandlerRemoved) && retryIf(error);
+  const mayRetry = (error: unknown) =>
+    !(error instanceof HandlerRemoved || error instanceof Refusal) && retryIf(error);
   // `withRetry` refuses any other value.
   return { attempts: 1, ...retry, retryIf: typeof retryIf === 'function' ? mayRetry : retryIf };
 }

@@ -169,7 +169,7 @@ describe('each piece of work has its own key', () => {
       await run(api.actor(Worker, 'a').send({ type: 'go' }));
       await world.clock.advance(200);
     }
-    for (const key of keys) expect(key).toMatch(/^[a-z\d.-]{38,61}$/);
+    for (const key of keys) expect(key).toMatch(/^[a-f\d.-]{36,40}$/);
     return new Set(keys);
   }
 
@@ -185,8 +185,8 @@ describe('each piece of work has its own key', () => {
     expect((await keysAfter(first)).size).toBe(10);
   });
 
-  test('the text of a ref keeps 62 bits of its digest', () => {
-    const names = new StepNames(undefined as never, undefined, undefined);
+  test('the ref in a long key keeps 62 bits of its digest', () => {
+    const names = new StepNames(undefined as never, { rules: { hasLongKeys: () => true } }, undefined);
     const work = fromPromise(async () => {});
     const refs = Float64Array.from({ length: 64 }, () => Number(String(names.child('work', work).ref)));
     const bits = new BigUint64Array(refs.buffer);

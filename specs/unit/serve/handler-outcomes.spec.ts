@@ -2,7 +2,7 @@
 import { askActor, defineHandlers, defineKind, serve } from 'troupe/actors';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { CallSteps } from '../../../actors/machines/handlers/call-steps.ts';
+import { stepsOfCalls } from '../../../actors/machines/handlers/call-steps.ts';
 import { asDurable } from '../../../actors/machines/index.ts';
 import { REPORT } from '../../../actors/machines/xstate/protocol.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
@@ -322,7 +322,8 @@ test.each([undefined, { timeoutMs: 5_000 }])(
 
 test("the kernel's steps for a call store what the machine's steps would", () => {
   const { stepper, handlers } = asDurable(Wallet);
-  const kernel = new CallSteps(stepper, handlers!);
+  const kernel = stepsOfCalls(stepper, handlers!);
+  expect(kernel).not.toBe(stepper);
   const random = seededRandom(1);
   const values = [undefined, null, 1, new Date(5), new Map([[1, 2n]]), { $troupe: 'x' }, [{ a: undefined }]];
   const value = () => values[random.below(values.length)];
