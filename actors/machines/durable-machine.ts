@@ -70,7 +70,9 @@ export function durableMachine(definition: DurableDefinition, host: MachineHost)
     ...DURABLE_RULES,
     stepper: handlers ? stepsOfCalls(stepper, handlers) : stepper,
     layout,
-    hasLongKeys: () => hasLongKeys(releasesIn(host.view, definition), kindRules),
+    hasLongKeys: () =>
+      hasLongKeys(releasesIn(host.view, definition), kindRules) ||
+      host.peers.oldest(kind.plural)?.release === 5,
   };
   // A record stores the facts of only its last step.
   const mayStartNextCall = ({ record, object, fact }: Decision) =>

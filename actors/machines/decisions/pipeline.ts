@@ -145,8 +145,8 @@ function prepared(turn: DurableTurn): DurableTurn {
   return message.origin.type === 'timer' ? { ...turn, message: firstOfSameTime(message, before) } : turn;
 }
 
-function upgradeOf({ before, definition, host, nowMs }: DurableTurn, past?: ActorRecord[]): Step {
-  return upgradeStep(before!, definition, nowMs, releasesIn(host.view, definition), past);
+function upgradeOf({ before, definition, host, nowMs, rules }: DurableTurn, past?: ActorRecord[]): Step {
+  return upgradeStep(before!, definition, nowMs, releasesIn(host.view, definition), past, rules);
 }
 
 function decideByOrigin(turn: DurableTurn): Decision {

@@ -4,7 +4,7 @@
 // own before its next message. A host activates it for that only if it would otherwise miss a timer or be listed wrong.
 
 import type { Outline } from '../../../schemas/custom/outline.ts';
-import { hasLongKeys, latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
+import { latestFirst, type Releases } from '../../../schemas/custom/releases.ts';
 import { sameJson } from '../../../schemas/json.ts';
 import { type ActorRecord, inNewestVersion, inputPagesOf, localDeadlines } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
@@ -14,7 +14,7 @@ import { renamingsOf } from '../upgrades/renamings.ts';
 import { leaves } from '../upgrades/state-graph.ts';
 import { type Upgrade, upgradeMachine } from '../upgrades/upgrade-machine.ts';
 import { activeMachines, timerKey } from '../xstate/declarations.ts';
-import type { Step } from '../xstate/step.ts';
+import type { KeyRule, Step } from '../xstate/step.ts';
 import type { MachineStepper } from '../xstate/stepper.ts';
 import { withKernelTimers } from './kernel-timers.ts';
 import { EDITED, isOutdated, releaseOf } from './release.ts';
@@ -22,13 +22,17 @@ import { EDITED, isOutdated, releaseOf } from './release.ts';
 /** An effect that has the activation resume the entry effects when it loads the upgraded record. */
 export const RESUME_EFFECTS = 'troupe.resume';
 
-/** `past` has the retained versions of a record that has no `release`, oldest first. Throws `UpgradeNeeded`. */
+/**
+ * `past` has the retained versions of a record that has no `release`, oldest first. A step that is committed needs
+ * `keys`. Throws `UpgradeNeeded`.
+ */
 export function upgradeStep(
   stored: ActorRecord,
   definition: DurableDefinition,
   nowMs: number,
   releases: Releases = { started: [] },
   past: readonly ActorRecord[] = [],
+  keys?: KeyRule,
 ): Step {
   const record = stored.actor.release ? stored : withRelease(stored, definition, past);
   const { object, actor } = record;
@@ -42,7 +46,7 @@ export function upgradeStep(
     deadlines: localDeadlines(actor, nowMs),
     input: definition.layout.inputOf(object),
     nowMs,
-    hasLongKeys: () => hasLongKeys(releases, definition.stepper.charts.rules),
+    hasLongKeys: keys?.hasLongKeys,
   });
   if (actor.release?.digest !== definition.release())
     checkEffects(record, outlines[0], step, definition.stepper.charts);
