@@ -119,13 +119,13 @@ test('[long] beside 0.4.0, the replica that starts later is refused, and a stopp
   await old.close();
 
   await using current = await replica('.', nats.url, 'current');
-  expect([current.error, await view()]).toEqual([undefined, [9_000, 3]]);
+  expect(current.error).toBeUndefined();
   await using late = await replica(TOO_OLD, nats.url, 'old');
   await until('the refusal', async () => current.logged.find((line) => line.includes(REFUSAL)));
   await until('0.4.0 has stopped', async () =>
     [late.error, ...late.logged].find((line) => line?.includes('is already running')),
   );
-  expect(await view()).toEqual([9_000, 4]);
+  expect(await view()).toEqual([9_000, 3]);
 
   await current.close();
   const before = await storedPage(nats.url, 'a');

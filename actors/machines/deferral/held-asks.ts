@@ -4,18 +4,15 @@
 
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ActorHandle, ActorMessage } from '../../runtime/index.ts';
+import { type ActorHandle, type ActorMessage, HeldMessages, REPLY_MS } from '../../runtime/index.ts';
 import { type HandlersDefinition, runningCallOf } from '../record/stored-call.ts';
 import { deferralError, IS_OLDEST } from '../record/stored-deferred.ts';
 
 /** Shorter than one attempt of a caller, who then sends it again. */
 const HOLD_MS = 4_000;
-/** The time for a reply to reach the caller before it stops waiting. */
-const REPLY_MS = 250;
 /** How long a request keeps its place for its next attempt. */
 const PLACE_MS = 10_000;
-const MAX_HELD = 1_024;
-const MAX_BYTES = 16 * 1024 * 1024;
+const LIMITS = { messages: 1_024 };
 /** No event has this type, since it is reserved. */
 const ANY_CALL = 'kernel.call';
 
@@ -23,8 +20,8 @@ interface Place {
   readonly type: string;
   /** The ID of the newest stored event when the request arrived. */
   readonly after: string | undefined;
-  /** The copies of the request that wait, each until its timer. */
-  readonly copies: Map<ActorMessage, Timer>;
+  /** The copies of the request that are held. */
+  readonly copies: Set<ActorMessage>;
   expiry?: Timer;
 }
 
@@ -36,17 +33,21 @@ export class HeldAsks {
   private readonly places = new Map<string, Place>();
   /** By event type, the message that is in the mailbox, and the one that it copies. */
   private readonly offered = new Map<string, readonly [offer: ActorMessage, held: ActorMessage]>();
-  private count = 0;
-  private bytes = 0;
+  private readonly held: HeldMessages<ActorMessage, Place>;
 
   constructor(actor: ActorHandle, clock: Clock, handlers?: HandlersDefinition) {
     this.handlers = handlers;
     this.actor = actor;
     this.clock = clock;
+    const onTimeout = (message: ActorMessage, place: Place) => {
+      this.take(place, message);
+      message.answer({ ok: false, error: deferralError(message.event.type) });
+    };
+    this.held = new HeldMessages({ clock, limits: LIMITS, onTimeout });
   }
 
   get isEmpty(): boolean {
-    return this.count === 0;
+    return this.held.size === 0;
   }
 
   private typeOf({ type }: ActorMessage['event']): string {
@@ -66,25 +67,20 @@ export class HeldAsks {
 
   /** Returns false if there is no room or no time left. */
   hold(given: ActorMessage): boolean {
-    const { id, event, untilMs = Infinity, sizeBytes = 0 } = given;
+    const { id, event, untilMs = Infinity } = given;
     const type = this.typeOf(event);
     const [offer, held] = this.offered.get(type) ?? [];
     const message = offer && given.answer === offer.answer ? held! : given;
     const holdMs = Math.min(HOLD_MS, untilMs - REPLY_MS - this.clock.monotonic());
-    const isFull = Math.max(this.count, this.places.size) >= MAX_HELD || this.bytes + sizeBytes > MAX_BYTES;
+    const isFull = this.places.size >= LIMITS.messages || !this.held.hasRoomFor(given);
     if (holdMs <= 0 || this.actor.closed || (isFull && message === given)) return false;
     if (message !== given) this.offered.delete(type);
     const after = this.actor.current?.record.actor.deferred?.at(-1)?.id;
-    const place: Place = this.places.get(id) ?? { type, after, copies: new Map() };
+    const place: Place = this.places.get(id) ?? { type, after, copies: new Set() };
     this.places.set(id, place);
     place.expiry?.cancel();
-    const giveUp = () => {
-      this.take(place, message);
-      message.answer({ ok: false, error: deferralError(event.type) });
-    };
-    place.copies.set(message, this.clock.after(holdMs, giveUp));
-    this.count += 1;
-    this.bytes += sizeBytes;
+    place.copies.add(message);
+    this.held.hold(message, place, holdMs);
     return true;
   }
 
@@ -96,7 +92,7 @@ export class HeldAsks {
   /** With `isNext`, it follows the message that is being decided, and can share its commit. */
   offerFirst(isNext: boolean): void {
     for (const [id, place] of this.places) {
-      const [held] = place.copies.keys();
+      const [held] = place.copies;
       if (!held || this.offered.has(place.type)) continue;
       this.take(place, held);
       const isOldest = !this.actor.current?.record.actor.deferred?.some((one) => one.id === place.after);
@@ -122,20 +118,14 @@ export class HeldAsks {
   }
 
   close(): void {
-    const error = new TroupeError('UNAVAILABLE', `"${this.actor.key}" has moved to another host`);
-    for (const place of this.places.values()) {
-      for (const message of place.copies.keys()) {
-        this.take(place, message);
-        message.answer({ ok: false, error });
-      }
-      place.expiry?.cancel();
-    }
+    this.held.close(() => new TroupeError('UNAVAILABLE', `"${this.actor.key}" has moved to another host`));
+    for (const place of this.places.values()) place.expiry?.cancel();
     this.places.clear();
   }
 
   /** The other copies of a request that has its outcome get the same reply. */
   private finish(id: string, place: Place): void {
-    for (const message of place.copies.keys()) {
+    for (const message of place.copies) {
       this.take(place, message);
       this.actor.deliver(message);
     }
@@ -144,10 +134,8 @@ export class HeldAsks {
   }
 
   private take(place: Place, message: ActorMessage): void {
-    place.copies.get(message)!.cancel();
+    this.held.take(message);
     place.copies.delete(message);
-    this.count -= 1;
-    this.bytes -= message.sizeBytes ?? 0;
     if (place.copies.size === 0)
       place.expiry = this.clock.after(PLACE_MS, () => this.places.delete(message.id));
   }

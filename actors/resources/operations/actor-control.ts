@@ -25,6 +25,7 @@ import {
   actorMovedError,
   type Decision,
   FORGET,
+  HeldMessages,
   type LoadedRecord,
   REFUSED,
   type RunningWork,
@@ -50,7 +51,7 @@ const WHILE_PAUSED: ReadonlySet<string> = new Set([READ, FORGET, REFUSED]);
 
 const YIELD_MS = 500;
 /** Each timer and each running effect has at most one message. Further ones are refused for a retry. */
-const MAX_HELD = 10_000;
+const LIMITS = { messages: 10_000 };
 
 export class ActorControl implements RunningWork {
   private readonly owner: DurableOwner;
@@ -58,7 +59,7 @@ export class ActorControl implements RunningWork {
   private readonly waiters: Waiters;
   private followers: LogFollowers | undefined;
   /** Each with the function that ends its time as an effect in flight. */
-  private readonly held = new Map<ActorMessage, (() => void) | undefined>();
+  private readonly held: HeldMessages<ActorMessage, (() => void) | undefined>;
   private isPaused: boolean;
   /** The work has not been told of a commit that may have left any state. */
   private hasMissedCommit = false;
@@ -67,6 +68,7 @@ export class ActorControl implements RunningWork {
     this.owner = owner;
     this.inner = inner;
     this.waiters = new Waiters(owner);
+    this.held = new HeldMessages({ clock: owner.host.world.clock, limits: LIMITS });
     this.isPaused = owner.actor.current?.record.actor.isPaused === true;
   }
 
@@ -80,7 +82,7 @@ export class ActorControl implements RunningWork {
     }
     if (type === YIELD) message.answer({ ok: true, value: {} });
     else if (this.mustHold(message))
-      this.held.set(message, message.origin.type === 'result' ? this.owner.actor.begin() : undefined);
+      this.held.hold(message, message.origin.type === 'result' ? this.owner.actor.begin() : undefined);
     else return message;
     return { ...message, answer: () => {} };
   }
@@ -108,10 +110,10 @@ export class ActorControl implements RunningWork {
   private mustHold(message: ActorMessage): boolean {
     if (!this.isPaused || !isOwn(message) || [WAKE, UPGRADE, RECONCILE].includes(message.event.type))
       return false;
-    if (this.held.size < MAX_HELD) return true;
+    if (this.held.hasRoomFor(message)) return true;
     throw new TroupeError(
       'TOO_MANY_REQUESTS',
-      `"${this.owner.actor.key}" is paused, and holds ${MAX_HELD} messages`,
+      `"${this.owner.actor.key}" is paused, and holds ${this.held.size} messages`,
     );
   }
 
@@ -173,11 +175,11 @@ export class ActorControl implements RunningWork {
   }
 
   private release(pass: (message: ActorMessage) => void): void {
-    for (const [message, end] of this.held) {
-      this.held.delete(message);
+    this.held.visit((message, end) => {
+      this.held.take(message);
       pass(message);
       end?.();
-    }
+    });
   }
 }
 

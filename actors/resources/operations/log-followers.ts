@@ -1,8 +1,6 @@
-// The requests that wait for the next entry of one activation's log. Each is held outside the mailbox for at most
-// `HOLD_MS`. Nothing about them is stored: a follower repeats its request, also to the next owner.
+// The requests that wait for the next entry of one activation's log. Each is held for at most `HOLD_MS`.
 
 import type { LogQuery } from '../../../messaging/actor-log.ts';
-import type { Timer } from '../../../messaging/ports.ts';
 import { HOLD_MS } from '../../../messaging/state-wait.ts';
 import { busyError } from '../../../schemas/errors.ts';
 import { type DurableOwner, READ } from '../../machines/index.ts';
@@ -13,6 +11,7 @@ import {
   type ActorReply,
   actorMovedError,
   committedLog,
+  HeldMessages,
   lastOfPage,
 } from '../../runtime/index.ts';
 
@@ -29,41 +28,40 @@ export function followsLog({ event, from }: ActorMessage): boolean {
   return event.type === READ && event.followsLog === true && from?.startsWith('host/') === true;
 }
 
-const MAX_FOLLOWERS = 10_000;
+const LIMITS = { messages: 10_000 };
 
 export class LogFollowers {
   private readonly owner: DurableOwner;
-  private readonly held = new Map<ActorMessage, Timer>();
+  private readonly held: HeldMessages;
   private record: ActorRecord | undefined;
 
   constructor(owner: DurableOwner) {
     this.owner = owner;
     this.record = owner.actor.current?.record;
+    const { clock } = owner.host.world;
+    this.held = new HeldMessages({ clock, limits: LIMITS, onTimeout: (message) => this.answer(message) });
   }
 
   add(message: ActorMessage): void {
-    const { actor, host } = this.owner;
+    const { held, owner } = this;
     if (this.hasNews(message)) this.answer(message);
-    else if (this.held.size >= MAX_FOLLOWERS)
+    else if (held.hasRoomFor(message)) held.hold(message, undefined, HOLD_MS);
+    else
       message.answer({
         ok: false,
-        error: busyError(`the log of "${actor.key}" has ${MAX_FOLLOWERS} followers`),
+        error: busyError(`the log of "${owner.actor.key}" has ${held.size} followers`),
       });
-    else
-      this.held.set(
-        message,
-        host.world.clock.after(HOLD_MS, () => this.answer(message)),
-      );
   }
 
   observe(record: ActorRecord | undefined): void {
     this.record = record;
-    for (const message of this.held.keys()) if (this.hasNews(message)) this.answer(message);
+    this.held.visit((message) => {
+      if (this.hasNews(message)) this.answer(message);
+    });
   }
 
   close(): void {
-    for (const message of this.held.keys())
-      this.answer(message, { ok: false, error: actorMovedError(this.owner.actor.key) });
+    this.held.close(() => actorMovedError(this.owner.actor.key));
   }
 
   private hasNews({ event: { uid, after = 0 } }: ActorMessage): boolean {
@@ -71,10 +69,8 @@ export class LogFollowers {
     return current?.uid !== uid || (current?.log.last ?? 0) !== after;
   }
 
-  private answer(message: ActorMessage, reply = this.replyTo(message.event as LogQuery)): void {
-    this.held.get(message)?.cancel();
-    this.held.delete(message);
-    message.answer(reply);
+  private answer(message: ActorMessage): void {
+    this.held.answer(message, this.replyTo(message.event as LogQuery));
   }
 
   private replyTo({ after = 0 }: LogQuery): ActorReply {

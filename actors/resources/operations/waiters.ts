@@ -1,9 +1,8 @@
-// The callers that wait for a state of one activation. Each is held outside the mailbox until a commit ends its wait,
-// or for at most `HOLD_MS`. Nothing about them is stored: a caller repeats its request, also to the next owner.
+// The callers that wait for a state of one activation. Each is held until a commit ends its wait, or for `HOLD_MS`.
 // The reply to an ask with a request ID is remembered, so that a repeat gets it after its commit has left the history.
 
 import { asTroupeError, HEADER, type Reply } from '../../../messaging/envelope.ts';
-import type { Entry, Timer } from '../../../messaging/ports.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { HOLD_MS, PENDING, type WaitRequest } from '../../../messaging/state-wait.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import {
@@ -22,6 +21,7 @@ import {
   type ActorReply,
   actorMovedError,
   digestOfJson,
+  HeldMessages,
   inNewestVersion,
   type LoadedRecord,
   recordIn,
@@ -30,16 +30,14 @@ import {
 import { presentRecord } from '../definition/stored-objects.ts';
 import { RecentVisits } from './recent-visits.ts';
 
-const MAX_WAITERS = 10_000;
-const MAX_BYTES = 16 * 1024 * 1024;
+const LIMITS = { messages: 10_000 };
 
 /** A message whose event is a checked {@link WaitRequest}. */
 type Waiter = ActorMessage & { readonly event: { readonly wait: WaitRequest } };
 
 export class Waiters {
   private readonly owner: DurableOwner;
-  private readonly held = new Map<Waiter, Timer>();
-  private bytes = 0;
+  private readonly held: HeldMessages<Waiter>;
   private current: LoadedRecord | undefined;
   private recent: RecentVisits | undefined;
   /** These two belong to `current`, and all waiters share them. */
@@ -48,19 +46,19 @@ export class Waiters {
 
   constructor(owner: DurableOwner) {
     this.owner = owner;
+    const onTimeout = (waiter: Waiter) => this.answer(waiter, () => this.pending());
+    this.held = new HeldMessages({ clock: owner.host.world.clock, limits: LIMITS, onTimeout });
     this.observe(owner.actor.current);
   }
 
   add(message: ActorMessage): void {
     const waiter = message as Waiter;
-    if (this.held.size >= MAX_WAITERS || this.bytes >= MAX_BYTES) {
+    if (!this.held.hasRoomFor(waiter)) {
       const text = `${this.held.size} callers wait for "${this.owner.actor.key}" already`;
       waiter.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', text) });
       return;
     }
-    const timer = this.owner.host.world.clock.after(HOLD_MS, () => this.answer(waiter, () => this.pending()));
-    this.held.set(waiter, timer);
-    this.bytes += waiter.sizeBytes ?? 0;
+    this.held.hold(waiter, undefined, HOLD_MS);
     this.check(waiter);
   }
 
@@ -76,12 +74,12 @@ export class Waiters {
     this.current = current;
     this.reachable = undefined;
     this.versions = undefined;
-    for (const waiter of this.held.keys()) this.check(waiter);
+    this.held.visit((waiter) => this.check(waiter));
   }
 
   close(): void {
-    for (const waiter of this.held.keys())
-      this.answer(waiter, () => ({ ok: false, error: actorMovedError(this.owner.actor.key) }));
+    const moved = (): ActorReply => ({ ok: false, error: actorMovedError(this.owner.actor.key) });
+    this.held.visit((waiter) => this.answer(waiter, moved));
   }
 
   private check(waiter: Waiter): void {
@@ -129,9 +127,7 @@ export class Waiters {
   }
 
   private answer(waiter: Waiter, reply: () => ActorReply | Promise<ActorReply>): void {
-    this.held.get(waiter)?.cancel();
-    this.held.delete(waiter);
-    this.bytes -= waiter.sizeBytes ?? 0;
+    this.held.take(waiter);
     new Promise<ActorReply>((resolve) => resolve(reply())).then(waiter.answer, (error: unknown) =>
       waiter.answer({ ok: false, error: asTroupeError(error) }),
     );

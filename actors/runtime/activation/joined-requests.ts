@@ -1,27 +1,29 @@
-// The senders that wait for pending requests (ledger/pending.ts). They are held outside the mailbox. Nothing about them
-// is stored: a sender repeats its request, also to the next owner, and joins it again.
+// The senders that wait for pending requests (ledger/pending.ts). A sender that repeats its request joins it again.
 
 import { HEADER } from '../../../messaging/envelope.ts';
 import { asFinal } from '../../../messaging/outcome.ts';
+import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { HeldMessages } from '../held-messages.ts';
 import type { Completion, PendingRequest } from '../ledger/pending.ts';
 import type { ActorMessage, ActorReply } from '../message.ts';
 
-export const JOIN_LIMITS = { messages: 1_024, bytes: 16 * 1024 * 1024 };
+export const JOIN_LIMITS = { messages: 1_024 };
 
 export class JoinedRequests {
-  /** Each with the ID of the request that it waits for, oldest first. */
-  private readonly held = new Map<ActorMessage, string>();
-  private bytes = 0;
+  /** Each with the ID of the request that it waits for. */
+  private readonly held: HeldMessages<ActorMessage, string>;
+
+  constructor(clock: Clock) {
+    this.held = new HeldMessages({ clock, limits: JOIN_LIMITS });
+  }
 
   /** Beyond the limits, the oldest copy is told to retry. Its sender has usually replaced it already. */
   add(message: ActorMessage, id: string): void {
-    this.held.set(message, id);
-    this.bytes += message.sizeBytes ?? 0;
-    for (const oldest of this.held.keys()) {
-      if (this.held.size <= JOIN_LIMITS.messages && this.bytes <= JOIN_LIMITS.bytes) break;
-      this.answer(oldest, retryReply('too many copies of it wait'));
-    }
+    const { held } = this;
+    while (held.oldest && !held.hasRoomFor(message))
+      held.answer(held.oldest, retryReply('too many copies of it wait'));
+    held.hold(message, id);
   }
 
   /** Call it once the completion is committed. */
@@ -30,19 +32,16 @@ export class JoinedRequests {
       'error' in result
         ? { ok: false, error: asFinal(result.error) }
         : { ok: true, value: result.value, headers: { [HEADER.result]: 'configured' } };
-    for (const [message, id] of this.held) if (id === request.id) this.answer(message, reply);
+    this.held.visit((message, id) => {
+      if (id === request.id) this.held.answer(message, reply);
+    });
   }
 
   /** Answers the senders of all other requests. */
   keepOnly(pending: readonly PendingRequest[], reply: () => ActorReply): void {
-    for (const [message, id] of this.held)
-      if (!pending.some((request) => request.id === id)) this.answer(message, reply());
-  }
-
-  private answer(message: ActorMessage, reply: ActorReply): void {
-    this.held.delete(message);
-    this.bytes -= message.sizeBytes ?? 0;
-    message.answer(reply);
+    this.held.visit((message, id) => {
+      if (!pending.some((request) => request.id === id)) this.held.answer(message, reply());
+    });
   }
 }
 

@@ -138,7 +138,7 @@ export class RequestDeduplicator {
 
   /** Holds the sender until the pending request with this ID has its outcome. */
   join(message: ActorMessage, id: string): void {
-    this.joined ??= new JoinedRequests();
+    this.joined ??= new JoinedRequests(this.actor.host.world.clock);
     this.joined.add(message, id);
     if (this.actor.closed) this.release('closed');
   }
