@@ -1,8 +1,9 @@
 // The states of a host's actors, for its gauges, of one kind that its view does not follow. The first scrape after the
 // host has acquired shards reads the kind, and the host's own commits then keep the result current. Of a large kind it
-// knows only the stuck and quarantined actors, which the index names.
+// knows only the stuck and quarantined actors and those with a late timer, which the index names.
 import { idOfKey } from '../../messaging/identity.ts';
 import { inParallel } from '../../messaging/parallel.ts';
+import { type FailureSort, OVERDUE_MS, sortOfReason } from '../../schemas/custom/failures.ts';
 import {
   type ActorRecord,
   isLargeByHeaders,
@@ -10,6 +11,7 @@ import {
   recordIn,
   STUCK_TERM,
   stateName,
+  WAKE_TERM,
 } from '../runtime/index.ts';
 import type { Host } from './host.ts';
 
@@ -17,14 +19,32 @@ export interface Summary {
   readonly state: string;
   readonly isQuarantined: boolean;
   readonly isStuck: boolean;
+  /** The sort of its `Stuck` condition or quarantine. */
+  readonly failure?: FailureSort;
+  readonly isPaused?: boolean;
+  /** Its first deadline. */
+  readonly dueAt: number;
 }
 
 /** The least that an actor adds to the size of its kind. */
 const MIN_BYTES = 512;
 const PARALLEL_READS = 16;
 
-export function summaryOf({ actor: { value, quarantine, stuck } }: ActorRecord): Summary {
-  return { state: stateName(value).slice(0, 128), isQuarantined: !!quarantine, isStuck: !!stuck };
+export function summaryOf({ actor }: ActorRecord): Summary {
+  const { value, quarantine, stuck, isPaused } = actor;
+  return {
+    state: stateName(value).slice(0, 128),
+    isQuarantined: !!quarantine,
+    isStuck: !!stuck,
+    failure: stuck || quarantine ? sortOfReason(stuck?.[0]?.reason ?? '') : undefined,
+    isPaused,
+    dueAt: firstDeadline(actor),
+  };
+}
+
+/** Infinite without a deadline. */
+export function firstDeadline({ deadlines }: Pick<ActorRecord['actor'], 'deadlines'>): number {
+  return Object.values(deadlines ?? {}).reduce((first, at) => Math.min(first, at), Number.POSITIVE_INFINITY);
 }
 
 export class ActorStates {
@@ -50,8 +70,9 @@ export class ActorStates {
 
   /** Errors: those of the store. */
   async update(): Promise<void> {
-    if (this.loadedAt === this.host.ownership.acquisitions) return;
-    this.loading ??= this.load().finally(() => {
+    const isLoaded = this.loadedAt === this.host.ownership.acquisitions;
+    if (isLoaded && !this.isLarge) return;
+    this.loading ??= (isLoaded ? this.loadLate() : this.load()).finally(() => {
       this.loading = undefined;
       this.prune();
     });
@@ -75,12 +96,32 @@ export class ActorStates {
       this.isLarge ||= bytes > limits.idleRecordBytes;
       if (this.isLarge) break;
     }
-    const stuck = this.isLarge ? [...(await index.lookUp(STUCK_TERM, { plural, signal })).keys.keys()] : [];
-    await inParallel(stuck, PARALLEL_READS, async (key) => {
-      const entry = this.isOurs(key) && (await bucket.get(key));
+    if (this.isLarge) {
+      await this.read([...(await index.lookUp(STUCK_TERM, { plural, signal })).keys.keys()]);
+      await this.loadLate();
+    }
+    this.loadedAt = acquisitions;
+  }
+
+  /** An actor that is in memory needs no read. */
+  private async loadLate(): Promise<void> {
+    const { index, catalog, world } = this.host;
+    const unread: string[] = [];
+    for (const [key, { at }] of index.followed.get(`${WAKE_TERM} ${this.plural}`) ?? []) {
+      if (at > world.clock.now() - OVERDUE_MS || pluralOf(key) !== this.plural || this.known.has(key))
+        continue;
+      const current = catalog.find(key)?.current;
+      if (current) this.set(key, current.record, current.revision);
+      else unread.push(key);
+    }
+    await this.read(unread);
+  }
+
+  private async read(keys: readonly string[]): Promise<void> {
+    await inParallel(keys, PARALLEL_READS, async (key) => {
+      const entry = this.isOurs(key) && (await this.host.bucket.get(key));
       if (entry) this.set(key, recordIn(entry), entry.revision);
     });
-    this.loadedAt = acquisitions;
   }
 
   private set(key: string, record: ActorRecord | undefined, revision: number): void {
@@ -100,7 +141,8 @@ export class ActorStates {
   }
 
   private counts(summary: Summary | undefined): boolean {
-    return summary !== undefined && (!this.isLarge || summary.isStuck || summary.isQuarantined);
+    if (!summary || !this.isLarge || summary.failure) return summary !== undefined;
+    return summary.isPaused === true || summary.dueAt <= this.host.world.clock.now() - OVERDUE_MS;
   }
 
   private isOurs(key: string): boolean {

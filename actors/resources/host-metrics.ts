@@ -9,8 +9,10 @@ import {
   single,
 } from '../../messaging/telemetry/metrics.ts';
 import { respondMetrics } from '../../messaging/telemetry/scrape.ts';
+import { OVERDUE_MS } from '../../schemas/custom/failures.ts';
 import { type ActorCounts, succeedsWithin, type ViewEntry } from '../runtime/index.ts';
-import { ActorStates, type Summary, summaryOf } from './actor-states.ts';
+import { ActorStates, firstDeadline, type Summary, summaryOf } from './actor-states.ts';
+import { addSharedFailures } from './failure-metrics.ts';
 import type { Host } from './host.ts';
 
 /** Records decoded in one turn of the event loop. */
@@ -25,6 +27,10 @@ const COUNTERS: readonly (readonly [keyof ActorCounts, string, string])[] = [
   ['quarantines', 'quarantines_total', 'Times that an actor was quarantined.'],
   ['deadLetters', 'dead_letters_total', 'Messages that were published as dead letters.'],
 ];
+
+/** The sorts of failed work that an actor's owner counts. */
+const OWN_SORTS = ['failed', 'failing', 'stuck', 'overdue'] as const;
+const NO_ACTOR: Summary = { state: '', isQuarantined: false, isStuck: false, dueAt: Infinity };
 
 /** A view entry never changes, so only new revisions are decoded. */
 const summaries = new WeakMap<ViewEntry, Summary>();
@@ -57,12 +63,20 @@ export function serveHostMetrics(
 }
 
 export async function hostFamilies(hosts: readonly Host[]): Promise<Family[]> {
-  const [store, ...actors] = await Promise.all([storeFamilies(hosts[0]!), ...hosts.map(actorFamilies)]);
+  const failures = new LabeledCounter('resource', 'sort');
+  const served = hosts.map(({ hostedKind }) => hostedKind);
+  const [store, actors] = await Promise.all([
+    storeFamilies(hosts[0]!),
+    Promise.all(hosts.map((host) => actorFamilies(host, failures))),
+    addSharedFailures(hosts[0]!, served, failures),
+  ]);
+  const failed = family('gauge', 'failures', 'Failed work, by its sort.', failures.samples);
   const audit = hosts[0]!.world.audit?.families() ?? [];
   return [
     ...hosts.flatMap(kernelFamilies),
     ...hosts.flatMap(upgradeFamilies),
     ...actors.flat(),
+    failed,
     ...store,
     ...audit,
     ...processFamilies(),
@@ -119,17 +133,26 @@ function upgradeFamilies({ upgrade, hostedKind }: Host): Family[] {
   ];
 }
 
-async function actorFamilies(host: Host): Promise<Family[]> {
+async function actorFamilies(host: Host, failures: LabeledCounter): Promise<Family[]> {
   const [actors, quarantined] = [new LabeledCounter('resource', 'state'), new LabeledCounter('resource')];
   const stuck = new LabeledCounter('resource');
+  const lateAt = host.world.clock.now() - OVERDUE_MS;
   const count = (plural: string, summary: Summary, isWhole: boolean) => {
     // A count without the omitted actors would be wrong.
     if (isWhole) actors.add([plural, summary.state]);
     quarantined.add([plural], summary.isQuarantined ? 1 : 0);
-    if (host.hostedKind) stuck.add([plural], summary.isStuck ? 1 : 0);
+    if (!host.hostedKind) return;
+    stuck.add([plural], summary.isStuck ? 1 : 0);
+    const sort = summary.failure ?? (summary.dueAt <= lateAt && !summary.isPaused ? 'overdue' : undefined);
+    if (sort) failures.add([plural, sort]);
   };
+  if (host.hostedKind) for (const sort of OWN_SORTS) failures.add([host.hostedKind, sort], 0);
+  for (const [key, waiting] of host.view.idle.waiting) {
+    const id = firstDeadline(waiting) <= lateAt && !host.view.get(key) && idOfKey(key);
+    if (id && id.plural === host.hostedKind && host.hasLease(id)) failures.add([id.plural, 'overdue']);
+  }
   for (const [plural, states] of await unfollowedStates(host)) {
-    if (states.isLarge) count(plural, { state: '', isQuarantined: false, isStuck: false }, false);
+    if (states.isLarge) count(plural, NO_ACTOR, false);
     for (const summary of states.summaries) count(plural, summary, !states.isLarge);
   }
   let decoded = 0;

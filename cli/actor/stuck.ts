@@ -5,11 +5,10 @@ import { STUCK, stuckConditionOf } from '../../schemas/custom/stuck.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
-import { UsageError } from '../errors.ts';
 import { documentText, listOf, parseOutputFormat, typedName } from '../print/output.ts';
 import { Table } from '../print/table.ts';
-import { resolveKindName } from '../resources.ts';
-import { unservedProblem } from './unserved.ts';
+import { actorKindsNamed } from './failures.ts';
+import { unservedProblem } from './problems.ts';
 
 interface StuckFlags {
   readonly allNamespaces?: boolean;
@@ -42,15 +41,11 @@ export const stuck: CommandDefinition<StuckFlags> = {
   async run(session, words, { allNamespaces, output }) {
     const format = parseOutputFormat(output, ['json', 'yaml', 'name'] as const);
     const client = await session.client();
-    const table = await client.kinds.refresh();
-    const named = words.map((word) => resolveKindName(word, table));
-    const other = named.find((kind) => !kind.isSelectableByState);
-    if (other) throw new UsageError(`${other.singular} is not a kind from defineKind`, 'actor stuck');
-    const kinds = named.length > 0 ? named : table.preferred.filter((kind) => kind.isSelectableByState);
+    const kinds = await actorKindsNamed(session, words, 'actor stuck');
     const namespace = allNamespaces ? undefined : session.namespace;
     const objects: KubeObject[] = [];
     let code = 0;
-    for (const kind of new Set(kinds)) {
+    for (const kind of kinds) {
       const { plural } = kind;
       try {
         objects.push(...(await client.list(plural, { namespace, fieldSelector: 'stuck=true' })).items);

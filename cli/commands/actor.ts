@@ -2,6 +2,7 @@
 
 import { bulk } from '../actor/bulk.ts';
 import { exportActors } from '../actor/export.ts';
+import { failures } from '../actor/failures.ts';
 import { edit, pause, remove, resume } from '../actor/operations.ts';
 import { redeliver } from '../actor/redeliver.ts';
 import { cancel, erase, retry } from '../actor/repair.ts';
@@ -14,6 +15,7 @@ import { UsageError } from '../errors.ts';
 const SUBCOMMANDS: Readonly<Record<string, CommandDefinition>> = {
   send,
   rollback,
+  failures,
   stuck,
   retry,
   cancel,

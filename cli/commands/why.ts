@@ -7,7 +7,7 @@ import { type Cause, diagnoseLive, formatCause } from '../../schemas/diagnosis/d
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
-import { unservedProblem } from '../actor/unserved.ts';
+import { actorProblems } from '../actor/problems.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, parseOutputFormat } from '../print/output.ts';
@@ -55,8 +55,8 @@ export const command: CommandDefinition<WhyOptions> = {
     const object = await client.get(qualifiedKindName(kind), path);
     const causes = await diagnoseObject(client, object);
     const { namespace, name } = object.metadata;
-    const unserved = await unservedProblem(client, kind, namespace, name);
-    if (unserved) causes.push({ kind: object.kind, ...(namespace && { namespace }), name, ...unserved });
+    for (const problem of await actorProblems(client, kind, object))
+      causes.push({ kind: object.kind, ...(namespace && { namespace }), name, ...problem });
     const report = kind.plural === 'pods' ? await placementOf(client, path) : undefined;
     const text = [formatCauses(causes), report && formatPlacementReport(report)].filter(Boolean).join('\n');
     session.io.stdout.write(

@@ -62,8 +62,14 @@ export function failureOfActor(object: KubeObject): FailureDetails | undefined {
   const condition = stuckConditionOf(object) ?? quarantineOf(object);
   if (!condition) return undefined;
   const { reason, name, message, stack, release, lastTransitionTime: since } = condition;
-  const sort = reason === 'Failed' ? 'failed' : reason === 'KeepsFailing' ? 'failing' : 'stuck';
-  return identified({ sort, reason, name, message, stack, release, since }, [idOf(object)]);
+  return identified({ sort: sortOfReason(reason), reason, name, message, stack, release, since }, [
+    idOf(object),
+  ]);
+}
+
+/** The sort of a `Stuck` condition. */
+export function sortOfReason(reason: string): FailureSort {
+  return reason === 'Failed' ? 'failed' : reason === 'KeepsFailing' ? 'failing' : 'stuck';
 }
 
 export function failureOfDeadLetter({ metadata, spec }: DeadLetter): FailureDetails {

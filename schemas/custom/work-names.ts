@@ -1,8 +1,24 @@
 // Turns the names that xstate and Troupe generate for events and timers into the names that the user wrote. Pure.
 
-/** `after 5000 in open.unpaid` for `xstate.after.5000.order.open.unpaid`. */
-export function timerName(deadline: string): string {
-  const [, delay, state] = /^xstate\.after\.([^.]+)\.[^.]+\.?(.*)$/.exec(deadline) ?? [];
-  if (delay === undefined) return deadline;
-  return state ? `after ${delay} in ${state}` : `after ${delay}`;
+const OWN_TIMERS: Readonly<Record<string, string>> = {
+  'troupe.expire.idle': 'expiry when idle',
+  'troupe.expire.final': 'expiry when final',
+  'xstate.after.backOff.troupe.retry.waiting': 'next attempt',
+  'xstate.after.timeout.troupe.retry.running': 'timeout of the attempt',
+};
+
+/** `after 5 s in open.unpaid` for `xstate.after.5000.order.open.unpaid`. Any other name is kept. */
+export function workName(name: string): string {
+  const own = Object.keys(OWN_TIMERS).find((one) => name.includes(one));
+  if (own) return OWN_TIMERS[own]!;
+  if (name.startsWith('troupe.schedule.')) return `schedule ${name.slice('troupe.schedule.'.length)}`;
+  const [, delay, state] = /^xstate\.after\.([^.]+)\.[^.]+\.?(.*)$/.exec(name) ?? [];
+  if (delay === undefined) return name;
+  return `after ${/^\d+$/.test(delay) ? `${Number(delay) / 1_000} s` : delay}${state && ` in ${state}`}`;
+}
+
+/** The same for a timer of an inspection, which lacks the prefix `xstate.after.`. */
+export function inspectedTimerName(name: string): string {
+  const isAfter = !/^(troupe|kernel|xstate)\./.test(name) && name.split('.').length > 2;
+  return workName(isAfter ? `xstate.after.${name}` : name);
 }

@@ -144,7 +144,8 @@ test("Prometheus scrapes a replica, and the checklist's alert follows a stalled 
     rule_files: ['rules.yml'],
     scrape_configs: [{ job_name: 'actors', static_configs: [{ targets }] }],
   };
-  const rules = /```yaml\n(.*?)```/s.exec(readFileSync('docs/guides/production.md', 'utf8'))![1]!;
+  const guide = readFileSync('docs/guides/production.md', 'utf8');
+  const rules = readFileSync(/rule_files: \[node_modules\/troupe\/(.*)\]/.exec(guide)![1]!, 'utf8');
   writeFileSync(join(server.directory, 'rules.yml'), rules);
   writeFileSync(join(server.directory, 'prometheus.yml'), JSON.stringify(config));
   const address = `127.0.0.1:${await freePort('127.0.0.1')}`;
@@ -163,10 +164,10 @@ test("Prometheus scrapes a replica, and the checklist's alert follows a stalled 
   const pid = Number(readFileSync(join(server.directory, 'pid'), 'utf8'));
   try {
     for (const name of rules.match(/troupe_\w+/g)!) await holds(name);
-    expect(await query('ALERTS')).toBeUndefined();
+    await holds('absent(ALERTS)');
     process.kill(pid, 'SIGSTOP');
     for (const one of [app, web]) expect(await one.health()).toMatchObject({ live: true, ready: false });
-    await holds('ALERTS{alertname="ReplicaNotReady"}');
+    await holds('ALERTS{alertname="TroupeReplicaNotReady"}');
     process.kill(pid, 'SIGCONT');
     await holds('troupe_ready == 1');
   } finally {

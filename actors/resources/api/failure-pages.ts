@@ -14,7 +14,7 @@ import {
   overdueFailure,
   unservedFailure,
 } from '../../../schemas/custom/failures.ts';
-import { timerName } from '../../../schemas/custom/work-names.ts';
+import { workName } from '../../../schemas/custom/work-names.ts';
 import { type DeadLetter, deadLetterKind } from '../../../schemas/dead-letter.ts';
 import { orElse, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
@@ -191,7 +191,7 @@ function failureIn(
 function overdueIn({ actor }: ActorRecord, nowMs: number) {
   const [first] = Object.entries(actor.deadlines).sort(([, left], [, right]) => left - right);
   if (!first || actor.isPaused || first[1] > nowMs - OVERDUE_MS) return undefined;
-  return overdueFailure(timerName(first[0]), timestamp(first[1]));
+  return overdueFailure(workName(first[0]), timestamp(first[1]));
 }
 
 function hasUnfinishedWork(record: ActorRecord): boolean {

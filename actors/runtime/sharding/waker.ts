@@ -79,8 +79,11 @@ export class Waker {
         world.trace.log('warn', 'cannot read the index of timers', { message: String(error) });
     };
     const policy = { clock: world.clock, delayMs: RETRY_DELAY, onError };
+    const share = () => {
+      for (const plural of this.hosts.keys()) index.followed.set(`${WAKE_TERM} ${plural}`, this.entries);
+    };
     void keepRunning(policy, stopped, () =>
-      index.follow(WAKE_TERM, stopped, (key, entry) => this.onEntry(key, entry)),
+      index.follow(WAKE_TERM, stopped, (key, entry) => this.onEntry(key, entry), share),
     );
     void keepRunning(policy, stopped, async (progressed) => {
       while (!stopped.aborted) {

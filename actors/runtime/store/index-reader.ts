@@ -24,7 +24,14 @@ const MAX_UNKNOWN = 1_000;
 const PARALLEL_READS = 4;
 
 /** What the readers of one process share. */
-const sharedParts = new WeakMap<object, { readonly turns: Semaphore; readonly recent: RecentHeaders }>();
+const sharedParts = new WeakMap<object, SharedParts>();
+
+interface SharedParts {
+  readonly turns: Semaphore;
+  readonly recent: RecentHeaders;
+  /** By `<term> <plural>`, the entries that a follower has in memory. They may include other kinds. */
+  readonly followed: Map<string, ReadonlyMap<string, IndexEntry>>;
+}
 
 export interface Found<T> {
   /** By actor key. */
@@ -57,6 +64,7 @@ export interface LookUpLimits {
 /** Errors of all methods: those of the store. */
 export class IndexReader {
   readonly rules: IndexRules;
+  readonly followed: SharedParts['followed'];
   private readonly bucket: EpochBucket;
   private readonly clock: Clock;
   private readonly turns: Semaphore;
@@ -67,9 +75,11 @@ export class IndexReader {
     const shared = sharedParts.get(scope) ?? {
       turns: new Semaphore(PARALLEL_READS),
       recent: new RecentHeaders(),
+      followed: new Map(),
     };
     sharedParts.set(scope, shared);
     this.turns = shared.turns;
+    this.followed = shared.followed;
     this.recentHeaders = shared.recent;
     this.clock = clock;
     this.bucket = bucket;
@@ -103,7 +113,11 @@ export class IndexReader {
     const isDue = (at = 0) => at <= (dueBy ?? Infinity);
     const after = await this.checkpoint(plural);
     const keys = new Map<string, number>();
-    if (after > 0) {
+    // A follower can lag, which matters little for an entry that has long been due.
+    const followed = dueBy === undefined ? undefined : this.followed.get(`${term} ${plural}`);
+    for (const [key, { at, revision }] of followed ?? [])
+      if (isDue(at) && isOfKind(key, plural) && accepts(key)) keys.set(key, revision);
+    if (after > 0 && !followed) {
       await untilCurrent(readEntries(this.bucket, { filter: entryFilter(term), signal }), (entry) => {
         const key = parseEntryKey(entry.key)?.actorKey;
         if (dueBy !== undefined && !isDue(decodeEntry(entry)?.at)) return;
@@ -170,6 +184,7 @@ export class IndexReader {
     term: string,
     signal: AbortSignal,
     listener: (actorKey: string, entry: IndexEntry | undefined) => void,
+    onCurrent?: () => void,
   ): Promise<void> {
     const { bucket } = this;
     const filter = entryFilter(term);
@@ -180,6 +195,7 @@ export class IndexReader {
     // nats-server 2.9 can skip writes made while it creates the consumer of a snapshot.
     const after = await bucket.lastRevision();
     await untilCurrent(readEntries(bucket, { filter, signal }), report);
+    onCurrent?.();
     for await (const event of followEntries(bucket, this.clock, { filter, after, signal }))
       if (event.type === 'entry') report(event.entry);
   }

@@ -180,6 +180,11 @@ export const OPERATIONS: Record<string, Operation> = {
       await expect(note('unowned').send({ type: 'settle' })).rejects.toThrow('length');
     },
   },
+  'list failures': {
+    // Each kind is searched.
+    grows: { kinds: READS },
+    run: async ({ api }) => expect(await api.failures()).toMatchObject([{ name: 'settle', messages: 1 }]),
+  },
   redeliver: {
     async run({ api, note }) {
       await note('unowned').send({ type: 'set', fields: { owner: 'bob', count: 0 } });

@@ -1,0 +1,104 @@
+// The parts of `troupe_failures` that no actor's owner can count: dead letters, and kinds without a replica. One host
+// reports each, so that the sum over all hosts is right.
+import { fromToken } from '../../messaging/identity.ts';
+import type { LabeledCounter } from '../../messaging/telemetry/metrics.ts';
+import { storagePlural } from '../../schemas/custom/custom-kind.ts';
+import { definitionKind } from '../../schemas/custom/definition.ts';
+import { kindOfDeadLetter } from '../../schemas/custom/failures.ts';
+import { type DeadLetter, deadLetterKind } from '../../schemas/dead-letter.ts';
+import { hasHost, readEntries, succeedsWithin } from '../runtime/index.ts';
+import type { Host } from './host.ts';
+
+/** The host with the shard of this name counts the dead letters. */
+const COUNTER = { plural: deadLetterKind.plural, namespace: '', name: 'count' };
+/** A scrape waits this long for a new count, and then gets the previous one. */
+const WAIT_MS = 2_000;
+/** After a count, the next one waits this many times as long as it took. */
+const PAUSE_FACTOR = 20;
+
+const countsByHost = new WeakMap<Host, DeadLetterCounts>();
+
+/** `served` has the kinds that this process runs. */
+export async function addSharedFailures(
+  host: Host,
+  served: readonly (string | undefined)[],
+  failures: LabeledCounter,
+): Promise<void> {
+  if (host.hostedKind) return;
+  const hosted = host.registry.all.flatMap(({ isHosted, kind }) => (isHosted ? kind.plural : []));
+  const addUnserved = async (plural: string) => {
+    if (!host.hasLease({ plural: definitionKind.plural, namespace: '', name: fromToken(plural) })) return;
+    const isWaiting = !served.includes(plural) && (await isUnservedWithActors(host, plural));
+    failures.add([plural, 'unserved'], Number(isWaiting));
+  };
+  const addLetters = async () => {
+    if (!host.hasLease(COUNTER)) return;
+    const letters = countsByHost.get(host) ?? new DeadLetterCounts(host);
+    countsByHost.set(host, letters);
+    await succeedsWithin(host.world.clock, WAIT_MS, letters.update());
+    if (!letters.counts) return;
+    for (const plural of new Set([...hosted, ...letters.counts.keys()]))
+      failures.add([plural, 'deadLetter'], letters.counts.get(plural) ?? 0);
+  };
+  const unserved = Promise.all(hosted.map(addUnserved));
+  await Promise.all([succeedsWithin(host.world.clock, WAIT_MS, unserved), addLetters()]);
+}
+
+async function isUnservedWithActors(host: Host, plural: string): Promise<boolean> {
+  const { world, subjects, view, bucket, index, stopped: signal } = host;
+  if (await hasHost(world.bus, subjects, plural)) return false;
+  if (view.idle.isWhole(plural)) return view.count(plural) > 0;
+  return index.inTurn(async () => {
+    for await (const event of readEntries(bucket, { filter: `${plural}.>`, headersOnly: true, signal }))
+      if (event.type === 'entry' && event.entry.operation === 'put') return true;
+    return false;
+  });
+}
+
+/** The view omits most of many dead letters, so they are read again after a change, and not kept. */
+class DeadLetterCounts {
+  /** By plural. Undefined until they have been read once. */
+  counts: ReadonlyMap<string, number> | undefined;
+  private readonly host: Host;
+  private hasChanged = true;
+  private nextAtMs = 0;
+  private counting: Promise<void> | undefined;
+
+  constructor(host: Host) {
+    this.host = host;
+    host.view.onChange(() => {
+      this.hasChanged = true;
+    }, [COUNTER.plural]);
+  }
+
+  /** Errors: those of the store. */
+  async update(): Promise<void> {
+    if (this.hasChanged && this.host.world.clock.monotonic() >= this.nextAtMs) {
+      this.counting ??= this.count().finally(() => {
+        this.counting = undefined;
+      });
+    }
+    await this.counting;
+  }
+
+  private async count(): Promise<void> {
+    const { view, world } = this.host;
+    const startMs = world.clock.monotonic();
+    const isInMemory = view.idle.isWhole(COUNTER.plural);
+    const counts = new Map<string, number>();
+    this.hasChanged = false;
+    try {
+      for await (const entry of view.idle.records(COUNTER.plural)) {
+        const plural = storagePlural(String(kindOfDeadLetter(entry.record.object as DeadLetter)));
+        counts.set(plural, (counts.get(plural) ?? 0) + 1);
+        entry.compact();
+      }
+    } catch (error) {
+      this.hasChanged = true;
+      throw error;
+    }
+    this.counts = counts;
+    const endMs = world.clock.monotonic();
+    this.nextAtMs = isInMemory ? 0 : endMs + PAUSE_FACTOR * (endMs - startMs);
+  }
+}

@@ -1,0 +1,76 @@
+# Prometheus rules for actors: for the replicas of `serve`, and for a cluster's hosts and services.
+# Scrape every replica, and list this file under `rule_files`. docs/operations/monitoring.md explains the metrics.
+groups:
+  - name: troupe-actors
+    rules:
+      - alert: TroupeActorsFailed
+        expr: sum by (resource) (troupe_failures{sort="failed"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: An error has stopped {{ $value }} actors of {{ $labels.resource }}.
+          description: &repair Run `troupe actor failures -A`, deploy a fix, and run the command that it prints.
+      - alert: TroupeWorkKeepsFailing
+        expr: sum by (resource) (troupe_failures{sort="failing"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The work of {{ $value }} actors of {{ $labels.resource }} has been failing for five minutes.
+          description: *repair
+      - alert: TroupeActorsStuck
+        expr: sum by (resource) (troupe_failures{sort="stuck"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} actors of {{ $labels.resource }} cannot get past a step.'
+          description: *repair
+      - alert: TroupeDeadLetters
+        expr: sum by (resource) (troupe_failures{sort="deadLetter"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} messages of {{ $labels.resource }} were not applied.'
+          description: *repair
+      - alert: TroupeTimersOverdue
+        expr: sum by (resource) (troupe_failures{sort="overdue"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} actors of {{ $labels.resource }} have a timer that is more than a minute late.'
+          description: Check the load and the log of the replicas, and whether the store is full.
+      - alert: TroupeKindUnserved
+        expr: max by (resource) (troupe_failures{sort="unserved"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: No replica serves {{ $labels.resource }}, so its actors do not run.
+          description: Start the service that passes the kind to serve() or hostKinds().
+      - alert: TroupeUpgradeSlow
+        expr: max by (resource) (troupe_upgrade_in_progress) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: The actors of {{ $labels.resource }} have been upgrading for 30 minutes.
+          description: '`troupe rollout status KIND` shows the progress.'
+      - alert: TroupeUpgradeIncomplete
+        expr: max by (resource) (troupe_upgrade_skipped_actors) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} actors of {{ $labels.resource }} are not upgraded.'
+          description: Resume the paused actors, and repair the failed ones.
+      # A process that is down reports nothing, so the rules above cannot fire.
+      - alert: TroupeNoReplicas
+        expr: absent(troupe_shards)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No replica or host reports metrics.
+          description: Check that they run, and that Prometheus scrapes them.
+      - alert: TroupeReplicaNotReady
+        expr: troupe_ready == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} cannot serve requests.'
+          description: The `reason` of app.health() says why.

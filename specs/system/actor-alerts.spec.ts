@@ -1,0 +1,64 @@
+// The alert rules of the package, run by promtool on the series that an app reports.
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { defineKind, serve } from 'troupe/actors';
+import { createMachine } from 'xstate';
+
+const RULES = resolve('examples/monitoring/actor-alerts.yaml');
+const ALERTS = {
+  TroupeActorsFailed: /sort="failed"/,
+  TroupeWorkKeepsFailing: /sort="failing"/,
+  TroupeActorsStuck: /sort="stuck"/,
+  TroupeDeadLetters: /sort="deadLetter"/,
+  TroupeTimersOverdue: /sort="overdue"/,
+  TroupeKindUnserved: /sort="unserved"/,
+  TroupeUpgradeSlow: /upgrade_in_progress/,
+  TroupeUpgradeIncomplete: /upgrade_skipped/,
+};
+
+/** Only `alert` fires after 35 minutes of these samples, and nothing fires in the first half minute. */
+function scenario(samples: (readonly [series: string, value: string])[], alert?: string) {
+  const expr = 'count by (alertname) (ALERTS{alertstate="firing"})';
+  return {
+    name: alert ?? 'healthy',
+    interval: '30s',
+    input_series: samples.map(([series, value]) => ({ series, values: `${value}+0x80` })),
+    promql_expr_test: [
+      { expr, eval_time: '30s', exp_samples: [] },
+      { expr, eval_time: '35m', exp_samples: alert ? [{ labels: `{alertname="${alert}"}`, value: 1 }] : [] },
+    ],
+  };
+}
+
+test('each alert fires for its sort of failure, and none for a healthy app', async () => {
+  const Order = defineKind({ kind: 'Order', machine: createMachine({}) });
+  await using app = await serve({ kinds: [Order], time: 'virtual' });
+  const lines = (await app.metrics()).matchAll(
+    /^(troupe_(?:failures|ready|shards|upgrade_\w+)\b\S*) (\d+)$/gm,
+  );
+  const healthy = [...lines].map(([, series, value]) => [series!, value!] as const);
+  const changed = (pattern: RegExp, to: string) =>
+    healthy.map(([series, value]) => [series, pattern.test(series) ? to : value] as const);
+  const tests = [
+    scenario(healthy),
+    scenario([], 'TroupeNoReplicas'),
+    scenario(changed(/troupe_ready/, '0'), 'TroupeReplicaNotReady'),
+    ...Object.entries(ALERTS).map(([alert, pattern]) => scenario(changed(pattern, '3'), alert)),
+  ];
+  const shipped = [...readFileSync(RULES, 'utf8').matchAll(/alert: (\w+)/g)].map(([, name]) => name);
+  expect(tests.map(({ name }) => name).sort()).toEqual([...shipped, 'healthy'].sort());
+  const directory = mkdtempSync(join(tmpdir(), 'troupe-alerts-'));
+  try {
+    const file = join(directory, 'tests.yaml');
+    writeFileSync(file, JSON.stringify({ rule_files: [RULES], evaluation_interval: '30s', tests }));
+    const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' });
+    expect({ status, output: stdout + stderr }).toEqual({
+      status: 0,
+      output: expect.stringContaining('SUCCESS'),
+    });
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});

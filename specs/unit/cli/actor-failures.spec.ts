@@ -1,0 +1,105 @@
+// `troupe actor failures`, and what `troupe why` says about failed work, against a host and one replica.
+import { assign, createMachine } from 'xstate';
+import { type KindHosts, startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { actorProblems } from '../../../cli/actor/problems.ts';
+import { defineKind } from '../../../index.ts';
+import { seededRandom } from '../../../messaging/memory/index.ts';
+import { silentTrace } from '../../../messaging/system/index.ts';
+import { Rig } from './rig.ts';
+
+const fail = (message: string) =>
+  assign(function turn() {
+    throw new Error(message);
+  });
+const Door = defineKind({
+  kind: 'Door',
+  machine: createMachine({
+    initial: 'closed',
+    states: {
+      closed: { on: { jam: 'jammed', lock: 'locked', kick: { actions: fail('ouch\n\u001b[2J') } } },
+      locked: { after: { 3600000: 'closed' } },
+      jammed: { after: { 1: { actions: fail('rust') } } },
+    },
+  }),
+});
+
+let rig: Rig;
+let service: KindHosts;
+
+beforeAll(async () => {
+  rig = await Rig.start();
+  const { clock, network, client } = rig;
+  const [bus, store] = [network.bus('s1'), network.store('s1')];
+  const world = { clock, random: seededRandom('s1'), trace: silentTrace, bus, store };
+  service = await startKindHosts({ world, cluster: 'dev', name: 's1', definitions: [Door] });
+  for (const id of ['a', 'b', { namespace: 'kube-system', id: 'c' }]) {
+    await client.actor(Door, id).send({ type: 'jam' });
+    await client.actor(Door, id).until(({ status }) => 'conditions' in status);
+  }
+  await client.actor(Door, 'locked').send({ type: 'lock' });
+  await client.actor(Door, 'x,y').apply({} as never);
+  await expect(client.actor(Door, 'x,y').send({ type: 'kick' })).rejects.toThrow('ouch');
+  for await (const { type } of client.watch('deadletters')) if (type === 'ADDED') break;
+});
+
+afterAll(() => rig.stop());
+
+const run = (line: string) => rig.run(`actor failures ${line}`);
+
+test('it prints each cause with its count, stack, samples and next command', async () => {
+  const { items } = JSON.parse((await run('doors -o json')).out);
+  const stuck = items.find(({ sort }: any) => sort === 'stuck');
+  expect(items).toHaveLength(2);
+  const { out, code } = await run(`--cause ${stuck.cause}`);
+  expect(code).toBe(0);
+  expect(out).toMatch(
+    new RegExp(`^${stuck.cause}  doors: stuck.*StepFailed \\(2 actors\\)\n  Error: .*rust\n +at .*turn`),
+  );
+  expect(out).toMatch(/\n {2}Seen: +first \d+s ago, last \d+s ago\n/);
+  expect(out).toContain(`  Actors:   a, b\n  Next:     troupe actor retry doors --cause ${stuck.cause}\n`);
+  expect((await run('-A')).out).toContain(`--cause ${stuck.cause} -A\n`);
+  expect((await run('-n kube-system')).out).toContain(`--cause ${stuck.cause} -n kube-system\n`);
+  expect(await run('-n kube-public')).toEqual({
+    code: 0,
+    out: '',
+    err: 'No failures found in kube-public namespace.\n',
+  });
+});
+
+test('the text of an error stays on its line, and cannot control the terminal', async () => {
+  const { out } = await run('');
+  expect(out).toMatch(
+    /doors: dead letters of kick, STEP_FAILED \(1 actor, 1 message\)\n {2}Error: .*ouch\\n.*\[2J/,
+  );
+  expect(out).not.toContain('\u001b');
+});
+
+test.each([
+  ['pods', 'pod is not a kind from defineKind'],
+  ['--cause 3fa1', '8 hexadecimal digits'],
+  ['-o name', 'json,yaml'],
+  ['doors doors', 'argument'],
+])('"%s" fails with: %s', async (line, text) => {
+  expect(await run(line)).toEqual({ code: 1, out: '', err: expect.stringContaining(text) });
+});
+
+test('why names a dead letter and an overdue timer, unless the actor is paused', async () => {
+  expect((await rig.run('why door x,y')).out).toMatch(
+    /DeadLetter: kick was not applied \(cause \w{8}\): .*ouch/,
+  );
+  const later = Object.create(rig.client, { clock: { value: { now: () => rig.clock.now() + 7_200_000 } } });
+  later.list = rig.client.list.bind(rig.client);
+  const problems = async () => actorProblems(later, Door.kind, await rig.client.get('doors', 'locked'));
+  expect(await problems()).toEqual([
+    { reason: 'Overdue', message: 'the timer "after 3600 s in locked" was due 60m ago' },
+  ]);
+  await rig.client.actor(Door, 'locked').pause();
+  expect(await problems()).toEqual([]);
+});
+
+test('a kind without a replica comes first', async () => {
+  await service.stop();
+  expect((await run('')).out).toMatch(
+    /^\w{8} {2}doors: no replica .*\n {2}Error: +no replica serves the kind Door/,
+  );
+});
