@@ -4,7 +4,7 @@ import { type ActorId, hashOf } from '../messaging/identity.ts';
 import type { ActorInspection } from '../messaging/inspection.ts';
 import { idOf } from '../schemas/custom/actor-name.ts';
 import { CAUSE_ID, type FailureCause, unservedFailure } from '../schemas/custom/failures.ts';
-import { deadLetterKind } from '../schemas/dead-letter.ts';
+import { type DeadLetter, deadLetterKind } from '../schemas/dead-letter.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Kind } from '../schemas/kind.ts';
 import { checkArgument, fields, must, text } from '../schemas/options.ts';
@@ -44,6 +44,8 @@ export const FAILURES_OPTIONS = fields<FailuresOptions>({
 export const GROUP_LIMITS = { causes: 1_000, receivers: 500_000 };
 const SAMPLES = 5;
 const OTHER = 'other';
+/** Matches every actor. Unlike other lists, one by record version does not wait for an upgrade. */
+const ANY_VERSION = 'recordVersion!=0';
 
 /**
  * Yields the pages of a kind's failed actors, or of all dead letters. Pass a page's `metadata.continue` to resume after
@@ -82,7 +84,11 @@ export async function findFailures(
       for await (const page of failurePages(client, collection, { cause })) groups.add(page);
       const unserved = { ...unservedFailure(kind.kind), kind: qualifiedKindName(kind) };
       const isWanted = kind.isSelectableByState && (cause ?? unserved.cause) === unserved.cause;
-      if (isWanted && (await isUnserved(client, collection)) && (await hasObjects(client, collection)))
+      if (
+        isWanted &&
+        (await isUnserved(client, collection)) &&
+        (await findObject(client, collection, ANY_VERSION))
+      )
         groups.groupOf(unserved);
     } catch (error) {
       if (kind === named || !hasCode(error, 'FORBIDDEN')) throw error;
@@ -106,15 +112,39 @@ export async function isUnserved(client: Pick<Client, 'raw'>, id: ActorId): Prom
   }
 }
 
+/** One that is addressed to the actor. It can be in any namespace, so all are searched if the user may list them. */
+export async function firstDeadLetter(
+  client: Client,
+  kind: Kind,
+  { namespace, name }: ObjectName,
+): Promise<DeadLetter | undefined> {
+  const escaped = name.replace(/[\\,=]/g, '\\$&');
+  const fieldSelector = `spec.receiver.kind=${qualifiedKindName(kind)},spec.receiver.name=${escaped}`;
+  const search = (within?: string) =>
+    findObject<DeadLetter>(
+      client,
+      collectionOf(deadLetterKind, within),
+      fieldSelector,
+      ({ spec }) => (spec?.receiver?.namespace ?? '') === namespace,
+    );
+  return search().catch((error) => (hasCode(error, 'FORBIDDEN') ? search(namespace) : Promise.reject(error)));
+}
+
 /** A page of a large kind can be empty although more follow. */
-async function hasObjects(client: Client, collection: ActorId): Promise<boolean> {
+async function findObject<T>(
+  client: Client,
+  collection: ActorId,
+  fieldSelector?: string,
+  accepts: (object: T) => boolean = () => true,
+): Promise<T | undefined> {
   let token: string | undefined;
   do {
-    const { items, metadata } = (await client.raw.list(collection, { limit: 1, continue: token })).list;
-    if (items.length > 0) return true;
-    token = metadata.continue;
+    const { list } = await client.raw.list(collection, { fieldSelector, limit: 16, continue: token });
+    const found = (list.items as T[]).find(accepts);
+    if (found) return found;
+    token = list.metadata.continue;
   } while (token);
-  return false;
+  return undefined;
 }
 
 type Latest = FailureList['causes'][number];

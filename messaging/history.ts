@@ -41,6 +41,8 @@ export interface ChangeCause {
   readonly from?: string;
   /** The event or operation on a user's actor, the timer that fired, or the event that led to a quarantine. */
   readonly name?: string;
+  /** If the message is the result of a handler or an invocation: your name of it. */
+  readonly work?: string;
   /** The number of further events that a user's actor handled in the same commit. */
   readonly others?: number;
   /** Set if the message or timer is the failure of a handler or an invocation. */

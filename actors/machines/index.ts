@@ -46,6 +46,7 @@ export { CALL_ACTIONS, type Returned } from './handlers/call-actions.ts';
 export { failureOf, isSendPending, replyToCallWait } from './handlers/call-outcomes.ts';
 export { scopeOfInvocation } from './invocations/live-actor.ts';
 export { type Invocation, invocationOf, type RetryPolicy, withRetry } from './invocations/retry.ts';
+export { finishedWorkName } from './invocations/work.ts';
 export { EDITED, isOutdated, releaseDigest } from './lifecycle/release.ts';
 export { shapeText } from './lifecycle/shape-text.ts';
 export { upgradeStep } from './lifecycle/upgrade-record.ts';

@@ -4,6 +4,7 @@ import { type Failure, findFailures, usersKinds } from '../../client/failures.ts
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { failureHeading, impactText } from '../../schemas/custom/failure-text.ts';
 import { CAUSE_ID } from '../../schemas/custom/failures.ts';
+import { readableError } from '../../schemas/custom/work-names.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -78,7 +79,7 @@ function formatFailure(failure: Failure, nowMs: number, maxFrames: number): stri
   const frames = stack.split('\n').flatMap((line) => line.trim() || []);
   const ids = samples.map(({ id }) => id).concat(actors > samples.length ? '...' : []);
   const rows: [label: string, text: string | undefined][] = [
-    ['Error:', message],
+    ['Error:', readableError(message)],
     ...frames.slice(0, maxFrames).map((frame): [string, string] => ['', `  ${frame}`]),
     ['Seen:', firstSeen && lastSeen && `first ${ago(firstSeen)}, last ${ago(lastSeen)}`],
     ['Release:', release],

@@ -1,13 +1,11 @@
 // Finds the problems of a user's actor that no condition shows: a missing replica, an overdue timer and dead letters.
-import { isUnserved } from '../../client/failures.ts';
+import { firstDeadLetter, isUnserved } from '../../client/failures.ts';
 import type { Client } from '../../client/index.ts';
-import { qualifiedKindName } from '../../client/target.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { failureOfDeadLetter, OVERDUE_MS, unservedFailure } from '../../schemas/custom/failures.ts';
 import { stuckConditionOf } from '../../schemas/custom/stuck.ts';
 import { inspectedTimerName } from '../../schemas/custom/work-names.ts';
-import type { DeadLetter } from '../../schemas/dead-letter.ts';
 import { conditionOf, type Problem } from '../../schemas/diagnosis/cause.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
@@ -29,7 +27,7 @@ export async function actorProblems(client: Client, kind: Kind, object: KubeObje
   const { namespace = '', name } = object.metadata;
   const [inspection, letter] = await Promise.all([
     client.raw.ask('inspect', { plural: kind.plural, namespace, name }).catch(unlessRefused),
-    firstDeadLetter(client, kind, object).catch(unlessRefused),
+    firstDeadLetter(client, kind, { namespace, name }).catch(unlessRefused),
   ]);
   const { isUnserved, actor } = (inspection?.value ?? {}) as Partial<ActorInspection>;
   const mayWait = stuckConditionOf(object) || conditionOf(object, 'Paused');
@@ -51,29 +49,6 @@ export async function actorProblems(client: Client, kind: Kind, object: KubeObje
 function noHost({ kind }: Kind): Problem {
   const { reason, message } = unservedFailure(kind);
   return { reason, message };
-}
-
-/** A dead letter is in the namespace of its sender, so all are searched if the user may list them. */
-async function firstDeadLetter(
-  client: Client,
-  kind: Kind,
-  object: KubeObject,
-): Promise<DeadLetter | undefined> {
-  const { namespace, name } = object.metadata;
-  const escaped = name.replace(/[\\,=]/g, '\\$&');
-  const fieldSelector = `spec.receiver.kind=${qualifiedKindName(kind)},spec.receiver.name=${escaped}`;
-  const search = async (within?: string) => {
-    let token: string | undefined;
-    do {
-      const options = { namespace: within, fieldSelector, limit: 16, continue: token };
-      const { items, metadata } = await client.list('deadletters', options);
-      const found = (items as DeadLetter[]).find(({ spec }) => spec?.receiver?.namespace === namespace);
-      if (found) return found;
-      token = metadata.continue;
-    } while (token);
-    return undefined;
-  };
-  return search().catch((error) => (hasCode(error, 'FORBIDDEN') ? search(namespace) : Promise.reject(error)));
 }
 
 function unlessRefused(error: unknown): undefined {

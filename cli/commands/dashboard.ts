@@ -25,7 +25,10 @@ export const command: CommandDefinition<DashboardFlags> = {
   declare(command) {
     command
       .option('--port <number>', 'port on 127.0.0.1 (default: a free one)')
-      .option('--allow-send', 'let the page send events to actors (default: only without a cluster)')
+      .option(
+        '--allow-send',
+        'let the page send events to actors and repair them (default: only without a cluster)',
+      )
       .option('--no-allow-send', 'keep the page read-only')
       .option('--replay <file>', 'show a run of "troupe sim" instead of a cluster')
       .option(

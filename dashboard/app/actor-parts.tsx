@@ -4,7 +4,7 @@ import type { Line } from '../model/conversation.ts';
 import { stateLabel, toneOfState } from '../model/states.ts';
 import type { Actor } from './actor.ts';
 import { Empty, Loaded } from './notices.tsx';
-import { partyIn, timeText, usePage } from './page.ts';
+import { partyIn, shownName, timeText, usePage } from './page.ts';
 import { StatechartView } from './statechart.tsx';
 
 export function ActorTitle({
@@ -23,10 +23,15 @@ export function ActorTitle({
       <div>
         <small class="muted">{namespace ? `${kind} in ${namespace}` : kind}</small>
         <h1>
-          {name}{' '}
+          {shownName(page, actor.key, name)}{' '}
           {(item?.status || isMissing) && (
             <span class="pill">
               {item?.status ?? (page.route.at === undefined ? 'Does not exist' : 'Did not exist')}
+            </span>
+          )}{' '}
+          {actor.details.data?.isPaused && (
+            <span class="pill" data-health="warn">
+              Paused
             </span>
           )}
         </h1>
@@ -102,6 +107,19 @@ export function MessageList({
         </li>
       ))}
     </ol>
+  );
+}
+
+/** Its first frame, which opens the others. */
+export function Stack({ stack }: { readonly stack: string }): VNode {
+  const [first, ...others] = stack.split('\n').flatMap((line) => line.trim() || []);
+  return (
+    <details>
+      <summary>
+        <code>{first}</code>
+      </summary>
+      <pre>{others.join('\n')}</pre>
+    </details>
   );
 }
 

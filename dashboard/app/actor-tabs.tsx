@@ -1,14 +1,15 @@
-// The details of an actor: messages, YAML, Events, and a pod's logs and scheduling. A tab with `isPresentOnly` is
-// hidden for a past time and in a replay. A placement report's `decided` is the recorded scheduling decision.
+// The details of an actor: messages, YAML, its log, Events, and a pod's logs and scheduling. A tab with `isPresentOnly`
+// is hidden for a past time and in a replay. A placement report's `decided` is the recorded scheduling decision.
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { LogRange } from '../../messaging/actor-log.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { EventRow } from '../model/protocol.ts';
 import { type Actor, POLL_MS } from './actor.ts';
 import { MessageList } from './actor-parts.tsx';
 import { apiUrl } from './api.ts';
 import { Empty, Loaded } from './notices.tsx';
-import { canSendTo, timeText, usePage } from './page.ts';
+import { canSendTo, isUsersActor, timeText, usePage } from './page.ts';
 import { useQuery } from './query.ts';
 import { SendForm } from './send-form.tsx';
 
@@ -18,10 +19,12 @@ interface TabProps {
 
 const MAX_LINES = 200;
 const MAX_NODES = 100;
+const MAX_ENTRY_LENGTH = 2_000;
 
 const TABS = [
   { id: 'messages', title: 'Messages', Content: Messages },
   { id: 'yaml', title: 'YAML', Content: Yaml },
+  { id: 'log', title: 'Log', Content: Log, isPresentOnly: true },
   { id: 'events', title: 'Events', Content: Events, isPresentOnly: true },
   { id: 'logs', title: 'Logs', Content: Logs, isPresentOnly: true, isForPods: true },
   { id: 'why', title: 'Scheduling', Content: Scheduling, isPresentOnly: true, isForPods: true },
@@ -35,7 +38,9 @@ export function ActorTabs({ actor }: TabProps): VNode {
   const isPresent = route.at === undefined && !session.run;
   const tabs = TABS.filter(
     ({ isForPods, isPresentOnly }) => (isPod || !isForPods) && (isPresent || !isPresentOnly),
-  ).filter(({ id }) => id !== 'send' || canSendTo(page, actor.key));
+  ).filter(({ id }) =>
+    id === 'send' ? canSendTo(page, actor.key) : id !== 'log' || isUsersActor(page, actor.key),
+  );
   const item = actor.details.data?.item;
   const first = isPod && item?.health === 'bad' && !item.node ? 'why' : 'messages';
   const current = tabs.find(({ id }) => id === (route.tab ?? first)) ?? tabs[0]!;
@@ -54,11 +59,62 @@ export function ActorTabs({ actor }: TabProps): VNode {
 }
 
 function Messages({ actor }: TabProps): VNode {
-  return <MessageList actor={actor} lines={actor.lines.slice(-MAX_LINES)} />;
+  // Each row shows the state that it led to, so Troupe's facts about that would only repeat it.
+  const repeats = isUsersActor(usePage(), actor.key) ? ['created', 'transitioned'] : [];
+  const lines = actor.lines.filter(({ type, name }) => type !== 'fact' || !repeats.includes(name));
+  return <MessageList actor={actor} lines={lines.slice(-MAX_LINES)} />;
 }
 
 function Yaml({ actor }: TabProps): VNode {
   return <Loaded result={actor.details}>{({ yaml }) => <pre>{yaml}</pre>}</Loaded>;
+}
+
+/** The log of a user's actor, newest first. */
+function Log({ actor: { key, inspection } }: TabProps): VNode {
+  const [before, setBefore] = useState<number>();
+  const reloadKey = inspection.data?.actor?.revision;
+  return (
+    <Loaded result={useQuery<LogRange>(apiUrl('log', { key, before }), { cacheKey: key, reloadKey })}>
+      {({ entries, first, last }) =>
+        last < first || last === 0 ? (
+          <Empty title="The log is empty" />
+        ) : (
+          <div class="scroll">
+            <table aria-label="Log">
+              <tbody>
+                {entries.toReversed().map(({ position, value }) => (
+                  <tr key={position}>
+                    <td class="muted">{position}</td>
+                    <td>
+                      <code>{shortened(JSON.stringify(value))}</code>
+                    </td>
+                  </tr>
+                ))}
+              </tbody>
+            </table>
+            <div class="controls">
+              <button type="button" disabled={before === undefined} onClick={() => setBefore(undefined)}>
+                Newest
+              </button>
+              <button
+                type="button"
+                disabled={(entries[0]?.position ?? 0) <= first}
+                onClick={() => setBefore(entries[0]!.position)}
+              >
+                Older
+              </button>
+            </div>
+          </div>
+        )
+      }
+    </Loaded>
+  );
+}
+
+function shortened(text: string): string {
+  return text.length > MAX_ENTRY_LENGTH
+    ? `${text.slice(0, MAX_ENTRY_LENGTH)}… (${text.length} characters)`
+    : text;
 }
 
 function Events({ actor: { key } }: TabProps): VNode {

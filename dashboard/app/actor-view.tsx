@@ -2,13 +2,19 @@
 // inspection's `owner` is the host that runs the actor, and `intensity` is its failure limit per `periodMs`, as in OTP.
 import type { ComponentChildren, VNode } from 'preact';
 import type { ActorInspection } from '../../messaging/inspection.ts';
+import { humanDuration } from '../../schemas/columns/age.ts';
+import { type FailureCause, OVERDUE_MS } from '../../schemas/custom/failures.ts';
+import { readableError } from '../../schemas/custom/work-names.ts';
 import { stateLabel, timerLabel } from '../model/states.ts';
 import { timeLabel } from '../timeline/axis.ts';
-import { type Actor, useActor } from './actor.ts';
-import { ActorChart, ActorTitle, NoSelection } from './actor-parts.tsx';
+import { type Actor, POLL_MS, useActor } from './actor.ts';
+import { ActorChart, ActorTitle, NoSelection, Stack } from './actor-parts.tsx';
 import { ActorTabs } from './actor-tabs.tsx';
+import { apiUrl } from './api.ts';
 import { ProblemNotice } from './notices.tsx';
-import { partyIn, usePage } from './page.ts';
+import { canSendTo, isUsersActor, partyIn, usePage } from './page.ts';
+import { useQuery } from './query.ts';
+import { RepairBar } from './repairs.tsx';
 
 export function ActorView(): VNode {
   const { object } = usePage().route;
@@ -16,7 +22,8 @@ export function ActorView(): VNode {
 }
 
 function SelectedActor({ object }: { readonly object: string }): VNode {
-  const { route, session } = usePage();
+  const page = usePage();
+  const { route, session } = page;
   const actor = useActor(object);
   const { data, problem } = actor.inspection;
   if (problem && !data) return <ProblemNotice problem={problem} />;
@@ -24,15 +31,39 @@ function SelectedActor({ object }: { readonly object: string }): VNode {
     <div class="actor">
       <ActorTitle actor={actor}>
         <References actor={actor} />
+        {canSendTo(page, object) && <RepairBar actor={actor} />}
       </ActorTitle>
       <section class="card chart" aria-label="Statechart">
         <ActorChart actor={actor} />
       </section>
       <div class="stack">
         {data && route.at === undefined && !session.run && <ActorSummary inspection={data} />}
+        {isUsersActor(page, object) && route.at === undefined && <FailedWork actor={actor} />}
         <ActorTabs actor={actor} />
       </div>
     </div>
+  );
+}
+
+/** What the summary has no room for: the stack of a stuck actor, and its dead letters. */
+function FailedWork({ actor }: { readonly actor: Actor }): VNode | null {
+  const { href, session } = usePage();
+  const stored = actor.inspection.data?.actor;
+  const url = session.run ? undefined : apiUrl('deadletter', { key: actor.key });
+  const options = { reloadKey: stored?.revision, pollIntervalMs: 4 * POLL_MS };
+  const letter = useQuery<{ cause?: FailureCause }>(url, options).data?.cause;
+  const stack = stored?.stuck?.stack;
+  if (!stack && !letter) return null;
+  return (
+    <section class="card cause" aria-label="Failed work" data-health="bad">
+      {stack && <Stack stack={stack} />}
+      {letter && (
+        <p>
+          <strong class="status">It has dead letters,</strong> such as <code>{letter.name}</code>:{' '}
+          {readableError(letter.message)} <a href={href({ view: 'failures' })}>Cause {letter.cause}</a>
+        </p>
+      )}
+    </section>
   );
 }
 
@@ -64,6 +95,11 @@ function SummaryField({
   );
 }
 
+function dueText(inMs: number): string {
+  if (inMs <= -OVERDUE_MS) return `Was due ${humanDuration(-inMs)} ago`;
+  return `Due in ${inMs > 600_000 ? humanDuration(inMs) : timeLabel(Math.max(0, Math.round(inMs / 1_000) * 1_000))}`;
+}
+
 function ActorSummary({
   inspection: { actor, owner },
 }: {
@@ -84,7 +120,7 @@ function ActorSummary({
         {timers.map(({ name, dueMs }) => (
           <div key={name}>
             <strong>{timerLabel(name)}</strong>
-            <small>{`Due in ${timeLabel(Math.max(0, Math.round((dueMs - nowMs) / 1_000) * 1_000))}`}</small>
+            <small>{dueText(dueMs - nowMs)}</small>
           </div>
         ))}
       </SummaryField>
@@ -95,11 +131,11 @@ function ActorSummary({
         >
           {quarantine ? 'Quarantined' : stuck ? 'Stuck' : activation?.failures ? 'Retrying' : 'Healthy'}
         </strong>
-        <small title={stuck?.stack}>
+        <small>
           {quarantine
             ? `Since ${quarantine.since}, on ${quarantine.event}: ${quarantine.message}`
             : stuck
-              ? `Since ${stuck.since}, ${stuck.reason}: ${stuck.message}`
+              ? `Since ${stuck.since}, ${stuck.reason}: ${readableError(stuck.message)}`
               : owner &&
                 `${activation?.failures ?? 0} of ${owner.intensity} failures in ${timeLabel(owner.periodMs)}`}
         </small>

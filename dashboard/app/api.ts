@@ -1,5 +1,5 @@
 // Requests to the dashboard's server.
-import type { Problem } from '../model/protocol.ts';
+import type { Health, Problem } from '../model/protocol.ts';
 import { formatRoute, parseRoute } from '../model/route.ts';
 
 export const DISCONNECTED: Problem = {
@@ -33,6 +33,24 @@ export async function request(url: string, signal?: AbortSignal, body?: string):
   const response = await fetch(url, { method: body === undefined ? 'GET' : 'POST', headers, signal, body });
   if (!response.ok) throw await response.json();
   return response;
+}
+
+/** What the page says after a write. */
+export interface Outcome {
+  readonly tone: Health;
+  readonly title: string;
+  readonly message?: string;
+}
+
+/** A string is sent as it is. Rejects as {@link request} does. */
+export async function post<T>(url: string, body: unknown): Promise<T> {
+  return (await request(url, undefined, typeof body === 'string' ? body : JSON.stringify(body))).json();
+}
+
+export function outcomeOfError(error: unknown): Outcome {
+  const { code, message } = problemOf(error);
+  const isUnknown = code === 'TIMEOUT' || code === 'DISCONNECTED';
+  return { tone: 'bad', title: isUnknown ? 'It may have been applied' : 'Not applied', message };
 }
 
 export function problemOf(error: unknown): Problem {

@@ -1,4 +1,4 @@
-// The frame of the page: it loads the objects for the route, and shows one of the four views.
+// The frame of the page: it loads the objects for the route, and shows one of the views.
 import type { VNode } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { parseSelector } from '../../schemas/selector.ts';
@@ -7,6 +7,7 @@ import { ALL_NAMESPACES } from '../model/route.ts';
 import { ActorView } from './actor-view.tsx';
 import { apiUrl, isOutage } from './api.ts';
 import { ConversationView } from './conversation-view.tsx';
+import { FailuresView } from './failures-view.tsx';
 import { Header } from './header.tsx';
 import { useShortcuts } from './keyboard.tsx';
 import { useLive } from './live.ts';
@@ -16,7 +17,13 @@ import { type Page, PageContext, useNavigation } from './page.ts';
 import { useQuery } from './query.ts';
 import { TimeCard } from './time-card.tsx';
 
-const VIEWS = { map: MapView, actor: ActorView, conversation: ConversationView, timeline: MapView };
+const VIEWS = {
+  map: MapView,
+  actor: ActorView,
+  conversation: ConversationView,
+  timeline: MapView,
+  failures: FailuresView,
+};
 
 export function App(): VNode {
   const { data, problem } = useQuery<SessionInfo>(apiUrl('session'));
@@ -72,7 +79,7 @@ function Frame({ session }: { readonly session: SessionInfo }): VNode {
           {parsed.left.message}
         </Notice>
       )}
-      {!fatal && (view === 'timeline' || at !== undefined) && <TimeCard />}
+      {!fatal && (view === 'timeline' || (at !== undefined && view !== 'failures')) && <TimeCard />}
       <main
         class={outage || (at !== undefined && past.isStale) ? 'stale' : ''}
         aria-busy={past.isStale && at !== undefined}

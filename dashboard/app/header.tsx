@@ -27,14 +27,18 @@ export function Header(): VNode {
         : ['good', 'Live'];
   return (
     <header class="top">
-      <a class="brand" href={href({ view: 'map', object: undefined })}>
+      <a class="brand" href={href({ view: session.isApplication ? 'failures' : 'map', object: undefined })}>
         <img src="/icon.svg" alt="" width="22" height="22" />
         <strong>Troupe</strong>
         <span class="muted">{session.title}</span>
       </a>
       <nav class="tabs" aria-label="Views">
-        {VIEWS.map((view) => (
-          <a key={view} href={href({ view })} aria-current={view === route.view ? 'page' : undefined}>
+        {VIEWS.filter((view) => view !== 'failures' || !session.run).map((view) => (
+          <a
+            key={view}
+            href={href(view === 'failures' ? { view, at: undefined } : { view })}
+            aria-current={view === route.view ? 'page' : undefined}
+          >
             {view[0]!.toUpperCase() + view.slice(1)}
           </a>
         ))}
@@ -54,9 +58,11 @@ export function Header(): VNode {
 
 function Filters(): VNode {
   const { route, update: change, namespace, live } = usePage();
-  // Filters apply to the map, which the timeline contains.
-  const update = (filter: Partial<Route>): void =>
-    change({ ...filter, view: route.view === 'timeline' ? route.view : 'map' });
+  // Filters apply to the map, which the timeline contains. The namespace also applies to the failures.
+  const update = (filter: Partial<Route>): void => {
+    const stays = route.view === 'timeline' || (route.view === 'failures' && 'namespace' in filter);
+    change({ ...filter, view: stays ? route.view : 'map' });
+  };
   const listed = [...live.items.values()].map(({ key, name, namespace }) =>
     key.startsWith('namespaces.') ? name : namespace,
   );

@@ -5,7 +5,7 @@ import { VIEWS } from '../model/route.ts';
 import type { Page } from './page.ts';
 
 const HELP = [
-  ['1 2 3 4', 'Map, Actor, Conversation, Timeline'],
+  ['1 2 3 4 5', 'Map, Actor, Conversation, Timeline, Failures'],
   ['/', 'Search'],
   ['j k', 'Next or previous row of the map'],
   ['← →', 'Previous or next object in a row'],
@@ -51,8 +51,9 @@ export function useShortcuts(page: Page): void {
     const onKey = (event: KeyboardEvent): void => {
       const field = (event.target as Element).closest<HTMLElement>('search *, select');
       if (field && (event.key === 'Escape' || event.key === 'Enter')) field.blur();
+      const isTyping = (event.target as Element).closest('dialog, form');
       // AltGr, which some layouts need for brackets, also sets Ctrl and Alt.
-      if (field || event.metaKey || event.ctrlKey !== event.altKey) return;
+      if (field || isTyping || event.metaKey || event.ctrlKey !== event.altKey) return;
       const action = actionFor(event.key, latest.current);
       if (action) event.preventDefault();
       action?.();

@@ -3,8 +3,9 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../messaging/identity.ts';
 import { escapeId } from '../../schemas/custom/actor-name.ts';
+import { counted } from '../../schemas/custom/failure-text.ts';
 import { groupBy, groupByEach } from '../../schemas/group-by.ts';
-import type { ActorKind, Item } from '../model/protocol.ts';
+import type { ActorKind, Item, StateCount } from '../model/protocol.ts';
 import { Leaves } from './map-row.tsx';
 import { Empty } from './notices.tsx';
 import { usePage } from './page.ts';
@@ -35,23 +36,25 @@ function KindSection({
 }): VNode {
   const { session, route } = usePage();
   const [limit, setLimit] = useState(STATES_PER_PAGE);
-  const states = [...groupBy(actors, ({ status }) => status)].sort(([left], [right]) =>
-    left < right ? -1 : 1,
-  );
+  const { states, isCounting } = stateCounts(kind, actors, route.at !== undefined);
+  const members = groupBy(actors, ({ status }) => status);
   return (
     <section class="kind" aria-label={kind.kind}>
       <h2>
         {kind.kind}{' '}
-        <span>{`${actors.length.toLocaleString('en')} actor${actors.length === 1 ? '' : 's'}`}</span>
+        <span>
+          {totalText(states, isCounting)}
+          {kind.census && '. Filters search only the few that are shown.'}
+        </span>
       </h2>
       {states.length > 0 && (
         <div class="rows">
-          {states.slice(0, limit).map(([state, members]) => (
+          {states.slice(0, limit).map(({ status: state, health, count }) => (
             <article key={state} class="row" aria-label={state}>
-              <div class="state-count" data-health={members[0]!.health}>
-                <span class="pill">{state || 'No state'}</span> <b>{members.length.toLocaleString('en')}</b>
+              <div class="state-count" data-health={health}>
+                <span class="pill">{state || 'No state'}</span> <b>{count.toLocaleString('en')}</b>
               </div>
-              <Leaves leaves={members} isOwnerless={false} isBare />
+              <Leaves leaves={members.get(state) ?? []} isOwnerless={false} isBare />
             </article>
           ))}
         </div>
@@ -61,19 +64,52 @@ function KindSection({
           More states
         </button>
       )}
-      {session.allowsSend && route.at === undefined && <OpenById kind={kind} />}
+      {route.at === undefined && <OpenById kind={kind} tab={session.allowsSend ? 'send' : undefined} />}
     </section>
   );
 }
 
-/** Leads to the form for events, also for an actor that its first event will create. */
-function OpenById({ kind: { kind, plural, namespaced } }: { readonly kind: ActorKind }): VNode {
+/** In the order of their names. `items` may include other kinds. */
+export function stateCounts(
+  { plural, census }: ActorKind,
+  items: Iterable<Item>,
+  isPast = false,
+): { states: StateCount[]; isCounting: boolean } {
+  const actors = census ? [] : [...items].filter(({ key }) => key.startsWith(`${plural}.`));
+  const watched = [...groupBy(actors, ({ status }) => status)].map(([status, members]) => ({
+    status,
+    health: members[0]!.health,
+    count: members.length,
+  }));
+  const states = census && !isPast ? census.states : watched;
+  return {
+    states: states.toSorted((left, right) => (left.status < right.status ? -1 : 1)),
+    isCounting: census?.isComplete === false,
+  };
+}
+
+export function totalText(states: readonly StateCount[], isCounting: boolean): string {
+  const total = counted(
+    states.reduce((sum, { count }) => sum + count, 0),
+    'actor',
+  );
+  return isCounting ? `${total} counted so far` : total;
+}
+
+/** With the tab `send`, it also reaches an actor that its first event will create. */
+export function OpenById({
+  kind: { kind, plural, namespaced },
+  tab,
+}: {
+  readonly kind: ActorKind;
+  readonly tab?: 'send';
+}): VNode {
   const { href, namespace } = usePage();
   const [id, setId] = useState('');
   const open = (event: Event): void => {
     event.preventDefault();
     const object = keyOf({ plural, namespace: namespaced ? namespace || 'default' : '', name: escapeId(id) });
-    location.hash = href({ view: 'actor', object, tab: 'send' });
+    location.hash = href({ view: 'actor', object, tab });
   };
   return (
     <form class="controls by-id" onSubmit={open}>
@@ -85,7 +121,7 @@ function OpenById({ kind: { kind, plural, namespaced } }: { readonly kind: Actor
         value={id}
         onInput={({ currentTarget }) => setId(currentTarget.value)}
       />
-      <button type="submit">Send an event…</button>
+      <button type="submit">{tab ? 'Send an event…' : 'Open'}</button>
     </form>
   );
 }

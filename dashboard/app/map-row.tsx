@@ -4,7 +4,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Branch, Row } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
-import { type Page, usePage } from './page.ts';
+import { type Page, shownName, usePage } from './page.ts';
 
 /** With more objects than this, they are drawn as small cells, except for the first two unhealthy ones. */
 const MAX_CHIPS = 5;
@@ -134,7 +134,7 @@ export function Leaves({
             <span class="muted">{SHORT_KINDS[item.kind] ?? item.kind}</span>
           )}
           <strong>
-            <bdi>{item.name}</bdi>
+            <bdi>{shownName(page, item.key, item.name)}</bdi>
           </strong>
           <span class="status">{isBare || item.status === 'Running' ? '' : item.status}</span>
           <span class="muted">

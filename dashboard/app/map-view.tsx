@@ -1,13 +1,14 @@
 // The Map view: problems, nodes, and one row for each workload. It draws a bounded part of a large cluster.
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { counted } from '../../schemas/custom/failure-text.ts';
 import { groupBy } from '../../schemas/group-by.ts';
 import { buildClusterMap, type ClusterMap } from '../model/map.ts';
 import type { Item } from '../model/protocol.ts';
 import { Kinds } from './kinds-view.tsx';
 import { MapRow, ObjectCard } from './map-row.tsx';
 import { Empty, Notice, ProblemNotice } from './notices.tsx';
-import { usePage } from './page.ts';
+import { shownName, usePage } from './page.ts';
 import { SidePanel } from './side-panel.tsx';
 
 const ROWS_PER_PAGE = 20;
@@ -15,9 +16,6 @@ const NODES_PER_PAGE = 11;
 const MAX_PROBLEMS = 3;
 /** A node with more pods shows a bar. */
 const MAX_DOTS = 16;
-
-const count = (number: number, noun: string): string =>
-  `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
 
 export function MapView(): VNode {
   const { items, filter, route, isLoaded, session } = usePage();
@@ -74,7 +72,8 @@ function Unreadable(): VNode {
 }
 
 function Problems({ problems }: { readonly problems: readonly Item[] }): VNode {
-  const { href } = usePage();
+  const page = usePage();
+  const { href } = page;
   return (
     <section aria-label="Problems">
       <h2>
@@ -84,7 +83,8 @@ function Problems({ problems }: { readonly problems: readonly Item[] }): VNode {
         {problems.slice(0, MAX_PROBLEMS).map(({ key, kind, name, status, reason }) => (
           <a key={key} href={href({ object: key })} title={reason}>
             <i class="dot" />
-            <span class="muted">{kind}</span> <strong>{name}</strong> <span class="status">{status}</span>
+            <span class="muted">{kind}</span> <strong>{shownName(page, key, name)}</strong>{' '}
+            <span class="status">{status}</span>
             <span class="muted reason">{reason}</span>
           </a>
         ))}
@@ -96,7 +96,7 @@ function Problems({ problems }: { readonly problems: readonly Item[] }): VNode {
 function More({ hidden, noun, show }: { hidden: number; noun: string; show: () => void }): VNode | null {
   return hidden <= 0 ? null : (
     <button type="button" class="more" onClick={show}>
-      {count(hidden, `more ${noun}`)}
+      {counted(hidden, `more ${noun}`)}
     </button>
   );
 }
@@ -111,13 +111,13 @@ function Nodes({ nodes }: Pick<ClusterMap, 'nodes'>): VNode {
       <div class="nodes row">
         {nodes.slice(0, limit).map(({ item, pods }) => (
           <ObjectCard key={item.key} item={item}>
-            <span class="load" title={count(pods.length, 'pod')}>
+            <span class="load" title={counted(pods.length, 'pod')}>
               {pods.length <= MAX_DOTS
                 ? pods.map(({ key, health }) => <i key={key} class="dot" data-health={health} />)
                 : [...groupBy(pods, ({ health }) => health)].map(([health, { length }]) => (
                     <b key={health} data-health={health} style={{ flexGrow: length }} />
                   ))}
-              <small>{count(pods.length, 'pod')}</small>
+              <small>{counted(pods.length, 'pod')}</small>
             </span>
           </ObjectCard>
         ))}
@@ -132,7 +132,7 @@ function Rows({ map: { rows, pods } }: { readonly map: ClusterMap }): VNode {
   return (
     <section aria-label="Workloads">
       <h2>
-        Workloads <span>{count(pods.length, 'pod')}</span>
+        Workloads <span>{counted(pods.length, 'pod')}</span>
       </h2>
       <div class="rows">
         {rows.slice(0, limit).map((row) => (

@@ -1,6 +1,7 @@
 // The context that all components share: the route, the objects at the selected time, and time formatting.
 import { createContext } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { idOf } from '../../schemas/custom/actor-name.ts';
 import type { Filter } from '../model/map.ts';
 import { type Party, partyOf } from '../model/names.ts';
 import type { Item, SessionInfo } from '../model/protocol.ts';
@@ -70,13 +71,23 @@ export function useNavigation(): Navigation {
   };
 }
 
-export function canSendTo({ session, route, live }: Page, key: string): boolean {
-  const isActor = live.actorKinds?.some(({ plural }) => key.startsWith(`${plural}.`));
-  return Boolean(session.allowsSend && route.at === undefined && isActor);
+export function isUsersActor({ live }: Page, key: string): boolean {
+  return live.actorKinds?.some(({ plural }) => key.startsWith(`${plural}.`)) === true;
+}
+
+/** The name of a user's actor is its ID with escapes. */
+export function shownName(page: Page, key: string, name: string): string {
+  return isUsersActor(page, key) ? idOf({ metadata: { name } }) : name;
+}
+
+/** True if the page may send events to this actor, and repair it. */
+export function canSendTo(page: Page, key: string): boolean {
+  return page.session.allowsSend === true && page.route.at === undefined && isUsersActor(page, key);
 }
 
 export function partyIn({ items, live }: Page, key: string): Party {
-  return partyOf(key, (items.get(key) ?? live.items.get(key) ?? live.deleted.get(key))?.kind);
+  const known = items.get(key) ?? live.items.get(key) ?? live.deleted.get(key);
+  return partyOf(key, (known ?? live.actorKinds?.find(({ plural }) => key.startsWith(`${plural}.`)))?.kind);
 }
 
 /** Formats local time for a live cluster, or the time since fault injection started for a replay. */

@@ -2,28 +2,19 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { RESERVED_EVENT } from '../../messaging/user-event.ts';
-import type { Health } from '../model/protocol.ts';
 import { isActive } from '../model/states.ts';
 import type { Actor } from './actor.ts';
-import { apiUrl, problemOf, request } from './api.ts';
+import { apiUrl, type Outcome, outcomeOfError, post } from './api.ts';
 import { Notice } from './notices.tsx';
-
-interface Outcome {
-  readonly tone: Health;
-  readonly title: string;
-  readonly message?: string;
-}
 
 async function send(key: string, body: string): Promise<Outcome> {
   try {
-    const { handled } = await (await request(apiUrl('send', { key }), undefined, body)).json();
+    const { handled } = await post<{ handled: boolean }>(apiUrl('send', { key }), body);
     return handled
       ? { tone: 'good', title: 'Applied' }
       : { tone: 'warn', title: 'Not handled in this state' };
   } catch (error) {
-    const { code, message } = problemOf(error);
-    const isUnknown = code === 'TIMEOUT' || code === 'DISCONNECTED';
-    return { tone: 'bad', title: isUnknown ? 'It may have been applied' : 'Not applied', message };
+    return outcomeOfError(error);
   }
 }
 

@@ -2,6 +2,7 @@
 // from the causes of their commits.
 import { failureTitle } from '../../messaging/history.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
+import { isBookkeeping, messageLabel, OPERATION } from './names.ts';
 import type { ActorHistory, ActorLog, Commit } from './protocol.ts';
 import { stateLabel, timerLabel } from './states.ts';
 
@@ -37,16 +38,22 @@ function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: rea
       return [revision, { committedMs: atMs, entered: isNew ? label : undefined, ...failed }];
     }),
   );
+  const works = new Map(commits.map(({ revision, cause }) => [revision, cause.work]));
   const recorded = new Set(messages.map(({ revision }) => revision));
-  const isUnrecorded = ({ revision, atMs, state }: Commit): boolean =>
-    !recorded.has(revision) && (state === undefined || atMs <= (recordedSinceMs ?? atMs));
+  // A deletion or a repair can be stored without a message to the actor.
+  const isUnrecorded = ({ revision, atMs, state, cause }: Commit): boolean =>
+    !recorded.has(revision) &&
+    (state === undefined || OPERATION.test(cause.name ?? '') || atMs <= (recordedSinceMs ?? atMs));
   const lines: Line[] = [
     ...commits.filter(isUnrecorded).map((commit) => lineFromCommit(key, commit)),
     ...messages,
   ];
-  return lines.map((line) => ({
+  const isShown = ({ type, name, error, revision = 0 }: Line): boolean =>
+    type === 'fact' || !isBookkeeping(name) || !!error || !!outcomes.get(revision)?.entered;
+  return lines.filter(isShown).map((line) => ({
     ...line,
-    name: line.type === 'timer' ? timerLabel(line.name) : line.name,
+    name:
+      line.type === 'timer' ? timerLabel(line.name) : messageLabel(line.name, works.get(line.revision ?? 0)),
     ...outcomes.get(line.revision ?? 0),
   }));
 }

@@ -1,6 +1,8 @@
 // The JSON that the dashboard's server sends to its page. Objects are identified by their keys, such as
 // `pods.default.web`. Times are epoch milliseconds in a cluster, and milliseconds since the start of the faults in a
 // replay.
+import type { BulkProgress } from '../../client/bulk-operations.ts';
+import type { Failure } from '../../client/failures.ts';
 import type { ChangeCause } from '../../messaging/history.ts';
 import type { LoggedMessage } from '../../messaging/inspection.ts';
 import type { LaneGroup } from './lanes.ts';
@@ -43,6 +45,7 @@ export interface SessionInfo {
   readonly namespace: string;
   /** The store has actors of users' kinds, and no cluster. */
   readonly isApplication?: boolean;
+  /** The page may send events, and repair actors. */
   readonly allowsSend?: boolean;
   /** Present for a replay. */
   readonly run?: {
@@ -58,7 +61,43 @@ export interface ActorKind {
   readonly kind: string;
   readonly plural: string;
   readonly namespaced: boolean;
+  /** For a kind that is too large to watch. The items are then only a few of its actors. */
+  readonly census?: { readonly states: readonly StateCount[]; readonly isComplete: boolean };
 }
+
+export interface StateCount extends Pick<Item, 'status' | 'health'> {
+  readonly count: number;
+}
+
+export interface FailureReport {
+  readonly failures: readonly Failure[];
+  /** The error for each kind that the user may not list. */
+  readonly hidden: readonly string[];
+}
+
+/** A bulk operation that is running, or has just ended. */
+export interface OperationRow extends Pick<BulkProgress, 'name' | 'phase' | 'actors' | 'failed'> {
+  readonly namespace: string;
+  readonly kind: string;
+  readonly verb: string;
+  readonly cause?: string;
+  /** The number of actors whose turn is over. */
+  readonly done: number;
+  /** Why it waits, or its first failure. */
+  readonly message?: string;
+}
+
+/** `read` returns the stored state and context for an edit. */
+export type Repair =
+  | 'retry'
+  | 'cancel'
+  | 'pause'
+  | 'resume'
+  | 'read'
+  | 'edit'
+  | 'delete'
+  | 'forcedelete'
+  | 'erase';
 
 /** One line of the stream of changes. The first line starts from no items. */
 export interface Update {
@@ -81,6 +120,7 @@ export interface Snapshot extends Pick<Update, 'unreadable'> {
 export interface ObjectDetails {
   readonly item: Item;
   readonly yaml: string;
+  readonly isPaused?: boolean;
   readonly containers: readonly string[];
   /** The keys of the objects that it references. */
   readonly references: readonly string[];

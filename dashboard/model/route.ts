@@ -1,6 +1,6 @@
 // The state of the page as a URL fragment, so that every view has a link.
 
-export const VIEWS = ['map', 'actor', 'conversation', 'timeline'] as const;
+export const VIEWS = ['map', 'actor', 'conversation', 'timeline', 'failures'] as const;
 
 const FIELDS = ['namespace', 'selector', 'search', 'object', 'tab', 'show', 'range'] as const;
 

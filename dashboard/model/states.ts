@@ -1,4 +1,5 @@
 // Reads the state values of xstate: a name, or an object for nested and parallel states.
+import { inspectedTimerName } from '../../schemas/custom/work-names.ts';
 import type { Health } from './protocol.ts';
 
 const HEALTH_OF_STATES: Readonly<Record<Health, string>> = {
@@ -42,7 +43,5 @@ export function toneOfState(state: unknown): Health | 'action' {
 
 /** Formats `20000.pod.placing` as `after 20 s`. A timer that is not from `after` keeps its name. */
 export function timerLabel(name: string): string {
-  const [delay = '', ...path] = name.split('.');
-  if (path.length < 2) return name;
-  return /^\d+$/.test(delay) ? `after ${Number(delay) / 1_000} s` : `after ${delay}`;
+  return inspectedTimerName(name).replace(/^(after .*?) in .*/, '$1');
 }

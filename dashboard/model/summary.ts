@@ -2,6 +2,7 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import { summarisePod } from '../../schemas/columns/pod-status.ts';
+import { readableError } from '../../schemas/custom/work-names.ts';
 import { conditionOf } from '../../schemas/diagnosis/cause.ts';
 import { groupOf, type Kind } from '../../schemas/kind.ts';
 import type { Kinds } from '../../schemas/kind-types.ts';
@@ -120,7 +121,7 @@ function verdictOf(object: KubeObject, kind: Kind): Verdict {
   const quarantine = conditionOf(object, 'Quarantined');
   if (quarantine) return { health: 'bad', status: 'Quarantined', reason: quarantine.message };
   const stuck = conditionOf(object, 'Stuck');
-  if (stuck) return { health: 'bad', status: 'Stuck', reason: stuck.message };
+  if (stuck) return { health: 'bad', status: 'Stuck', reason: readableError(String(stuck.message ?? '')) };
   if (object.metadata.deletionTimestamp) return { health: 'idle', status: 'Terminating' };
   return callForKind(VERDICTS, kind, object) ?? generic(object);
 }

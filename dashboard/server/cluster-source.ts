@@ -1,11 +1,14 @@
 // Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
 
+import { firstDeadLetter } from '../../client/failures.ts';
 import type { Client } from '../../client/index.ts';
 import { collectionOf, DEFAULT_NAMESPACE, kindNamed, qualifiedKindName } from '../../client/target.ts';
+import type { LogRange } from '../../messaging/actor-log.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
 import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';
+import { type FailureCause, failureOfDeadLetter } from '../../schemas/custom/failures.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kind.ts';
@@ -20,27 +23,33 @@ import { containerStates } from '../model/pod-history.ts';
 import type {
   ActorHistory,
   EventRow,
+  FailureReport,
   Item,
+  OperationRow,
   Problem,
   SessionInfo,
   Snapshot,
   Update,
 } from '../model/protocol.ts';
 import { actorKinds, mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { isLargeKind } from './census.ts';
 import { Feed, problemOf } from './feed.ts';
+import { keyIn, namespaceIn } from './queries.ts';
+import { FailureSearches, recentOperations, repairActor, retryCause, stopOperation } from './repairs.ts';
 import { type Dashboard, serveDashboard } from './server.ts';
-import type { FoundObject, Source } from './source.ts';
+import type { FoundObject, Source, Write } from './source.ts';
 
 export interface DashboardOptions {
   /** A port of 127.0.0.1. Default: a free one. */
   readonly port?: number;
   /** The namespace to show first. Default: all, or `default` if the user may not list pods in all. */
   readonly namespace?: string;
-  /** Lets the page send events to actors. Default: true for the actors of `serve` without a cluster, else false. */
+  /** Lets the page send events to actors and repair them. Default: true without a cluster, else false. */
   readonly allowSend?: boolean;
 }
 
 const MAX_EVENTS = 100;
+const LOG_ENTRIES = 50;
 const LOG_LIMITS = { tailLines: 500, limitBytes: 512 * 1024 };
 /** When one object's past is not retained, at most this many others of its kind are read by name. */
 const MAX_SINGLE_READS = 200;
@@ -65,11 +74,16 @@ export async function openDashboard(
   });
   const closed = new AbortController();
   await source.keepRecording(closed.signal);
-  return serveDashboard(source, { port, onClose: () => closed.abort() });
+  return serveDashboard(source, {
+    port,
+    view: isApplication ? 'failures' : 'map',
+    onClose: () => closed.abort(),
+  });
 }
 
 class ClusterSource implements Source {
-  readonly send: Source['send'];
+  readonly writes: Source['writes'];
+  readonly #failures: FailureSearches;
   readonly #client: Client;
   readonly #session: SessionInfo;
   #lastNamespace: string;
@@ -80,12 +94,42 @@ class ClusterSource implements Source {
     this.#client = client;
     this.#session = session;
     this.#lastNamespace = session.namespace;
-    this.send = session.allowsSend ? this.#send.bind(this) : undefined;
+    this.#failures = new FailureSearches(client);
+    const writes = new Map<string, Write>([
+      ['send', (params, body) => this.#send(keyIn(params), body)],
+      ['repair', (params, body) => this.#repair(keyIn(params), body)],
+      ['retry', (params, body) => retryCause(client, namespaceIn(params), body)],
+      ['stop', (params, body) => stopOperation(client, namespaceIn(params), body)],
+    ]);
+    this.writes = session.allowsSend ? writes : undefined;
   }
 
-  async #send(key: string, body: unknown): Promise<boolean> {
+  async #send(key: string, body: unknown): Promise<{ handled: boolean }> {
     const { headers } = await this.#client.raw.ask('send', idOfKey(key), { body, isMinimal: true });
-    return headers[HEADER.result] !== 'unchanged';
+    return { handled: headers[HEADER.result] !== 'unchanged' };
+  }
+
+  async #repair(key: string, body: unknown): Promise<unknown> {
+    const { kind } = await this.#kindOf(key);
+    return repairActor(this.#client, kind, idOfKey(key), body).finally(() => this.#failures.forget());
+  }
+
+  failures(namespace: string): Promise<FailureReport> {
+    return this.#failures.of(namespace);
+  }
+
+  operations(namespace: string): Promise<OperationRow[]> {
+    return recentOperations(this.#client, namespace);
+  }
+
+  async deadLetter(key: string): Promise<{ cause?: FailureCause }> {
+    const letter = await firstDeadLetter(this.#client, (await this.#kindOf(key)).kind, idOfKey(key));
+    return { cause: letter && failureOfDeadLetter(letter) };
+  }
+
+  async log(key: string, before: number | undefined): Promise<LogRange> {
+    const body = { last: LOG_ENTRIES, before };
+    return (await this.#client.raw.ask('readlog', idOfKey(key), { body })).value as LogRange;
   }
 
   /** The kind for requests that need any one. */
@@ -127,6 +171,13 @@ class ClusterSource implements Source {
       const items: (readonly [Item, KubeObject])[][] = [];
       const unreadable: Record<string, Problem> = {};
       for (const kind of mappedKinds(kinds, this.#session.isApplication)) {
+        if (
+          kind.isSelectableByState &&
+          (await isLargeKind(this.#client, kind, namespace).catch(() => false))
+        ) {
+          unreadable[kind.kind] = { code: 'TOO_LARGE', message: 'too many actors for a past time' };
+          continue;
+        }
         const list = this.#client.list(qualifiedKindName(kind), { namespace, asOf: new Date(atMs) });
         const objects = await list.then(
           (found) => found.items,

@@ -1,4 +1,5 @@
 // The one place where a whole object is prepared for the page. It removes the values of Secrets.
+import { conditionOf } from '../../schemas/diagnosis/cause.ts';
 import { LAST_APPLIED } from '../../schemas/object.ts';
 import { toYaml } from '../../schemas/yaml/print.ts';
 import type { ObjectDetails } from '../model/protocol.ts';
@@ -30,5 +31,6 @@ export function objectDetailsOf({ object, kind, kinds }: FoundObject): ObjectDet
   const containers = [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list = []) =>
     list.map(({ name }) => name),
   );
-  return { item, yaml: toYaml(shown), containers, references: referencesOf(object, item, kinds) };
+  const isPaused = conditionOf(object, 'Paused') && true;
+  return { item, isPaused, yaml: toYaml(shown), containers, references: referencesOf(object, item, kinds) };
 }

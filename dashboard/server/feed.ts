@@ -1,6 +1,7 @@
 // Follows the kinds on the map for one page. Each kind has its own watch, so that one that is forbidden does not hide
 // the others. A regular probe finds new kinds, root causes and an unresponsive cluster. It also repeats the
-// authorization, which a watch passes only when it starts.
+// authorization, which a watch passes only when it starts. A user's kind with many actors is counted again and again
+// instead, because a watch would load all of it into a host, this process and the page.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../client/index.ts';
@@ -10,9 +11,10 @@ import { hasCode } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Item, Problem, Update } from '../model/protocol.ts';
+import type { ActorKind, Item, Problem, Update } from '../model/protocol.ts';
 import { actorKinds, mapItemOf, mappedKinds, storedPlural } from '../model/summary.ts';
 import { ActorStates } from './actor-states.ts';
+import { CENSUS_LIMITS, isLargeKind, type Tally, takeCensus } from './census.ts';
 import { LiveDiagnoses } from './live-diagnoses.ts';
 
 const PROBE_MS = 2_000;
@@ -24,6 +26,8 @@ const BATCH_MS = 50;
 /** The Events that a diagnosis reads, and the most of each selection. */
 const EVENT_SELECTORS = ['type=Warning', 'reason=Killing', 'reason=Preempted'];
 const MAX_EVENTS = 1_000;
+/** After a census, the next one waits this many times as long as it took, and at least the minimum. */
+const CENSUS_PAUSE = { factor: 10, minMs: 5_000 };
 
 interface KindWatch {
   readonly kind: Kind;
@@ -31,6 +35,7 @@ interface KindWatch {
   readonly keys: Set<string>;
   isListed: boolean;
   problem?: Problem;
+  census?: ActorKind['census'];
 }
 
 export function problemOf(error: unknown): Problem {
@@ -94,6 +99,7 @@ export class Feed {
         kind: one.kind,
         plural: storedPlural(one),
         namespaced: one.namespaced,
+        census: this.#watches.get(storedPlural(one))?.census,
       })),
       problem: this.#problem,
     };
@@ -105,8 +111,8 @@ export class Feed {
   }
 
   /** Sleeps in real time, even when the cluster's clock is virtual. */
-  #sleep(ms: number): Promise<void> {
-    return sleep(ms, undefined, { signal: this.#signal }).catch(() => {});
+  #sleep(ms: number, signal = this.#signal): Promise<void> {
+    return sleep(ms, undefined, { signal }).catch(() => {});
   }
 
   async #probeUntilAborted(): Promise<void> {
@@ -188,6 +194,8 @@ export class Feed {
     const { kind, keys, stop } = watch;
     const stale = new Set(former);
     for (const key of stale) keys.add(key);
+    const mayBeLarge = kind.isSelectableByState;
+    if (mayBeLarge && (await isLargeKind(this.#client, kind, this.#namespace))) return this.#count(watch);
     const options = { namespace: this.#namespace, signal: stop.signal };
     for await (const { type, object } of this.#client.watch(qualifiedKindName(kind), options)) {
       if (stop.signal.aborted) return;
@@ -201,7 +209,36 @@ export class Feed {
         Object.assign(watch, { isListed: true, problem: undefined });
         this.#markDirty();
       }
+      if (mayBeLarge && keys.size > CENSUS_LIMITS.watched) break;
     }
+    await this.#count(watch);
+  }
+
+  /** The first census is shown as it grows, and a later one when it is complete. */
+  async #count(watch: KindWatch): Promise<void> {
+    const { signal } = watch.stop;
+    // Not retry(): it also repeats after a success, with a pause that depends on the time taken.
+    while (!signal.aborted) {
+      const startMs = performance.now();
+      try {
+        for await (const tally of takeCensus(this.#client, watch.kind, this.#kinds, this.#namespace)) {
+          if (signal.aborted) return;
+          if (tally.isComplete || !watch.census?.isComplete) this.#show(watch, tally);
+        }
+      } catch (error) {
+        if (!hasCode(error, 'GONE')) throw error;
+      }
+      const tookMs = performance.now() - startMs;
+      await this.#sleep(Math.max(CENSUS_PAUSE.minMs, CENSUS_PAUSE.factor * tookMs), signal);
+    }
+  }
+
+  #show(watch: KindWatch, { samples, ...census }: Tally): void {
+    const keys = new Set(samples.map(({ key }) => key));
+    for (const key of watch.keys) if (!keys.has(key)) this.#set(watch, key, undefined);
+    for (const item of samples) this.#set(watch, item.key, item);
+    Object.assign(watch, { census, isListed: true, problem: undefined });
+    this.#markDirty();
   }
 
   /** The first list of a kind is sent in one piece, because the page renders after each update. */

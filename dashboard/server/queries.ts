@@ -14,6 +14,10 @@ function refuse(message: string): never {
   throw new TroupeError('BAD_REQUEST', message);
 }
 
+function notRecorded(): never {
+  throw new TroupeError('UNSUPPORTED', 'a replay does not have this');
+}
+
 function keysIn(params: URLSearchParams): string[] {
   const keys = params.getAll('key');
   if (keys.length > MAX_KEYS) refuse(`at most ${MAX_KEYS} keys are allowed`);
@@ -68,5 +72,13 @@ export const QUERIES: ReadonlyMap<string, Query> = new Map<string, Query>([
     (source, params) =>
       source.logs(keyIn(params), params.get('container') || undefined, params.has('previous')),
   ],
+  ['failures', async (source, params) => (await source.failures?.(namespaceIn(params))) ?? notRecorded()],
+  [
+    'log',
+    async (source, params) =>
+      (await source.log?.(keyIn(params), Number(params.get('before')) || undefined)) ?? notRecorded(),
+  ],
+  ['deadletter', async (source, params) => (await source.deadLetter?.(keyIn(params))) ?? notRecorded()],
+  ['operations', async (source, params) => (await source.operations?.(namespaceIn(params))) ?? notRecorded()],
   ['why', (source, params) => source.why(keyIn(params))],
 ]);

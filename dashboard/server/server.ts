@@ -10,7 +10,7 @@ import { packageFile } from '../../messaging/system/package-files.ts';
 import { ERRORS, TroupeError } from '../../schemas/errors.ts';
 import type { Route } from '../model/route.ts';
 import { checkRequest, checkToken, SECURITY_HEADERS } from './guards.ts';
-import { keyIn, namespaceIn, QUERIES } from './queries.ts';
+import { namespaceIn, QUERIES } from './queries.ts';
 import type { Source } from './source.ts';
 
 export interface Dashboard extends AsyncDisposable {
@@ -29,7 +29,7 @@ interface ServeOptions {
 }
 
 const ADDRESS = '127.0.0.1';
-const MAX_EVENT_BYTES = 256 * 1024;
+const MAX_BODY_BYTES = 256 * 1024;
 const MAX_STREAMS = 16;
 const MAX_CONNECTIONS = 128;
 
@@ -80,18 +80,22 @@ class Site {
 
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const [, path = '', query] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '')!;
-    const sendEvent = path === '/api/send' ? this.#source.send : undefined;
-    checkRequest(request, sendEvent ? 'POST' : 'GET');
+    const name = path.startsWith('/api/') ? path.slice('/api/'.length) : '';
+    const write = this.#source.writes?.get(name);
+    checkRequest(request, write ? 'POST' : 'GET');
     const file = FILES.get(path);
     if (file) return send(response, 200, file[1]!, await readFile(packageFile(`dist/web/${file[0]}`)));
     checkToken(request, this.token);
     const params = new URLSearchParams(query);
     if (path === '/api/watch') return this.#stream(namespaceIn(params), response);
-    if (sendEvent) {
-      const handled = await sendEvent(keyIn(params), await eventIn(request));
-      return send(response, 200, 'application/json', JSON.stringify({ handled }));
-    }
-    const run = path.startsWith('/api/') && QUERIES.get(path.slice('/api/'.length));
+    if (write)
+      return send(
+        response,
+        200,
+        'application/json',
+        JSON.stringify(await write(params, await bodyOf(request))),
+      );
+    const run = QUERIES.get(name);
     if (!run) throw new TroupeError('NOT_FOUND', 'no such page');
     send(response, 200, 'application/json', JSON.stringify(await run(this.#source, params)));
   }
@@ -118,11 +122,11 @@ class Site {
 }
 
 /** Errors: `TOO_LARGE`, `BAD_REQUEST`. */
-async function eventIn(request: IncomingMessage): Promise<unknown> {
-  if (!(Number(request.headers['content-length']) <= MAX_EVENT_BYTES))
-    throw new TroupeError('TOO_LARGE', `an event needs a Content-Length of at most ${MAX_EVENT_BYTES}`);
+async function bodyOf(request: IncomingMessage): Promise<unknown> {
+  if (!(Number(request.headers['content-length']) <= MAX_BODY_BYTES))
+    throw new TroupeError('TOO_LARGE', `a request needs a Content-Length of at most ${MAX_BODY_BYTES}`);
   return json(request).catch((cause: Error) => {
-    throw new TroupeError('BAD_REQUEST', `the event is not valid JSON: ${cause.message}`);
+    throw new TroupeError('BAD_REQUEST', `the request is not valid JSON: ${cause.message}`);
   });
 }
 

@@ -1,10 +1,20 @@
 // The dashboard's data source: a cluster, or the recording of a simulation.
+import type { LogRange } from '../../messaging/actor-log.ts';
 import type { ActorInspection } from '../../messaging/inspection.ts';
+import type { FailureCause } from '../../schemas/custom/failures.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
-import type { ActorHistory, EventRow, SessionInfo, Snapshot, Update } from '../model/protocol.ts';
+import type {
+  ActorHistory,
+  EventRow,
+  FailureReport,
+  OperationRow,
+  SessionInfo,
+  Snapshot,
+  Update,
+} from '../model/protocol.ts';
 
 export interface FoundObject {
   readonly object: KubeObject;
@@ -30,6 +40,15 @@ export interface Source {
   events(key: string): Promise<EventRow[]>;
   logs(key: string, container: string | undefined, isPrevious: boolean): Promise<string>;
   why(key: string): Promise<PlacementReport>;
-  /** Resolves to whether the event was handled. Absent if the dashboard is read-only. */
-  readonly send?: (key: string, event: unknown) => Promise<boolean>;
+  /** Absent in a replay, as are the next three. */
+  failures?(namespace: string): Promise<FailureReport>;
+  operations?(namespace: string): Promise<OperationRow[]>;
+  /** The cause of a dead letter that is addressed to a user's actor, if there is one. */
+  deadLetter?(key: string): Promise<{ readonly cause?: FailureCause }>;
+  /** The newest entries of the log of a user's actor, or those before a position. */
+  log?(key: string, before: number | undefined): Promise<LogRange>;
+  /** By name, the requests that change something. Absent if the dashboard is read-only. */
+  readonly writes?: ReadonlyMap<string, Write>;
 }
+
+export type Write = (params: URLSearchParams, body: unknown) => Promise<unknown>;

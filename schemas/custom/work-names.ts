@@ -12,12 +12,20 @@ export function workName(name: string): string {
   const own = Object.keys(OWN_TIMERS).find((one) => name.includes(one));
   if (own) return OWN_TIMERS[own]!;
   if (name.startsWith('troupe.schedule.')) return `schedule ${name.slice('troupe.schedule.'.length)}`;
+  // xstate's ID for an `invoke` without one is `0.machine.state`.
+  const [, result, id] = /^xstate\.(done|error)\.actor\.(?:\d+\.[^.]*\.)?(.*)$/.exec(name) ?? [];
+  if (result) return `${id} ${result === 'done' ? 'done' : 'failed'}`;
   const [, delay, state] = /^xstate\.after\.([^.]+)\.[^.]+\.?(.*)$/.exec(name) ?? [];
   if (delay === undefined) return name;
   return `after ${/^\d+$/.test(delay) ? `${Number(delay) / 1_000} s` : delay}${state && ` in ${state}`}`;
 }
 
-/** The same for a timer of an inspection, which lacks the prefix `xstate.after.`. */
+/** The text of a failed step starts with the type of its event. */
+export function readableError(message: string): string {
+  return message.replace(/^(?:xstate|troupe)\.\S+(?=: )/, workName);
+}
+
+/** The same as {@link workName} for a timer of an inspection, which lacks the prefix `xstate.after.`. */
 export function inspectedTimerName(name: string): string {
   const isAfter = !/^(troupe|kernel|xstate)\./.test(name) && name.split('.').length > 2;
   return workName(isAfter ? `xstate.after.${name}` : name);

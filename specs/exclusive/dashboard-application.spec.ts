@@ -26,6 +26,7 @@ afterAll(() => Promise.all([browser?.close(), app?.close()]));
 
 test('it shows kinds and states, and sends events', async () => {
   const { page, errors } = await openPage(browser, (await app.dashboard()).url);
+  await page.getByRole('link', { name: 'Map' }).click();
   const row = (kind: string, state: string) =>
     page.locator(`section[aria-label=${kind}] [aria-label="${state}"]`);
   // The status of a Cart has no phase.

@@ -3,8 +3,10 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { defineKind, serve } from 'troupe/actors';
+import { defineKind } from 'troupe/actors';
 import { createMachine } from 'xstate';
+import { metricsOf } from '../../library/actors/tier.ts';
+import { meteredService } from '../support/growth/service.ts';
 
 const RULES = resolve('examples/monitoring/actor-alerts.yaml');
 const ALERTS = {
@@ -33,11 +35,13 @@ function scenario(samples: (readonly [series: string, value: string])[], alert?:
 }
 
 test('each alert fires for its sort of failure, and none for a healthy app', async () => {
-  const Order = defineKind({ kind: 'Order', machine: createMachine({}) });
-  await using app = await serve({ kinds: [Order], time: 'virtual' });
-  const lines = (await app.metrics()).matchAll(
-    /^(troupe_(?:failures|ready|shards|upgrade_\w+)\b\S*) (\d+)$/gm,
-  );
+  const release = (context: object) => defineKind({ kind: 'Order', machine: createMachine({ context }) });
+  const { run, start, stop, replicas } = meteredService();
+  // The gauges of an upgrade exist from the second release on.
+  await run(start([release({})]).then(stop));
+  await run(start([release({ cents: 0 })]));
+  const text = await run(metricsOf([replicas[0]!.replica], Promise.resolve({ live: true, ready: true })));
+  const lines = text.matchAll(/^(troupe_(?:failures|ready|shards|upgrade_\w+)\b\S*) (\d+)$/gm);
   const healthy = [...lines].map(([, series, value]) => [series!, value!] as const);
   const changed = (pattern: RegExp, to: string) =>
     healthy.map(([series, value]) => [series, pattern.test(series) ? to : value] as const);

@@ -4,7 +4,7 @@
 import type { WorkFailure } from '../../../messaging/history.ts';
 import type { ActorRecord, Ref, StoredMachine } from '../../runtime/index.ts';
 import type { DurableDefinition } from '../definition/definition.ts';
-import { runningCallOf } from '../record/stored-call.ts';
+import { HANDLER, runningCallOf } from '../record/stored-call.ts';
 import { ROOT } from '../record/stored-machine.ts';
 import { ATTEMPT, isInline } from '../xstate/invoke-identity.ts';
 import { policyOf } from './retry.ts';
@@ -28,7 +28,7 @@ export function workNameOf(
   const { machine } = record.actor;
   const work = workRefOf(machine, ref);
   const { id, src, context } = machine!.actors![work]!;
-  const name = (handlers && runningCallOf(record)?.type) ?? (isInline(src) ? id.replace(POSITION, '') : src);
+  const name = (handlers && runningCallOf(record)?.type) ?? authorsNameOf({ id, src });
   const attempts = work === ref ? undefined : policyOf(stepper.charts.logicOf(machine, work))?.attempts;
   if (attempts === undefined) return { name };
   return {
@@ -36,6 +36,21 @@ export function workNameOf(
     attempt: (context as { attempt: number }).attempt,
     ...(attempts < Infinity && { attempts }),
   };
+}
+
+/** The name of the invocation whose result, an event of this type, turned `before` into `after`. */
+export function finishedWorkName(before: ActorRecord, after: ActorRecord, type: string): string | undefined {
+  const [, id] = /^xstate\.(?:done|error)\.actor\.(.*)/s.exec(type) ?? [];
+  const { machine } = before.actor;
+  const named = Object.entries(machine?.actors ?? {}).filter(([, child]) => child.id === id);
+  const [ref] =
+    named.find(([one]) => !after.actor.machine?.actors?.[Number(one)]?.isInvocation) ?? named[0] ?? [];
+  const work = ref === undefined ? undefined : machine!.actors![workRefOf(machine, Number(ref))];
+  return work && ((work.src === HANDLER && runningCallOf(before)?.type) || authorsNameOf(work));
+}
+
+function authorsNameOf({ id, src }: { readonly id: string; readonly src: string }): string {
+  return isInline(src) ? id.replace(POSITION, '') : src;
 }
 
 /** The traceparent of the step that started the invocation, or its first attempt. */

@@ -5,6 +5,7 @@
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
+import { finishedWorkName } from '../../machines/index.ts';
 import {
   type ActorRecord,
   decodeTombstone,
@@ -82,6 +83,7 @@ function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: numb
       id,
       from,
       name,
+      work: before && finishedWorkName(before, after, name),
       others: outcomes?.current?.others?.filter((other) => other.id !== '').length || undefined,
     };
   if (!before) return { type: 'unknown', id };

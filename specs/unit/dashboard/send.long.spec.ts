@@ -1,4 +1,4 @@
-// Which dashboards can send an event, and the guards of that request.
+// Which dashboards can send an event or repair an actor, and the guards of those requests.
 import { type Dashboard, startCluster } from 'troupe';
 import { serve } from 'troupe/actors';
 import { Cart } from '../http/cart.ts';
@@ -43,4 +43,33 @@ test("a cluster's dashboard is read-only without allowSend", async () => {
   } finally {
     await cluster.close();
   }
+});
+
+test("a repair has the same guards, and applies only to the actors of users' kinds", async () => {
+  const repair = async (
+    { url }: Dashboard,
+    init: RequestInit = {},
+    key = 'carts_actors_troupe_dev.default.a',
+  ) => {
+    const headers = { authorization: `Bearer ${url.split('token=')[1]}`, ...init.headers };
+    const request = { method: 'POST', body: '{"verb":"delete"}', ...init, headers };
+    return (await fetch(new URL(`/api/repair?key=${key}`, url), request)).status;
+  };
+  await using cluster = await startCluster({ definitions: [Cart], nodes: 0, time: 'virtual' });
+  await cluster.actor(Cart, 'a').send({ type: 'add', cents: 1 });
+  await cluster.create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'kept' } });
+  const dashboard = await cluster.dashboard({ allowSend: true });
+  expect(dashboard.url).toContain('#/map');
+  expect([
+    await repair(await cluster.dashboard()),
+    await repair(dashboard, { headers: { authorization: '' } }),
+    await repair(dashboard, { headers: { origin: 'http://127.0.0.1:9' } }),
+    await repair(dashboard, { method: 'GET', body: undefined }),
+    await repair(dashboard, { body: '{"verb":"constructor"}' }),
+    await repair(dashboard, { body: '{"verb":"edit","edit":{"contxt":{}}}' }),
+    await repair(dashboard, {}, 'configmaps.default.kept'),
+  ]).toEqual([405, 401, 403, 405, 400, 400, 400]);
+  await Promise.all([cluster.get('configmaps', 'kept'), cluster.actor(Cart, 'a').get()]);
+  expect(await repair(dashboard, { body: '{"verb":"forcedelete"}' })).toBe(200);
+  await expect(cluster.get('carts', 'a')).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
