@@ -83,7 +83,7 @@ async function* decodedStream<T>(
       const { [HEADER.sequence]: number, [HEADER.id]: sender } = message.headers;
       responder ??= sender;
       if (sender !== responder) throw new TroupeError('TIMEOUT', 'the watch was answered twice');
-      if (number === '1') reportWarnings(requester, message);
+      if (message.headers[HEADER.warning]) reportWarnings(requester, message);
       for (const next of order.add(message, number === undefined ? undefined : Number(number))) {
         yield read(next);
       }

@@ -2,7 +2,7 @@
 // inspector and the NATS API.
 import { SECRET_PLURAL } from '../../schemas/kind-table.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { digestIfIdle, type EventDetails, type MachineHost } from '../machines/index.ts';
+import { asDurable, digestIfIdle, type EventDetails, type MachineHost } from '../machines/index.ts';
 import { Runtime } from '../runtime/index.ts';
 import { ApiService } from './api/api-service.ts';
 import { serveNodeRequests } from './api/node-request-handler.ts';
@@ -19,6 +19,7 @@ import { forgetErasedActors } from './operations/erased-actors.ts';
 import { Dispatcher } from './reconcile/dispatcher.ts';
 import { Registry } from './registry/registry.ts';
 import { KindUpgrade } from './upgrades/kind-upgrade.ts';
+import { addLocalKind } from './upgrades/shown-records.ts';
 
 export class Host extends Runtime implements MachineHost {
   declare protected nodeAuthorizer: NodeRules | undefined;
@@ -70,6 +71,7 @@ export class Host extends Runtime implements MachineHost {
     this.inspector = new Inspector(this, options.isAllowed);
     this.dispatcher = new Dispatcher(this);
     this.upgrade = this.shardGroup ? new KindUpgrade(this, () => this.heardPeers()) : undefined;
+    if (this.shardGroup) addLocalKind(this, asDurable(this.registry.get(this.shardGroup)!));
     const rules = options.nodeRules?.({ view, bucket });
     this.nodeAuthorizer = rules;
     const parts = { host: this, events: buckets.events, inspector: this.inspector };

@@ -132,5 +132,6 @@ test('a service with a limited credential erases once RBAC allows it, and report
   expect(items.map(({ status }: any) => status.text)).toEqual(Array(50).fill('new'));
   const { stdout } = await cluster.troupe('rollout', 'status', 'notes', '--timeout', '30s');
   expect(stdout).toContain('"notes.actors.troupe.dev" is upgraded');
-  await service.resource(Note).untilUpgraded();
+  await cluster.client.resource(Note).untilUpgraded();
+  await expect(service.resource(Note).untilUpgraded()).rejects.toThrow('cannot watch resource');
 });

@@ -46,7 +46,7 @@ import {
   STREAM_VERBS,
   streamErrorHeaders,
 } from './requests.ts';
-import { beforeCurrentRead } from './upgraded-reads.ts';
+import { beforeCurrentRead, type CurrentRead } from './upgraded-reads.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
 
@@ -219,15 +219,15 @@ export class ApiService {
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
     if (preparing) await preparing;
     const upgrading = isPast ? undefined : beforeCurrentRead(host, request);
-    const warning = upgrading && (await upgrading);
+    const read = upgrading && (await upgrading);
     if (isPast || address.verb === 'history' || address.verb === 'readlog') await gated.startPage();
     switch (address.verb) {
       case 'get': {
         const reply = isPast
           ? { value: await this.pastReads.get(kind, address, options) }
-          : await this.get(request);
+          : await this.get(request, read);
         const value = kind.convertAll ? await converted(reply.value as KubeObject, kind) : reply.value;
-        return withWarning(withDeprecationWarning({ ...reply, value }, kind), warning);
+        return withWarning(withDeprecationWarning({ ...reply, value }, kind), read?.warning);
       }
       case 'history': {
         const shown = (sender: string) => this.options.inspector.visibleTo(user, sender);
@@ -239,12 +239,12 @@ export class ApiService {
         return { value: await this.failurePages.page(kind, address.namespace, options) };
       case 'list':
         return kind.isSelectableByState && !isPast
-          ? this.pageRoutes.serve(request, () => this.list(request, gated, warning))
+          ? this.pageRoutes.serve(request, () => this.list(request, gated, read))
           : this.list(request, gated);
       case 'watch': {
         const criteria = parseListCriteria(kind, address.namespace, options, address.name);
-        const origin = { message, signal: this.closing.signal, output: gated.watchOutput(), warning };
-        await this.reads.watch(kind, criteria, options, origin);
+        const origin = { message, signal: this.closing.signal, output: gated.watchOutput(), read };
+        await this.reads.watch(kind, { ...criteria, show: read?.show }, options, origin);
         return undefined;
       }
       case 'logs':
@@ -288,10 +288,13 @@ export class ApiService {
   private async list(
     { kind, address, message, options }: AddressedRequest,
     gated: GatedRequest,
-    warning?: string,
+    read?: CurrentRead,
   ): Promise<ApiReply> {
     const acceptsBatch = message.headers[HEADER.batch] !== undefined;
-    const criteria = parseListCriteria(kind, address.namespace, options, address.name);
+    const criteria = {
+      ...parseListCriteria(kind, address.namespace, options, address.name),
+      show: read?.show,
+    };
     const isPast = isPastRead('list', options);
     const isIndexed = !isPast && this.indexedLists.appliesTo(kind, criteria);
     const indexed = isIndexed ? await this.indexedLists.page(kind, criteria, options, gated) : undefined;
@@ -307,14 +310,15 @@ export class ApiService {
     if (kind.convertAll)
       page.items = (await kind.convertAll(page.items)).filter((item) => matchesConverted(item, criteria));
     if (criteria.convertedFields) delete page.metadata.remainingItemCount;
+    const warning = read?.warning ?? (indexed && read?.indexWarning);
     const warned = withWarning(withDeprecationWarning(reply, kind), warning);
     return acceptsBatch ? asBatch(warned, kind, this.options.host.world.bus.maxPayloadBytes) : asList(warned);
   }
 
   /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
-  private async get({ kind, address, options }: AddressedRequest): Promise<ApiReply> {
+  private async get({ kind, address, options }: AddressedRequest, read?: CurrentRead): Promise<ApiReply> {
     try {
-      const reply = await this.reads.get(address, options);
+      const reply = await this.reads.get(address, options, read?.show);
       return { ...reply, value: asServed(reply.value as KubeObject, kind) };
     } catch (error) {
       const asOf = Number(options.resourceVersion ?? 0);

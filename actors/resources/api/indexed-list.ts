@@ -77,7 +77,9 @@ export class IndexedLists {
     if (position ? version > 0 || match || !isStorePosition(position.after) : match === 'Exact')
       return undefined;
     // Unlike the index, the view of a small kind can answer while the store has no leader.
-    if (!position && allowsStale(options) && !(await this.isLarge(kind))) return undefined;
+    // It also finds the actors that match only after their upgrade.
+    const prefersView = allowsStale(options) || (criteria.show && !selectedKey(kind, criteria));
+    if (!position && prefersView && !(await this.isLarge(kind))) return undefined;
     const limit = Number(options.limit ?? 0);
     await gated.startPage();
     const matches = position
@@ -92,6 +94,7 @@ export class IndexedLists {
     }
     return {
       value: pageFromMatches(matches.entries, kind, matches.revision, {
+        criteria,
         after: position?.after,
         limit,
         maxBytes,

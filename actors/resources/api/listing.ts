@@ -14,6 +14,7 @@ import {
   type Selector,
 } from '../../../schemas/selector.ts';
 import type { ActorRecord, EntryOf } from '../../runtime/index.ts';
+import type { Show } from '../upgrades/shown-records.ts';
 
 const MAX_NAME_LENGTH = 253;
 
@@ -24,6 +25,8 @@ export interface ListCriteria {
   readonly fields: FieldSelector | undefined;
   /** The terms that apply only after a conversion webhook has converted an object to the requested version. */
   readonly convertedFields?: FieldSelector;
+  /** Applies to each record before it is selected or returned. */
+  readonly show?: Show | undefined;
   /** A cache key that is equal for textually identical criteria. */
   readonly id: string;
 }
@@ -59,9 +62,10 @@ export function selectedKey(kind: Kind, { namespace, fields }: ListCriteria): st
   return keyOf({ plural: kind.plural, namespace, name });
 }
 
-export function matchesCriteria({ object, actor }: ActorRecord, { labels, fields }: ListCriteria): boolean {
-  if (labels && !matches(labels, object.metadata.labels ?? {})) return false;
+export function matchesCriteria(stored: ActorRecord, { labels, fields, show }: ListCriteria): boolean {
+  if (labels && !matches(labels, stored.object.metadata.labels ?? {})) return false;
   if (!fields) return true;
+  const { object, actor } = show?.(stored) ?? stored;
   return matchesFields(fields, object, actor.release?.state ?? actor.value, actor.version ?? 1);
 }
 

@@ -6,6 +6,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { listKindOf } from '../../../schemas/kind.ts';
 import type { View, ViewEntry } from '../../runtime/index.ts';
 import type { Snapshot } from '../history/view-history.ts';
+import { shownEntry } from '../upgrades/shown-records.ts';
 import { encodeItems, ITEM_BYTES, type ItemOptions } from './list-items.ts';
 import { type ListCriteria, selectEntries } from './listing.ts';
 
@@ -73,7 +74,8 @@ export class Pager {
     // The snapshot is valid only in this turn, but its entries do not change.
     const { entries, end } = entriesOfPage(snapshot, keys, request);
     const wasSynced = view.isSynced;
-    const items = await encodeItems(entries, kind, request);
+    const shown = criteria.show ? entries.map((entry) => shownEntry(entry, criteria.show)) : entries;
+    const items = await encodeItems(shown, kind, request);
     const next = items.length < entries.length ? indexAfter(keys, entries[items.length - 1]!.key) : end;
     const remainingItemCount = keys.length - next;
     const more = remainingItemCount > 0 && {

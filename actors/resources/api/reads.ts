@@ -16,12 +16,14 @@ import { presentRecord } from '../definition/stored-objects.ts';
 import { type BucketReader, EventReader } from '../events/event-reader.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { recentChanges, Snapshot } from '../history/view-history.ts';
+import type { Show } from '../upgrades/shown-records.ts';
 import { truncateWarnings } from '../verbs/result-headers.ts';
 import { type ListCriteria, selectedKey } from './listing.ts';
 import { Pager, pageBytes, parseContinueToken } from './paging.ts';
 import type { GatedRequest } from './request-gate.ts';
 import type { Options } from './requests.ts';
 import { isStorePosition, pageFromStore } from './store-list.ts';
+import type { CurrentRead } from './upgraded-reads.ts';
 import type { WatchOutput } from './watch-output.ts';
 import { streamWatch } from './watching.ts';
 
@@ -48,7 +50,7 @@ export class ReadHandler {
     this.events.close();
   }
 
-  async get(id: ActorId, options: Options): Promise<ApiReply> {
+  async get(id: ActorId, options: Options, show: Show = (record) => record): Promise<ApiReply> {
     const bucket = this.bucketOf(id.plural);
     const key = keyOf(id);
     const revision = Number(options.resourceVersion ?? 0);
@@ -57,7 +59,7 @@ export class ReadHandler {
       // This read need not wait for the load, which lets later ones succeed without the store.
       view.idle.loadIfSmall(id.plural).catch(() => {});
       const seen = view.get(key);
-      if (seen) return { value: presentRecord(seen.record, seen.revision), headers };
+      if (seen) return { value: presentRecord(show(seen.record), seen.revision), headers };
       if (view.idle.isWhole(id.plural)) throw notFound(id);
     }
     const read =
@@ -71,7 +73,7 @@ export class ReadHandler {
       if (value.metadata.resourceVersion === String(revision)) return { value };
     }
     if (!entry || entry.operation === 'delete') throw notFound(id);
-    return { value: presentRecord(decodeRecord(entry.value, key), entry.revision) };
+    return { value: presentRecord(show(decodeRecord(entry.value, key)), entry.revision) };
   }
 
   /** Reads the latest entry. A former leader can reply first, so the read is retried if the view has a newer value. */
@@ -233,7 +235,7 @@ interface WatchOrigin {
   readonly output: WatchOutput;
   readonly message: Message;
   readonly signal: AbortSignal;
-  readonly warning: string | undefined;
+  readonly read: CurrentRead | undefined;
 }
 
 const STORE_UNAVAILABLE = new TroupeError('UNAVAILABLE', 'the store is not responding');

@@ -12,6 +12,7 @@ import { presentRecord } from '../definition/stored-objects.ts';
 import { restoreOldValues } from '../history/old-values.ts';
 import { readStorePage } from '../history/store-page.ts';
 import { changesSince, recentChanges } from '../history/view-history.ts';
+import { shownEntry } from '../upgrades/shown-records.ts';
 import { ITEM_BYTES } from './list-items.ts';
 import { inNamespace, type ListCriteria, matchesCriteria, selectedKey } from './listing.ts';
 import { encodeContinueToken, type PageRequest, STORE_POSITION } from './paging.ts';
@@ -52,7 +53,7 @@ export async function pageFromStore(
   return pageOf(entries, page.end, kind, revision, request);
 }
 
-type PageBounds = Pick<PageRequest, 'after' | 'limit' | 'maxBytes'>;
+type PageBounds = Pick<PageRequest, 'criteria' | 'after' | 'limit' | 'maxBytes'>;
 
 /** The same page, from all matches of the list. */
 export function pageFromMatches(
@@ -84,6 +85,7 @@ function pageOf(
   entries.sort((left, right) => left.revision - right.revision);
   let [count, bytes] = [0, 0];
   for (; count < Math.min(entries.length, limit); count += 1) {
+    entries[count] = shownEntry(entries[count]!, request.criteria.show);
     bytes += entries[count]!.sizeBytes + ITEM_BYTES;
     if (bytes > maxBytes && count > 0) break;
   }

@@ -1,6 +1,7 @@
-// Keeps a read of a user's kind from showing an object as a former release stored it. The host need not have the kind's
+// Keeps a read of a user's kind from showing an object as another release stored it. The host need not have the kind's
 // code: a read of one actor asks its owner to upgrade it, and a list or a watch waits for the upgrade of the kind
-// (upgrades/kind-upgrade.ts). If nothing would end that wait, the read is answered with a warning.
+// (upgrades/kind-upgrade.ts). Nothing would end that wait while releases are mixed, or for a paused actor. A host then
+// upgrades what it shows if the kind runs in its process, and otherwise answers with a warning.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
@@ -14,12 +15,15 @@ import {
   upgradeText,
 } from '../../../schemas/custom/upgrade.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { FieldSelector } from '../../../schemas/field-selector.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { hasHost, recordIn, throwNoLeader } from '../../runtime/index.ts';
 import type { VerbHost } from '../definition/definition.ts';
 import { checkHosted } from '../registry/hosted-kinds.ts';
-import { askToUpgrade, storedDefinition } from '../upgrades/actor-upgrade.ts';
+import { askToUpgrade, definitionId, storedDefinition } from '../upgrades/actor-upgrade.ts';
+import { localKind, type Show, showing } from '../upgrades/shown-records.ts';
 import { type ListCriteria, parseListCriteria, selectedKey } from './listing.ts';
+import { parseContinueToken } from './paging.ts';
 import type { AddressedRequest } from './requests.ts';
 
 /** Shorter than a client's attempt, which it then repeats. */
@@ -31,36 +35,71 @@ function progressOf({ view }: VerbHost, { plural, isSelectableByState }: Kind) {
   return isSelectableByState ? upgradeProgressOf(storedDefinition(view, plural)) : undefined;
 }
 
-/** Returns a promise only for a read of the current objects of a kind with several releases: a warning, if any. */
-export function beforeCurrentRead(
-  host: VerbHost,
-  { kind, address, options }: AddressedRequest,
-): Promise<string | undefined> | undefined {
-  const { verb, namespace, name } = address;
-  if ((verb !== 'get' && verb !== 'list' && verb !== 'watch') || !progressOf(host, kind)) return undefined;
-  const hasVersion = Number(options.resourceVersion ?? 0) > 0;
-  if (verb === 'get') return hasVersion ? undefined : beforeReading(host, kind, address);
-  // A later page belongs to the snapshot of the first, and a watch that resumes gets the upgrade as changes.
-  const isCurrent =
-    verb === 'list'
-      ? !options.continue && options.resourceVersionMatch !== 'Exact'
-      : (options.sendInitialEvents ?? !hasVersion);
-  return isCurrent ? beforeListing(host, kind, parseListCriteria(kind, namespace, options, name)) : undefined;
+export interface CurrentRead {
+  show?: Show;
+  /** It can change until the objects have been read. */
+  warning?: string;
+  /** For a list from the index, which finds an actor by the fields that it has stored. */
+  indexWarning?: string;
 }
 
-/** Errors: `UNAVAILABLE`. */
+/** Returns a promise only for a read of the current objects of a kind with several releases. Errors: `UNAVAILABLE`. */
+export function beforeCurrentRead(
+  host: VerbHost,
+  request: AddressedRequest,
+): Promise<CurrentRead> | undefined {
+  const { verb } = request.address;
+  const isRead = verb === 'get' || verb === 'list' || verb === 'watch';
+  return isRead && progressOf(host, request.kind) ? prepare(host, request) : undefined;
+}
+
+async function prepare(host: VerbHost, { kind, address, options }: AddressedRequest): Promise<CurrentRead> {
+  const { verb, namespace, name } = address;
+  const hasVersion = Number(options.resourceVersion ?? 0) > 0;
+  if (verb === 'get' ? hasVersion : options.resourceVersionMatch === 'Exact') return {};
+  const criteria = verb === 'get' ? undefined : parseListCriteria(kind, namespace, options, name);
+  if (criteria?.fields?.some(isAboutRecords)) return {};
+  const key = criteria ? selectedKey(kind, criteria) : keyOf(address);
+  // A later page belongs to the snapshot of the first, and a watch that resumes gets the upgrade as changes.
+  const isStart = verb === 'watch' ? (options.sendInitialEvents ?? !hasVersion) : !options.continue;
+  const warning = !isStart
+    ? undefined
+    : await (key ? beforeReading(host, kind, idOfKey(key)) : beforeListing(host, kind, criteria!));
+  const definition = localKind(host.view, kind.plural);
+  const progress = progressOf(host, kind);
+  if (!definition || !progress) return { warning };
+  const isStoredAsShown = isReadable(progress) && progress.skipped === 0;
+  if (isStoredAsShown && !warning && !precedesProgress(host, kind, options.continue)) return {};
+  // A reader of the former release's replica may expect the newer one.
+  const isLatest = definition.release() === progress.release;
+  const read: CurrentRead = {
+    warning: isLatest ? undefined : warning,
+    indexWarning: key ? undefined : warning,
+  };
+  read.show = showing(host, definition, () => {
+    read.warning ??=
+      warning ?? `${kind.kind}: some actors cannot be upgraded, and are shown as they are stored`;
+  });
+  return read;
+}
+
+/** An operator asks for these in order to repair an upgrade. */
+function isAboutRecords({ field, equal, value }: FieldSelector[number]): boolean {
+  return field === 'recordVersion' || (field === 'stuck' && value === String(equal));
+}
+
+/** True for a later page of a list that has begun before the last report of progress. */
+function precedesProgress({ view }: VerbHost, { plural }: Kind, token: unknown): boolean {
+  const { revision = Infinity } = parseContinueToken(token, plural) ?? {};
+  return revision < (view.get(keyOf(definitionId(plural)))?.revision ?? 0);
+}
+
+/** Resolves to a warning, if any. Errors: `UNAVAILABLE`. */
 async function beforeListing(
   host: VerbHost,
   kind: Kind,
   criteria: ListCriteria,
 ): Promise<string | undefined> {
-  const key = selectedKey(kind, criteria);
-  if (key) return beforeReading(host, kind, idOfKey(key));
-  // An operator asks these in order to repair an upgrade.
-  const isAboutRecords = criteria.fields?.some(
-    ({ field, equal, value }) => field === 'recordVersion' || (field === 'stuck' && value === String(equal)),
-  );
-  if (isAboutRecords) return undefined;
   const readable = () => {
     const progress = progressOf(host, kind);
     return progress && isReadable(progress) ? progress : undefined;
@@ -82,7 +121,7 @@ async function beforeListing(
   return skipped && `${kind.kind}: ${skipped}`;
 }
 
-/** Errors: `UNAVAILABLE`. */
+/** Resolves to a warning, if any. Errors: `UNAVAILABLE`. */
 async function beforeReading(host: VerbHost, kind: Kind, id: ActorId): Promise<string | undefined> {
   const progress = progressOf(host, kind);
   if (!progress || (isReadable(progress) && progress.skipped === 0)) return undefined;

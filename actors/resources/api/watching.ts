@@ -15,9 +15,11 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Change, PastChange, View } from '../../runtime/index.ts';
 import { presentRecord } from '../definition/stored-objects.ts';
 import { changesSince } from '../history/view-history.ts';
+import { shownEntry } from '../upgrades/shown-records.ts';
 import { truncateWarnings } from '../verbs/result-headers.ts';
 import { ConversionQueue } from './conversion-queue.ts';
 import { inNamespace, type ListCriteria, matchesConverted, selectEntries, selectedKey } from './listing.ts';
+import type { CurrentRead } from './upgraded-reads.ts';
 import {
   type ChangeType,
   changeType,
@@ -53,8 +55,8 @@ export interface WatchRequest {
   readonly subjects: Subjects;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** It is sent with the first message. */
-  readonly warning?: string | undefined;
+  /** Its warning is sent once. */
+  readonly read?: CurrentRead | undefined;
 }
 
 /** Streams until the client disconnects or the timeout. Errors: `GONE`; `UNAVAILABLE` if the client should resume. */
@@ -71,6 +73,7 @@ class WatchSender {
   /** Set if the client accepts batches. */
   private readonly batch: EventBatch | undefined;
   private sent = 0;
+  private hasWarned = false;
   /** The messages of this watch that wait in the output. */
   private unsent = 0;
 
@@ -170,7 +173,7 @@ class WatchSender {
     for (const entry of from === 'objects' ? selectEntries(view, kind.plural, criteria) : []) {
       while (this.isFull) await this.waitForRoom();
       if (!this.isOpen) return;
-      this.send('ADDED', presentRecord(entry.record, entry.revision));
+      this.send('ADDED', presentRecord(criteria.show?.(entry.record) ?? entry.record, entry.revision));
       entry.compact();
     }
     if (typeof from !== 'number') this.send('BOOKMARK', bookmark(kind, revision, from === 'objects'));
@@ -204,10 +207,14 @@ class WatchSender {
     this.send('DELETED', { apiVersion: kind.apiVersion, kind: kind.kind, metadata });
   }
 
-  private sendChange(change: Change): void {
+  private sendChange(stored: Change): void {
     const { criteria, kind } = this.request;
-    if (!inNamespace(change.key, criteria.namespace) || !this.isOpen) return;
+    const { show } = criteria;
+    if (!inNamespace(stored.key, criteria.namespace) || !this.isOpen) return;
     try {
+      const change = show
+        ? { ...stored, now: shownEntry(stored.now, show), before: shownEntry(stored.before, show) }
+        : stored;
       const type = watchEventType(change, criteria);
       if (!type) return;
       if (this.conversionQueue) this.send(type, watchEventObject(change, type), change.before?.record.object);
@@ -274,9 +281,11 @@ class WatchSender {
 
   private sequenceHeaders(): Headers {
     this.sent += 1;
-    const { id, warning } = this.request;
+    const { id, read } = this.request;
+    const warning = read?.warning;
     const headers = { [HEADER.id]: id, [HEADER.sequence]: String(this.sent) };
-    if (!warning || this.sent > 1) return headers;
+    if (!warning || this.hasWarned) return headers;
+    this.hasWarned = true;
     return { ...headers, [HEADER.warning]: JSON.stringify(truncateWarnings([warning])) };
   }
 

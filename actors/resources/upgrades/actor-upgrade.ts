@@ -16,9 +16,12 @@ import {
 const CAUSE = 'upgrade';
 const OWNER_MS = 2_000;
 
+export function definitionId(plural: string): ActorId {
+  return { plural: definitionKind.plural, namespace: '', name: fromToken(plural) };
+}
+
 export function storedDefinition(view: View, plural: string): KubeObject | undefined {
-  return view.get(keyOf({ plural: definitionKind.plural, namespace: '', name: fromToken(plural) }))?.record
-    .object;
+  return view.get(keyOf(definitionId(plural)))?.record.object;
 }
 
 /** With `mustStore`, the owner also stores an upgraded record again, in the newest version. Errors: the router's. */

@@ -38,7 +38,7 @@ import {
   recordIn,
   versionOf,
 } from '../../runtime/index.ts';
-import { askToUpgrade, storedDefinition } from './actor-upgrade.ts';
+import { askToUpgrade, definitionId, storedDefinition } from './actor-upgrade.ts';
 
 const CHECK_MS = 1_000;
 const REPORT_MS = 2_000;
@@ -346,7 +346,7 @@ export class KindUpgrade {
   /** Replaces the stored progress if `mayReplace` accepts that. Throws `Superseded` otherwise. */
   private report(progress: UpgradeProgress, mayReplace: (now: UpgradeProgress) => boolean): Promise<void> {
     const { router, view, world } = this.host;
-    const id = { plural: definitionKind.plural, namespace: '', name: fromToken(this.plural) };
+    const id = definitionId(this.plural);
     return updateWithRetry({ maxAttempts: 5, conflicts: ['CONFLICT'] }, async (attempt) => {
       if (attempt > 0) await view.freshness.confirm();
       const entry = view.get(keyOf(id));

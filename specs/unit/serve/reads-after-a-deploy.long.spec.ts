@@ -7,6 +7,7 @@ import { silentTrace } from '../../../messaging/system/index.ts';
 import { render } from '../../../messaging/telemetry/exposition.ts';
 import { range } from '../../support/growth/application.ts';
 import { meteredService } from '../../support/growth/service.ts';
+import { MachineHost } from '../../support/machine-host.ts';
 
 const COUNT = 30;
 
@@ -53,6 +54,11 @@ const CHANGES: Record<string, { options: object; status: object; selector: strin
     status: { phase: 'open', price: 3, owner: 'ann' },
     selector: 'status.owner=ann',
   },
+  'only a selectable field': {
+    options: { selectableFields: ['status.phase'] },
+    status: { phase: 'open', price: 3 },
+    selector: 'status.phase=open',
+  },
   'a renamed state': {
     options: { state: 'new', upgrades: [renameStates({ up: { open: 'new' }, down: { new: 'open' } })] },
     status: { phase: 'new', price: 3 },
@@ -98,6 +104,46 @@ const READS: Record<string, (app: any, selector: string) => Promise<object | obj
   },
 };
 
+function readersOf(next: any, client: any, clock: any, source: () => any) {
+  const parts = {
+    client,
+    clock,
+    source,
+    kinds: [next],
+    trace: silentTrace,
+    terminating: new AbortController().signal,
+    inTime: <T>(work: Promise<T>) => work,
+  };
+  const handler = createHandler(parts, { authorize: () => true });
+  const http = (path: string) => handler(new Request(`http://localhost/actors/orders/${path}`));
+  return { orders: client.resource(next, { namespace: 'default' }), http };
+}
+
+/** The orders cannot be written for this long, so a read that does not wait gets their former state. */
+function delayWrites({ faults }: any, clock: any, delayMs: number) {
+  faults.onWrite = (_client: string, _bucket: string, key: string) =>
+    key.startsWith('orders') && key.includes('.default.') ? 'loseRequest' : 'ok';
+  clock.after(delayMs, () => delete faults.onWrite);
+}
+
+const fill = (client: any, first: any) =>
+  Promise.all(
+    range(COUNT).map((at) =>
+      client.actor(first, `o${at}`).send({ type: 'set', fields: { owner: 'ann', price: 3 } }),
+    ),
+  );
+
+/** A cluster's host has no code of the kind. */
+async function deployInCluster(next: any) {
+  const host = await MachineHost.start(release());
+  const { clock, api, world } = host;
+  await host.run(fill(api, release()));
+  await host.run(host.service.stop());
+  delayWrites(world.network, clock, 1_500);
+  await host.serve([next]);
+  return { clock, readers: readersOf(next, api, clock, () => host.service.hosts[0]), warnings: [] };
+}
+
 async function startOrders(idleRecordBytes?: number) {
   const service = meteredService(idleRecordBytes);
   const { clock, network, run, start, replicas } = service;
@@ -110,28 +156,24 @@ async function startOrders(idleRecordBytes?: number) {
   const first = release();
   const order = (name: string): any => client.actor(first, name);
   await run(start([first]));
-  const fields = { owner: 'ann', price: 3 };
-  await run(Promise.all(range(COUNT).map((at) => order(`o${at}`).send({ type: 'set', fields }))));
+  await run(fill(client, first));
 
-  /** The orders cannot be written for this long, so a read that does not wait gets their former state. */
   async function deploy(next: any, delayMs = 1_500) {
     await run(service.stop());
-    network.faults.onWrite = (_client: string, _bucket: string, key: string) =>
-      key.startsWith('orders') && key.includes('.default.') ? 'loseRequest' : 'ok';
-    clock.after(delayMs, () => delete network.faults.onWrite);
+    delayWrites(network, clock, delayMs);
+    return startBeside(next);
+  }
+
+  /** Its readers reach only the new replica, as those in its own process do. */
+  async function startBeside(next: any) {
+    const former = replicas[0]?.name;
     await clock.until(start([next]));
-    const parts = {
-      client,
-      clock,
-      kinds: [next],
-      trace: silentTrace,
-      terminating: new AbortController().signal,
-      source: () => replicas.at(-1)!.replica.source,
-      inTime: <T>(work: Promise<T>) => work,
-    };
-    const handler = createHandler(parts, { authorize: () => true });
-    const http = (path: string) => handler(new Request(`http://localhost/actors/orders/${path}`));
-    return { orders: client.resource(next, { namespace: 'default' }) as any, http };
+    const { onMessage } = network.faults;
+    network.faults.onMessage = (from: string, to: string, subject: string, ...rest: any[]) =>
+      from === 'reader' && to === former && /\.api\.(get|list|watch)\./.test(subject)
+        ? 'drop'
+        : (onMessage as any)(from, to, subject, ...rest);
+    return readersOf(next, client, clock, () => replicas.at(-1)!.replica.source);
   }
 
   async function condition() {
@@ -141,21 +183,44 @@ async function startOrders(idleRecordBytes?: number) {
   const orders: any = client.resource(first, { namespace: 'default' });
   const count = async (fieldSelector: string) =>
     (await clock.until<any>(orders.list({ fieldSelector }))).items.length;
-  return { ...service, order, orders, deploy, warnings, condition, count };
+  return { ...service, order, orders, deploy, startBeside, warnings, condition, count };
 }
 
-describe.each([
-  ['small', 1_000_000],
-  ['large', 4_000],
-])('a %s kind', (_size, idleRecordBytes) => {
-  const cells = Object.keys(CHANGES).flatMap((change) => Object.keys(READS).map((read) => [read, change]));
+const alone = (idleRecordBytes: number) => async (next: any) => {
+  const app = await startOrders(idleRecordBytes);
+  return { ...app, readers: await app.deploy(next) };
+};
+
+const mixed = (idleRecordBytes: number) => async (next: any) => {
+  const app = await startOrders(idleRecordBytes);
+  const readers = await app.startBeside(next);
+  await app.clock.advance(3_000);
+  return { ...app, readers };
+};
+
+const SETTINGS: Record<string, (next: any) => Promise<{ clock: any; readers: any; warnings: string[] }>> = {
+  'a small kind': alone(1e6),
+  'a large kind': alone(4_000),
+  'a small kind with mixed releases': mixed(1e6),
+  'a large kind with mixed releases': mixed(4_000),
+  'a cluster': deployInCluster,
+};
+
+describe.each(Object.keys(SETTINGS))('in %s', (setting) => {
+  // A query runs in the release of the actor's owner.
+  const reads = Object.keys(READS).filter((read) => read !== 'query' || !setting.includes('mixed'));
+  const cells = Object.keys(CHANGES).flatMap((change) => reads.map((read) => [read, change]));
 
   test.each(cells)('%s after a deploy of %s', async (read, change) => {
     const { options, status, selector } = CHANGES[change]!;
-    const { clock, deploy, warnings } = await startOrders(idleRecordBytes);
-    const found = await clock.until(READS[read]!(await deploy(release(options)), selector));
-    expect(found).toEqual(Array.isArray(found) ? range(COUNT).map(() => status) : status);
-    expect(warnings).toEqual([]);
+    const { clock, readers, warnings } = await SETTINGS[setting]!(release(options));
+    const found = await clock.until(READS[read]!(readers, selector));
+    // The index has the fields that the former release's replica stores.
+    const usesIndex =
+      setting === 'a large kind with mixed releases' && read === 'list by field' && warnings.length > 0;
+    expect(warnings).toEqual(usesIndex ? [expect.stringContaining('several releases')] : []);
+    const length = usesIndex ? found.length : COUNT;
+    expect(found).toEqual(Array.isArray(found) ? range(length).map(() => status) : status);
   });
 });
 
@@ -193,13 +258,13 @@ test('a list that waits does not hold up the list of stuck actors', async () => 
   expect((await clock.until<any>(listed)).items[0].status.price).toBe(300);
 });
 
-test('a paused actor is named in a warning until it is resumed', async () => {
-  const { clock, run, order, orders, deploy, condition, count, warnings } = await startOrders();
+test('a paused actor is shown as upgraded, and is skipped until it is resumed', async () => {
+  const { clock, run, order, orders, deploy, condition, count, warnings } = await startOrders(1e6);
   await run(order('o1').pause());
   await deploy(release({ upgrades: IN_CENTS }));
-  expect(await count('status.price=300')).toBe(COUNT - 1);
-  expect((await clock.until<any>(order('o1').get())).status.price).toBe(3);
-  expect(warnings).toEqual([expect.stringContaining('default/o1'), expect.stringContaining('"o1"')]);
+  expect(await count('status.price=300')).toBe(COUNT);
+  const { status } = await clock.until<any>(order('o1').get());
+  expect(status).toMatchObject({ price: 300, conditions: [{ type: 'Paused' }] });
   await clock.until(orders.untilUpgraded());
   expect(await condition()).toMatchObject({ status: 'True', reason: 'ActorsSkipped' });
   await run(order('o1').resume());
@@ -207,7 +272,29 @@ test('a paused actor is named in a warning until it is resumed', async () => {
   expect(await count('status.price=300')).toBe(COUNT);
   expect(await count('recordVersion=1')).toBe(0);
   expect(await condition()).toMatchObject({ reason: 'Complete' });
-  expect(warnings).toHaveLength(2);
+  expect(warnings).toEqual([]);
+});
+
+test("a cluster's host names a paused actor in a warning, and warns while releases are mixed", async () => {
+  const host = await MachineHost.start(release());
+  const warnings: string[] = [];
+  const client = clientOf({
+    ...host.world.of('reader'),
+    cluster: host.world.cluster,
+    onWarning: (one) => warnings.push(one),
+  });
+  const orders: any = client.resource(release(), { namespace: 'default' });
+  await host.run(fill(client, release()));
+  await host.run(orders.ref('o1').pause());
+  const former = host.service;
+  await host.serve([release({ upgrades: IN_CENTS })]);
+  await host.run(orders.list());
+  await host.run(former.stop());
+  expect((await host.run<any>(orders.list({ fieldSelector: 'status.price=300' }))).items).toHaveLength(
+    COUNT - 1,
+  );
+  await host.run(orders.get('o1'));
+  expect(warnings).toEqual(['several releases', 'default/o1', 'it is paused'].map(expect.stringContaining));
 });
 
 test('an actor that cannot be upgraded is skipped, and listed as stuck', async () => {
@@ -227,21 +314,18 @@ test('an actor that cannot be upgraded is skipped, and listed as stuck', async (
   expect(await condition()).toMatchObject({ reason: 'ActorsSkipped' });
 });
 
-test('mixed releases answer with a warning, and the upgrade follows the last former replica', async () => {
+test('the upgrade follows the last replica of the former release', async () => {
   const { clock, run, start, stop, count, warnings, condition } = await startOrders();
   await run(start([release({ upgrades: IN_CENTS })]));
-  expect(await count('state=open')).toBe(COUNT);
-  expect(warnings).toEqual([expect.stringContaining('several releases')]);
   expect(await condition()).toMatchObject({ status: 'False', reason: 'MixedReleases' });
   await clock.until(stop());
   expect(await count('status.price=300')).toBe(COUNT);
-  expect(warnings).toHaveLength(1);
+  expect(warnings).toEqual([]);
 });
 
 test('after a withdrawn release, the remaining one restores its status', async () => {
   const { clock, run, start, replicas, orders, count, warnings } = await startOrders();
   await run(start([release(CHANGES['a status function']!.options)]));
-  expect(await count('status.price=4')).toBeGreaterThan(0);
   await run(replicas.pop()!.replica.stop());
   await clock.until(orders.untilUpgraded());
   warnings.length = 0;
