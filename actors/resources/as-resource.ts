@@ -145,8 +145,9 @@ class ResourceActor implements Decider {
   decide(message: ActorMessage): Decision | Promise<Decision> {
     const { actor, inner, host } = this;
     const { current } = actor;
-    const controlled = this.control?.decide(message) ?? decideRewrite(message, actor);
+    const controlled = this.control?.decide(message);
     if (controlled) return controlled;
+    if (message.event.mustStore && asksToUpgrade(message)) return decideRewrite(message, actor);
     if (verbOf(message.event)) {
       inner.checkRelease?.(message);
       return admitOnce(this, message, current, host, (write) =>

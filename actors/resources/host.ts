@@ -89,11 +89,6 @@ export class Host extends Runtime implements MachineHost {
     return this.hosts.servingPeers().length > 0;
   }
 
-  override newestCommonVersion(plural: string): number {
-    const heard = super.newestCommonVersion(plural);
-    return this.upgrade && !this.hosts.hasHeardAll ? this.upgrade.commonVersion : heard;
-  }
-
   protected override hasShardGroup(plural: string): boolean {
     return this.registry.get(plural)?.isHosted === true;
   }

@@ -85,6 +85,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   readonly unseenWrites = new UnseenWrites(this);
   /** @internal Each gets the records of this host's actors that the view does not show, possibly out of order. */
   readonly storedListeners = new Set<ActivationHost['observeStored']>();
+  /** @internal A record version that all hosts of the shard group read, also those that this one has not heard yet. */
+  agreedVersion = 1;
   messageLog: MessageLog | undefined;
   protected readonly hosts: HostMembership;
   /** Without it, messages from nodes are not served. */
@@ -391,7 +393,8 @@ export class Runtime implements ActivationHost, DeadlinesHost {
   }
 
   newestCommonVersion(plural: string): number {
-    return this.hosts.newestCommonVersion(plural);
+    const { hosts, agreedVersion } = this;
+    return agreedVersion > 1 && !hosts.hasHeardAll ? agreedVersion : hosts.newestCommonVersion(plural);
   }
 
   hasSeen(key: string): boolean {

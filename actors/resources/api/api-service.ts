@@ -46,7 +46,7 @@ import {
   STREAM_VERBS,
   streamErrorHeaders,
 } from './requests.ts';
-import { beforeCurrentRead, type CurrentRead } from './upgraded-reads.ts';
+import { beforeCurrentRead, CURRENT_READS, type CurrentRead } from './upgraded-reads.ts';
 import { EVENT_VERBS, handleWrite } from './writes.ts';
 import { withPacedJsonBody } from './yaml-body.ts';
 
@@ -218,7 +218,8 @@ export class ApiService {
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
     if (preparing) await preparing;
-    const upgrading = isPast ? undefined : beforeCurrentRead(host, request);
+    const upgrading =
+      !isPast && CURRENT_READS.has(address.verb) ? beforeCurrentRead(host, request) : undefined;
     const read = upgrading && (await upgrading);
     if (isPast || address.verb === 'history' || address.verb === 'readlog') await gated.startPage();
     switch (address.verb) {

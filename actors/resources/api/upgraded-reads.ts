@@ -35,6 +35,8 @@ function progressOf({ view }: VerbHost, { plural, isSelectableByState }: Kind) {
   return isSelectableByState ? upgradeProgressOf(storedDefinition(view, plural)) : undefined;
 }
 
+export const CURRENT_READS: ReadonlySet<string> = new Set(['get', 'list', 'watch']);
+
 export interface CurrentRead {
   show?: Show;
   /** It can change until the objects have been read. */
@@ -43,14 +45,12 @@ export interface CurrentRead {
   indexWarning?: string;
 }
 
-/** Returns a promise only for a read of the current objects of a kind with several releases. Errors: `UNAVAILABLE`. */
+/** Returns a promise only for a kind that has had several releases. Errors: `UNAVAILABLE`. */
 export function beforeCurrentRead(
   host: VerbHost,
   request: AddressedRequest,
 ): Promise<CurrentRead> | undefined {
-  const { verb } = request.address;
-  const isRead = verb === 'get' || verb === 'list' || verb === 'watch';
-  return isRead && progressOf(host, request.kind) ? prepare(host, request) : undefined;
+  return progressOf(host, request.kind) ? prepare(host, request) : undefined;
 }
 
 async function prepare(host: VerbHost, { kind, address, options }: AddressedRequest): Promise<CurrentRead> {

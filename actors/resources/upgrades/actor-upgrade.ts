@@ -38,9 +38,8 @@ export function asksToUpgrade({ event }: ActorMessage): boolean {
   return event.type === RECONCILE && event.cause === CAUSE;
 }
 
-/** Undefined unless the message has `mustStore`. No step is taken, so no effect runs again. */
-export function decideRewrite(message: ActorMessage, actor: ActorHandle): Decision | undefined {
-  if (!asksToUpgrade(message) || !message.event.mustStore) return undefined;
+/** For a message with `mustStore`. No step is taken, so no effect runs again. */
+export function decideRewrite(message: ActorMessage, actor: ActorHandle): Decision {
   if (!actor.current) return noChange();
   const record = withFields(actor.current.record, { event: { id: message.id, type: UPGRADE } });
   return storing(actor.versioned(record));

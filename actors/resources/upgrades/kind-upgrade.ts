@@ -91,17 +91,12 @@ export class KindUpgrade {
       : upgradeProgressOf(definition);
   }
 
-  /** A record version that every replica reads, also those that this one has not heard yet. */
-  get commonVersion(): number {
-    const { progress } = this;
-    return progress?.release === this.release.digest() ? progress.version : 1;
-  }
-
   /** Call it before the host acquires shards. Afterwards, the view shows that this release has started. */
   async prepare(): Promise<void> {
     const { checked } = releasesOf(this.definition);
     if (checked && checked.digest !== this.release.digest()) await this.host.view.freshness.confirm();
     if (this.progress) this.answerHosts();
+    this.readAgreedVersion();
     // A release that has stopped for a while can find the actors returned to the former one.
     if (this.progress && isReadable(this.progress) && !this.isOwn(this.progress))
       await this.report(pendingUpgrade(this.definition), () => true);
@@ -111,12 +106,19 @@ export class KindUpgrade {
   start(): void {
     const { view, stopped } = this.host;
     const check = () => {
+      this.readAgreedVersion();
       if (this.isRunning) this.pause.abort();
       else if (this.progress) void this.run();
     };
     stopped.addEventListener('abort', view.onChange(check, [definitionKind.plural]));
     stopped.addEventListener('abort', () => this.pause.abort());
     check();
+  }
+
+  /** Without it, a replica would create actors in the first version for some seconds after each start. */
+  private readAgreedVersion(): void {
+    const { host, progress } = this;
+    host.agreedVersion = progress && this.isOwn(progress) ? progress.version : 1;
   }
 
   private get definition(): KubeObject | undefined {

@@ -354,7 +354,7 @@ export class View {
     if (now) this.put(now);
     else this.drop(key);
     const change = { key, revision, replaced, now, before };
-    if (isErasure(entry)) this.emit({ ...change, isErased: true });
+    if (!isObject && isErasure(entry)) this.emit({ ...change, isErased: true });
     else if (now || before || !this.idle.isWhole(plural)) this.emit(change);
     if (this.synced) this.waiters.wakeUpTo(this.latest);
   }
