@@ -3,7 +3,7 @@ import { checkedEdit } from '../../../messaging/actor-operations.ts';
 import { RESERVED_EVENT } from '../../../messaging/user-event.ts';
 import { ADMINISTRATOR } from '../../../schemas/access/user.ts';
 import type { BulkOperation, BulkOperationSpec } from '../../../schemas/bulk-operation.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { type Admission, checkDepth, forbidden, WEBHOOK_ORDER } from '../../resources/index.ts';
 import { authorizeOperation, checkReleases, planOf } from './plan.ts';
 
@@ -20,9 +20,15 @@ export const bulkAdmission: Admission<BulkOperation> = {
     if (from !== 'api') throw forbidden(id, 'only a client may create a bulk operation');
     checkBody(object.spec!);
     await host.view.freshness.confirm();
-    const plan = planOf(host, object);
-    await authorizeOperation(host, plan);
-    checkReleases(host, plan);
+    try {
+      const plan = planOf(host, object);
+      await authorizeOperation(host, plan);
+      checkReleases(host, plan);
+    } catch (error) {
+      if (!hasCode(error, 'UNSUPPORTED')) throw error;
+      // The details tell this refusal from that of a host which does not have bulk operations.
+      throw new TroupeError(error.code, error.message, { details: { kind: id.plural } });
+    }
   },
 };
 

@@ -71,6 +71,32 @@ test.each([
   expect(await run(line)).toEqual({ code: 1, out: '', err: expect.stringContaining(text) });
 });
 
+test('a selector applies a command to many actors, and the exit code tells of failures', async () => {
+  for (const id of ['m1', 'm2', 'm3'])
+    await rig.client.actor(Door, id).apply({} as never, { labels: { wing: 'west' } });
+  const outcome = async (line: string) => {
+    const { code, out, err } = await run(line);
+    return [code, out, err.replace(/^Following bulkoperation\/.*\n/, '')];
+  };
+  expect(await outcome('pause doors -l wing=west --dry-run')).toEqual([0, '3 actors\n', '']);
+  expect(await outcome(`edit doors -l wing=west -p '{"code":2}'`)).toEqual([0, '3 actors: 3 edited\n', '']);
+  await run('pause door m2');
+  expect(await outcome('send doors -l wing=west open')).toEqual([
+    1,
+    '3 actors: 2 handled the event, 1 failed\n',
+    'm2: the actor is paused; "troupe actor resume" continues it\n',
+  ]);
+  const [name] = /^send-doors-\w+(?= +doors +send +Failed +3\/3 +1 )/m.exec((await run('bulk')).out)!;
+  expect(JSON.parse((await run(`bulk ${name} -o json`)).out)).toMatchObject({
+    name,
+    phase: 'Failed',
+    failed: 1,
+  });
+  expect(await outcome('resume doors -l wing=west')).toEqual([0, '3 actors: 1 resumed, 2 unchanged\n', '']);
+  expect(await run('erase door m3')).toEqual(printed('m3 erased'));
+  expect(await outcome('delete doors -l wing=west --force')).toEqual([0, '2 actors: 2 force deleted\n', '']);
+});
+
 test('why and stuck report the actors of a kind that no replica serves', async () => {
   expect((await rig.run('why door/a')).out).toBe('Door default/a has no problem.\n');
   await service.stop();
@@ -110,4 +136,19 @@ test('rollback records its moves in the definition, and can be cancelled', async
   expect((await run('rollback pods')).err).toContain('pod is not a kind from defineKind');
   await run('rollback doors --cancel');
   expect(await request()).toBeUndefined();
+});
+
+test.each([
+  ['delete doors', 'for many, give KIND with --selector'],
+  ["delete doors -l ''", '--selector is empty'],
+  ['delete doors --all --cause 8fe7f59f', '--all cannot be combined with --cause'],
+  ['delete door a --all', 'give one kind and no name'],
+  ['delete door a --dry-run', '--dry-run needs --selector'],
+  ['erase doors -A', '--all-namespaces needs --selector'],
+  ['pause doors --all --rate 0', '--rate must be a whole number'],
+  ['send doors --all open --until open', 'apply to one actor only'],
+  ['edit doors --all --state open --revision 1', 'applies to one actor only'],
+  ['bulk --cancel', 'expected the name of one operation'],
+])('%s is refused', async (line, message) => {
+  expect(await run(line)).toEqual({ code: 1, out: '', err: expect.stringContaining(message) });
 });

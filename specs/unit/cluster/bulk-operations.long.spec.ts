@@ -1,0 +1,214 @@
+// A BulkOperation in a cluster: crashes, outages, permissions and mixed releases.
+import { assign, createMachine } from 'xstate';
+import { credentialGroup, credentialRecord } from '../../../actors/access/credentials.ts';
+import { startKindHosts } from '../../../actors/cluster/definitions/kind-hosts.ts';
+import { encodeRecord } from '../../../actors/runtime/index.ts';
+import { clientOf } from '../../../client/index.ts';
+import { defineKind } from '../../../index.ts';
+import { encode } from '../../../messaging/envelope.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import { KernelWorld } from '../../support/kernel-world.ts';
+import { POD_KINDS } from '../../support/kind-sets.ts';
+import { grantOf, rule } from '../../support/rbac.ts';
+
+const count: any = assign(({ context }: any) => ({ count: context.count + 1 }));
+const touch: any = assign(({ context }: any) => ({ touches: context.touches + 1 }));
+const Ticket: any = defineKind({
+  kind: 'Ticket',
+  machine: createMachine({
+    context: { count: 0, touches: 0 },
+    initial: 'open',
+    on: {
+      touch: { actions: touch },
+      count: { actions: count },
+      close: { target: '.closed', actions: count },
+    },
+    states: { open: {}, closed: {} },
+  }),
+});
+
+async function start(tickets: number, limits = {}) {
+  const world = new KernelWorld().withKinds(POD_KINDS);
+  const { clock, network } = world;
+  const run = <T>(work: Promise<T>) => clock.until(work);
+  const host = await world.host('h1', { limits });
+  const serve = (name: string) =>
+    run(startKindHosts({ world: world.of(name), cluster: 'spec', name, definitions: [Ticket] }));
+  const service = await serve('s1');
+  const api = world.client();
+  const touchAll = (client = api) =>
+    run(
+      Promise.all(
+        Array.from({ length: tickets }, (_, at) => client.actor(Ticket, `t${at}`).send({ type: 'touch' })),
+      ),
+    );
+  await touchAll();
+  const send = network.send.bind(network);
+  return {
+    ...{ world, clock, run, host, serve, service, api, touchAll },
+    /** `onSend` sees each message, and returns false to lose it. */
+    intercept(onSend: (from: string, subject: string) => unknown) {
+      network.send = (from, subject, ...rest) =>
+        onSend(from.name, subject) === false ? 1 : send(from, subject, ...rest);
+    },
+    counts: async () =>
+      (await run(api.resource(Ticket).list())).items.map((one: any) => one.status.context.count),
+    create: (spec: object, client = api) =>
+      run(
+        client.create({
+          apiVersion: 'messaging.troupe.dev/v1',
+          kind: 'BulkOperation',
+          metadata: { name: 'op' },
+          spec: { kind: 'tickets.actors.troupe.dev', verb: 'send', body: '{"type":"count"}', ...spec },
+        } as any),
+      ),
+    status: async () => (await run(api.get('bulkoperations', 'op'))).status,
+    as: (username: string, groups: string[] = []) =>
+      clientOf({ ...world.of(world.random.token(8)), cluster: 'spec', onBehalfOf: { username, groups } }),
+  };
+}
+
+const isOwnRequest = (from: string, subject: string) => from === 'h1' && subject.includes('.api.send.');
+
+test.each([
+  [1, 'count'],
+  [9, 'close'],
+  [10, 'count'],
+  [19, 'close'],
+  [30, 'close'],
+])('after a crash at request %i, each actor gets one %s', async (last, type) => {
+  const { world, clock, host, intercept, create, status, counts } = await start(30);
+  let requests = 0;
+  intercept((from, subject) => {
+    if (isOwnRequest(from, subject) && ++requests === last) clock.after(0, () => host.kernel.crash());
+  });
+  // The crash can come before the reply.
+  await create({ fieldSelector: 'state=open', body: JSON.stringify({ type }), rate: 20 }).catch(() => {});
+  await clock.advance(5_000);
+  expect(host.kernel.stopped.aborted).toBe(true);
+  await clock.advance(type === 'close' ? 200_000 : 0);
+  await world.host('h2');
+  await clock.advance(30_000);
+  expect(await status()).toMatchObject({ phase: 'Succeeded', actors: 30, succeeded: 30 });
+  expect(await counts()).toEqual(Array(30).fill(1));
+});
+
+test.each([
+  [1, { phase: 'Succeeded', succeeded: 2 }],
+  [70, { phase: 'Failed', failed: 2, failures: [{ code: 'TIMEOUT' }, { code: 'TIMEOUT' }] }],
+])(
+  'a request is not repeated after its actor has forgotten it, and has had %i commits',
+  async (commits, end) => {
+    const { world, clock, intercept, create, status, counts, touchAll } = await start(2);
+    let requests = 0;
+    let isCut = true;
+    // The first request reaches t0 but loses its reply, and those for t1 are lost.
+    intercept((from, subject) => {
+      if (isOwnRequest(from, subject)) return !isCut || ++requests === 1;
+      return !(requests > 0 && requests < 3 && from === 'h1' && subject.startsWith('_INBOX') && isCut);
+    });
+    await create({ all: true });
+    await clock.advance(1_000);
+    await touchAll(world.client('brief'));
+    await clock.advance(130_000);
+    for (let round = 0; round < commits; round += 1) await touchAll();
+    expect(await counts()).toEqual([1, 0]);
+    isCut = false;
+    await clock.advance(20_000);
+    expect(await status()).toMatchObject(end);
+    expect(await counts()).toEqual([1, commits === 1 ? 1 : 0]);
+  },
+);
+
+test('without a replica it waits and says so, and it gives up on an actor that never answers', async () => {
+  const { world, clock, run, service, serve, intercept, create, status, counts } = await start(3);
+  await run(service.stop());
+  await create({ all: true });
+  await clock.advance(400_000);
+  expect(await status()).toMatchObject({
+    phase: 'Running',
+    failed: 0,
+    message: expect.stringMatching(/^no running/),
+  });
+  expect(world.lines.filter(({ message }) => message === 'a bulk operation waits')).toHaveLength(1);
+  intercept((from, subject) => !(isOwnRequest(from, subject) && subject.endsWith('.t1')));
+  await serve('s2');
+  await clock.advance(400_000);
+  expect(await status()).toMatchObject({
+    phase: 'Failed',
+    succeeded: 2,
+    failures: [{ name: 't1', code: 'TIMEOUT' }],
+  });
+  expect(await counts()).toEqual([1, 0, 1]);
+});
+
+test('it selects every actor of a kind that changes too fast for a list', async () => {
+  const { clock, api, intercept, create, status, touchAll } = await start(520, { watchBacklog: 8 });
+  let lists = 0;
+  intercept((from, subject) => !(from === 'h1' && subject.includes('.api.list.') && ++lists === 2));
+  await create({ fieldSelector: 'state!=closed', dryRun: true });
+  await touchAll();
+  await clock.until(api.actor(Ticket, 't7').send({ type: 'close' }));
+  await clock.advance(20_000);
+  expect(await status()).toMatchObject({ phase: 'Succeeded', actors: 519 });
+});
+
+describe('permissions', () => {
+  const operations = rule('create get patch', 'bulkoperations', 'messaging.troupe.dev');
+  const list = rule('list', 'tickets', 'actors.troupe.dev');
+  const send = rule('create', 'tickets/send', 'actors.troupe.dev');
+
+  test('the creator needs the permission for each actor, and cannot name another user', async () => {
+    const { run, api, create, as } = await start(1);
+    const one = { ...send, resourceNames: ['t0'] };
+    const grants = [
+      grantOf('ann', [operations, list, send], 'default'),
+      grantOf('bob', [operations, list, one]),
+    ];
+    await run(api.apply([...grants.flat(), ...grantOf('eve', [operations, send])] as any));
+    const forged = { all: true, username: 'admin', groups: ['system:masters'] };
+    for (const [user, spec] of [
+      ['bob', forged],
+      ['eve', forged],
+      ['ann', { ...forged, verb: 'erase', body: undefined }],
+      ['ann', { ...forged, allNamespaces: true }],
+    ] as const)
+      await expect(create(spec, as(user))).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    expect((await create(forged, as('ann'))).spec).toMatchObject({ username: 'ann', groups: [] });
+    const patch = (spec: object) => run(as('ann').patch('bulkoperations', 'op', { spec }));
+    await expect(patch({ body: '{"type":"close"}' })).rejects.toThrow('immutable');
+    expect((await patch({ username: 'admin', rate: 5 })).spec).toMatchObject({ username: 'ann', rate: 5 });
+  });
+
+  test.each(['binding', 'credential'])('it is aborted when the %s of its creator ends', async (what) => {
+    const { world, clock, run, api, create, as, status, counts } = await start(20);
+    const id = '0123456789ab';
+    const expiresAt = clock.now() + (what === 'credential' ? 3_000 : 3_600_000);
+    const credential = credentialRecord({ id, username: 'ann', groups: [], issuedAt: 0, expiresAt });
+    const bucket = await run(world.network.store('admin').bucket('troupe_spec'));
+    await run(bucket.update(`usercredentials._.${id}`, encodeRecord(credential), 0));
+    await run(api.apply(grantOf('ann', [operations, list, send], 'default') as any));
+    await create({ all: true, rate: 1 }, as('ann', [credentialGroup(id)]));
+    await clock.advance(2_500);
+    if (what === 'binding') await run(api.delete('rolebindings', 'ann'));
+    await clock.advance(30_000);
+    const message = expect.stringContaining(what === 'binding' ? 'cannot create' : 'has expired');
+    expect(await status()).toMatchObject({ phase: 'Failed', succeeded: 3, message });
+    expect((await counts()).filter(Boolean)).toHaveLength(3);
+  });
+});
+
+test('while 0.5.0 runs, a new operation is refused, and a running one waits', async () => {
+  const { world, clock, run, api, create, status, counts } = await start(6);
+  await create({ all: true, rate: 1 });
+  const beat = { host: 'old', incarnation: 'a', state: 'leaving', reads: {}, format: 5 };
+  for (let number = 1; number <= 15; number += 1) {
+    world.network.bus('old').publish(subjectsOf('spec').hostBeat('old'), encode({ ...beat, number }));
+    await clock.advance(1_000);
+  }
+  const reason = 'a bulk operation needs Troupe 0.6 in every process';
+  await expect(run(api.actors(Ticket, { all: true }).pause())).rejects.toThrow(reason);
+  expect(await status()).toMatchObject({ failed: 0, message: expect.stringContaining(reason) });
+  await clock.advance(60_000);
+  expect(await counts()).toEqual(Array(6).fill(1));
+});
