@@ -1,5 +1,6 @@
 // `npm run bench [-- NAME…]`: runs the named benchmarks, or all, and prints one tab-separated line per figure.
 import { actorSoak } from './actor-soak.ts';
+import { bulk } from './bulk.ts';
 import { claimsBound, claimsBoundToExisting } from './claims.ts';
 import { coldStart } from './cold-start.ts';
 import { configChange } from './config-change.ts';
@@ -71,6 +72,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]> | AsyncIterable<F
   'host-memory-10k': hostMemory,
   'idle-actors': idleActors,
   'idle-actors-cluster': idleActorsInCluster,
+  bulk,
   serve: serveCost,
   'many-kinds': manyKinds,
   soak,

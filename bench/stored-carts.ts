@@ -21,18 +21,22 @@ export async function createOriginals(client: Client): Promise<void> {
 }
 
 /** Copies their records straight into the store as `c0`, `c1` and so on. Nothing else may write meanwhile. */
-export async function storeCopies({ bus, store, random }: World, timerEvery: number): Promise<void> {
+export async function storeCopies(
+  { bus, store, random }: World,
+  timerEvery: number,
+  count = ACTORS,
+): Promise<void> {
   const { objects } = bucketsOf(CLUSTER);
   const bucket = await store.bucket(objects);
   const keyOf = (name: string) => `${Cart.kind.plural}.default.${name}`;
   const read = async (name: string) => decodeRecord((await bucket.get(keyOf(name)))!.value, name);
   const [open, left] = [await read('open'), await read('left')];
   const revisions: Promise<number>[] = [];
-  for (let index = 0; index < ACTORS; index += 1) {
+  for (let index = 0; index < count; index += 1) {
     const { object, actor } = index % timerEvery === 0 ? left : open;
     const metadata = { ...object.metadata, name: `c${index}`, uid: random.uuid() };
     const value = encodeRecord({ object: { ...object, metadata }, actor });
-    if (index % ACKNOWLEDGE_EVERY === 0 || index === ACTORS - 1) {
+    if (index % ACKNOWLEDGE_EVERY === 0 || index === count - 1) {
       await revisions.at(-1);
       revisions.push(bucket.put(keyOf(metadata.name), value));
       await (index === 0 ? revisions[0] : setImmediate());
@@ -41,7 +45,7 @@ export async function storeCopies({ bus, store, random }: World, timerEvery: num
     }
   }
   const stored = (await revisions.at(-1)!) - (await revisions[0]!) + 1;
-  if (stored !== ACTORS) throw new Error(`the store has ${stored} of ${ACTORS} carts`);
+  if (stored !== count) throw new Error(`the store has ${stored} of ${count} carts`);
 }
 
 /** The copies have no headers, as after a restore, so the first replica must read them all. */

@@ -23,6 +23,7 @@ export const emptyModel = () => ({
     replies: {} as Record<string, number>,
     deadLetters: [] as number[],
     erased: [] as string[],
+    bulkOperations: [] as string[],
     outcomes: {} as Record<string, unknown>,
     calls: 0,
     lines: [] as string[],
@@ -306,6 +307,35 @@ export const DATA: Record<string, Data> = {
       await eventually(async () =>
         expect(await totals(round, 'vaults')).toEqual({ main: round.model.records.saved }),
       );
+    },
+  },
+
+  'bulk operations': {
+    // At one actor a second, it is still running when the next operation begins.
+    async write({ service, troupe, model, number, isIndexed }) {
+      // The last release does not have the kind.
+      if (!isIndexed) return;
+      const name = `bulk-${number}`;
+      for (const id of ['a', 'b', 'c']) {
+        await service.call('Vault', `${name}-${id}`, 'send', { type: 'add', amount: 0 });
+        await service.call('Vault', `${name}-${id}`, 'patch', { metadata: { labels: { bulk: name } } });
+      }
+      const spec = {
+        kind: 'vaults.actors.troupe.dev',
+        verb: 'delete',
+        labelSelector: `bulk=${name}`,
+        rate: 1,
+      };
+      const type = { apiVersion: 'messaging.troupe.dev/v1', kind: 'BulkOperation' };
+      await eventually(() => troupe.apply({ ...type, metadata: { name }, spec }));
+      model.records.bulkOperations.push(name);
+    },
+    async compare({ troupe, model }) {
+      const status = { phase: 'Succeeded', actors: 3, succeeded: 3 };
+      for (const name of model.records.bulkOperations)
+        await eventually(async () =>
+          expect(await troupe.get('bulkoperations', name)).toMatchObject({ status }),
+        );
     },
   },
 

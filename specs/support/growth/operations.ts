@@ -254,6 +254,19 @@ export const OPERATIONS: Record<string, Operation> = {
       expect(count).toBeGreaterThan(sizes.actors);
     },
   },
+  'edit a selected actor': {
+    grows: RECORD,
+    async run({ client }) {
+      const one = client.actors(Note, { fieldSelector: 'metadata.name=aged' });
+      expect(await one.edit({ context: { count: 0 } })).toMatchObject({ phase: 'Succeeded', actors: 1 });
+    },
+  },
+  'send to all actors': {
+    grows: { senders: ALL },
+    async run({ client, sizes }) {
+      expect(await client.actors(Peer, { all: true }).send(ADD)).toMatchObject({ succeeded: sizes.senders });
+    },
+  },
   'end the event streams': { run: async (app) => app.endStreams() },
   'start a replica': { grows: REPLICA, run: (app) => app.start() },
   'stop a replica': { grows: REPLICA, run: (app) => app.stop() },
