@@ -11,12 +11,18 @@ export class RemoteError extends Error {
   readonly status: number;
   /** True if the event is known to be applied. */
   readonly applied: boolean;
+  /** True if the actor has refused the event with `refuse`. The message is then its reason. */
+  declare readonly refused?: true;
 
-  constructor(status: number, problem: { code: string; message: string; applied?: boolean }) {
+  constructor(
+    status: number,
+    problem: { code: string; message: string; applied?: boolean; refused?: boolean },
+  ) {
     super(problem.message);
     this.status = status;
     this.code = problem.code;
     this.applied = problem.applied === true;
+    if (problem.refused) this.refused = true;
   }
 }
 

@@ -29,6 +29,11 @@ const parameter = (place: string, name: string, schema: Schema, description: str
   schema,
 });
 
+const REFUSED = {
+  description: 'The actor refuses the event, or does not handle it',
+  ...content(ref('Error')),
+};
+
 const POSITION = { type: 'integer', minimum: 0 };
 const COUNT = { ...POSITION, maximum: MAX_RANGE_ENTRIES };
 const LOG_START = [
@@ -50,10 +55,9 @@ const LOG_RANGE = object({
 });
 
 export function openApiOf(kinds: readonly ActorDefinition[], basePath: string): object {
-  const problem = object({ code: { enum: Object.keys(ERRORS) }, message: STRING, applied: BOOLEAN }, [
-    'code',
-    'message',
-  ]);
+  const refused = { ...BOOLEAN, description: 'The actor has refused the event, and `message` is its reason' };
+  const fields = { code: { enum: Object.keys(ERRORS) }, message: STRING, applied: BOOLEAN, refused };
+  const problem = object(fields, ['code', 'message']);
   return {
     openapi: '3.1.0',
     info: { title: 'Actors', version: '1' },
@@ -79,6 +83,7 @@ function pathsOf(definition: ActorDefinition): object {
     responses: {
       200: { description: 'OK', ...result },
       ...more,
+      ...((verb === 'send' || verb === 'ask') && { 409: REFUSED }),
       default: { description: 'An error', ...content(ref('Error')) },
     },
   });
@@ -91,7 +96,12 @@ function pathsOf(definition: ActorDefinition): object {
       { type: 'array', items: states.length ? { enum: states } : STRING },
       'States to wait for',
     ),
-    parameter('query', 'withinMs', { type: 'integer', minimum: 1, maximum: MAX_WAIT_MS }, 'How long to wait'),
+    parameter(
+      'query',
+      'withinMs',
+      { type: 'integer', minimum: 1, maximum: MAX_WAIT_MS },
+      'How long to wait. Default: 59 s from the arrival',
+    ),
     parameter('header', 'Prefer', STRING, 'With `respond-async`, the response does not wait for the state'),
   ];
   const accepted = { 202: { description: 'The event is applied', ...content(object({ applied: BOOLEAN })) } };

@@ -42,8 +42,7 @@ export function errorResponse(
         : about;
   const wait: Record<string, string> =
     http === 429 || http === 503 ? { 'retry-after': `${details.retryAfterSeconds ?? 1}` } : {};
-  return new JsonResponse({ code, message: isPrivate(code) ? shown : message, applied }, http, {
-    ...wait,
-    ...headers,
-  });
+  const refused = details.refused === true || undefined;
+  const body = { code, message: isPrivate(code) ? shown : message, applied, refused };
+  return new JsonResponse(body, http, { ...wait, ...headers });
 }

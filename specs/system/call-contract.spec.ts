@@ -1,6 +1,6 @@
 // A request has one outcome, whoever asks. This runs every caller, sort of kind, outcome and disturbance on real NATS,
 // except for the cells that support/call-contract/matrix.ts explains. `CELLS` is a pattern for the titles to run.
-import { REASON, SECRET, THROWS } from '../support/call-contract/kinds.ts';
+import { INVALID, REASON, SECRET, THROWS } from '../support/call-contract/kinds.ts';
 import type { Seen } from '../support/call-contract/library-call.ts';
 import { CELLS, type Cell, GAPS, gapOf, titleOf } from '../support/call-contract/matrix.ts';
 import { type CellRun, runCells, type Script } from '../support/call-contract/run-cells.ts';
@@ -38,12 +38,11 @@ const SCRIPTS: Record<Cell['outcome'], Script> = {
   result: { cents: CENTS, check: expectPaid },
   refusal: {
     cents: -1,
-    check: (run) =>
-      expectFailed(run, {
-        code: run.kind === 'Bill' ? 'CONFLICT' : 'BAD_REQUEST',
-        text: containing(REASON),
-        applied: false,
-      }),
+    check: (run) => expectFailed(run, { code: 'CONFLICT', text: containing(REASON), applied: false }),
+  },
+  'invalid input': {
+    cents: 0.5,
+    check: (run) => expectFailed(run, { code: 'BAD_REQUEST', text: containing(INVALID), applied: false }),
   },
   exception: { cents: THROWS, check: (run) => expectFailed(run, exceptionOf(run)) },
   timeout: {

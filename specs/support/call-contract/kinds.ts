@@ -8,6 +8,7 @@ import type { Call } from './library-call.ts';
 export const THROWS = 13;
 export const SECRET = 'hunter2';
 export const REASON = 'no refunds';
+export const INVALID = 'whole cents only';
 
 export interface Payment {
   /** The ID of the actor. */
@@ -91,14 +92,15 @@ function walletOf({ replica, release, checkpoint }: Site) {
     requestIds,
     state: { total: 0, ...(release > 1 && { currency: 'EUR' }) },
     subscribes: subscribes('Wallet'),
-    inputs: { pay: z.object({ id: z.string(), cents: z.number().min(0, REASON) }) },
+    inputs: { pay: z.object({ id: z.string(), cents: z.number().int(INVALID) }) },
     handlers: {
       open: async () => replica,
       like: async () => 'liked',
       statement: async () => 'x'.repeat(9_000),
-      async pay({ state }, payment: Payment) {
+      async pay({ state, refuse }, payment: Payment) {
         state.total += payment.cents;
         await checkpoint(payment.id);
+        if (payment.cents < 0) refuse(REASON);
         return { paid: charged(payment), by: payment.id };
       },
       ...(release > 1 && { dispute: async () => {} }),

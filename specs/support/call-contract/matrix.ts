@@ -21,6 +21,7 @@ export const AXES = {
   outcome: [
     'result',
     'refusal',
+    'invalid input',
     'exception',
     'timeout',
     'repeat',
@@ -38,6 +39,11 @@ const ONE_WAY = ["handler's send", 'stream'] as const;
 const IN_TROUPE = ['askActor', "handler's call", ...ONE_WAY] as const;
 
 export const GAPS: readonly Gap[] = [
+  {
+    sort: ['machine', 'machine with until'],
+    outcome: ['invalid input'],
+    why: 'The same schema check precedes the steps of both sorts, and this machine has no schema.',
+  },
   {
     caller: ['methods'],
     sort: ['machine', 'machine with until', 'handlers with call'],

@@ -49,7 +49,9 @@ export class CellRun {
 
   /** True if the request starts an invocation or a handler, which waits for `finishWork`. */
   get hasWork(): boolean {
-    return this.cell.sort !== 'machine' && this.cell.outcome !== 'refusal';
+    const { sort, outcome } = this.cell;
+    if (this.kind === 'Wallet') return outcome !== 'invalid input';
+    return sort !== 'machine' && outcome !== 'refusal';
   }
 
   /** All requests of a cell have one key. */
