@@ -1,5 +1,6 @@
 // Sends an authorized event to its actor, and turns the outcome into a response before a proxy would give up on it.
 import { askUntil } from '../../client/ask-until.ts';
+import { combineSignals } from '../../client/signals.ts';
 import { HEADER, isReply } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import { appliedWithoutResult, wasApplied, wasFinal } from '../../messaging/outcome.ts';
@@ -19,6 +20,8 @@ const PAGE_HOLD_MS = { handler: 500, other: 2_000 };
 export interface Call {
   readonly verb: 'send' | 'ask';
   readonly event: UncheckedEvent;
+  /** On the monotonic clock. */
+  readonly arrivedAt: number;
   readonly options: { requestId?: string; until?: string[]; withinMs?: number };
   /** The caller has asked not to wait for the state. */
   readonly isAsync: boolean;
@@ -42,9 +45,26 @@ export async function outcomeOf(
 /** The outcome, or a `TIMEOUT` if there is none in time. */
 export async function answerCaller(...args: Parameters<typeof outcomeOf>): Promise<JsonResponse> {
   const [services, , { options }] = args;
-  const limitMs = Math.max(options.withinMs ?? 0, DEFAULT_WAIT_MS) + GRACE_MS;
+  if (options.until && options.withinMs === undefined) return withDefaultWait(...args);
+  const limitMs = Math.max((options.withinMs ?? 0) + GRACE_MS, DEFAULT_WAIT_MS);
   const outcome = await within(services, limitMs, outcomeOf(...args));
   return outcome ?? errorResponse(new TroupeError('TIMEOUT', ''));
+}
+
+/** The time for the body, for `authorize` and for a deferral counts too. A late event still has time to commit. */
+async function withDefaultWait(
+  ...[services, target, call, signal]: Parameters<typeof outcomeOf>
+): Promise<JsonResponse> {
+  const { clock } = services;
+  const leftMs = Math.max(call.arrivedAt + DEFAULT_WAIT_MS - clock.monotonic(), GRACE_MS);
+  const deadline = new AbortController();
+  // An abort, unlike a timeout around the call, tells whether the event was applied.
+  const timer = clock.after(leftMs, () => deadline.abort());
+  const ending = combineSignals(signal, deadline.signal);
+  const outcome = await outcomeOf(services, target, call, ending.signal);
+  timer.cancel();
+  ending.release();
+  return outcome;
 }
 
 /** The outcome, or `pending` if the page should repeat the call in its stream. `queries` need no turn. */

@@ -75,6 +75,7 @@ class Routes {
   }
 
   async serve(request: Request, body?: BodyReader): Promise<AnyResponse> {
+    const arrivedAt = this.#services.clock.monotonic();
     const { basePath, kinds, namespace, limits } = this.#services.settings;
     const { pathname, searchParams } = new URL(request.url);
     const path = pathname.startsWith(`${basePath}/`) ? pathname.slice(basePath.length + 1) : '';
@@ -108,6 +109,7 @@ class Routes {
     const call: Call = {
       verb: verb as Call['verb'],
       event,
+      arrivedAt,
       options: { requestId: requestIdIn(request, event, caller), ...wait },
       isAsync: wait.until !== undefined && /\brespond-async\b/i.test(request.headers.get('prefer') ?? ''),
     };

@@ -8,8 +8,8 @@ import { isPlainObject } from '../../schemas/json.ts';
 import { refuse } from '../../schemas/options.ts';
 import type { UncheckedEvent } from './options.ts';
 
-/** Below the 60 s after which nginx and other proxies give up on a silent server. */
-export const DEFAULT_WAIT_MS = 55_000;
+/** From the request's arrival. It is below the 60 s after which nginx and other proxies give up on a silent server. */
+export const DEFAULT_WAIT_MS = 59_000;
 export const MAX_WAIT_MS = 60_000;
 
 const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -90,7 +90,8 @@ export function waitIn(query: URLSearchParams, verb: string): { until?: string[]
   const [until, within] = [query.getAll('until'), query.get('withinMs')];
   if (until.length === 0) return within === null ? {} : refuse('withinMs', 'needs until');
   if (verb !== 'ask') refuse('until', 'applies only to ask');
-  const withinMs = Number(within ?? DEFAULT_WAIT_MS);
+  if (within === null) return { until };
+  const withinMs = Number(within);
   if (!Number.isInteger(withinMs) || withinMs < 1 || withinMs > MAX_WAIT_MS)
     refuse('withinMs', `must be an integer between 1 and ${MAX_WAIT_MS}`);
   return { until, withinMs };
