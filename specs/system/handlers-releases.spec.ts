@@ -2,6 +2,7 @@
 import { execFileSync, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { npmEnvironment } from '../support/installed-package.ts';
+import { until } from '../support/real-cluster.ts';
 import { JETSTREAM, userNats } from '../support/user-nats.ts';
 
 const LAST = String(
@@ -10,8 +11,10 @@ const LAST = String(
 const KINDS = ['Plain', 'Retried'];
 const REFUSED = { code: 'STEP_FAILED', message: 'refused', name: 'RangeError' };
 
-async function replica(checkout: string, url: string) {
-  const child = fork('specs/support/handlers-replica.mjs', [checkout, url], { execArgv: [] });
+async function replica(checkout: string, url: string, options = {}) {
+  const child = fork('specs/support/handlers-replica.mjs', [checkout, url, JSON.stringify(options)], {
+    execArgv: [],
+  });
   const waiting: ((value: unknown) => void)[] = [];
   await Promise.race([once(child, 'message'), once(child, 'exit')]);
   expect(child.exitCode).toBeNull();
@@ -19,7 +22,8 @@ async function replica(checkout: string, url: string) {
   const call = (method: string, ...args: unknown[]) =>
     new Promise<any>((resolve) => child.send({ call: waiting.push(resolve) - 1, method, args }));
   const kill = async () => void child.kill('SIGKILL');
-  return { call, kill, [Symbol.asyncDispose]: kill };
+  const close = () => call('close').then(kill);
+  return { call, kill, close, [Symbol.asyncDispose]: kill };
 }
 
 test.each([
@@ -29,6 +33,8 @@ test.each([
   '[long] %s continues running and queued calls, and keeps results',
   async (_, from, to) => {
     await using nats = await userNats(JETSTREAM);
+    // A rollback returns to the release that has registered the kinds.
+    if (to === LAST) await (await replica(LAST, nats.url)).close();
     await using before = await replica(from, nats.url);
     const stored = [];
     for (const kind of KINDS) {
@@ -56,6 +62,21 @@ test.each([
   },
   240_000,
 );
+
+test('[long] shortKeys takes effect when the last replica of the last release has left', async () => {
+  await using nats = await userNats(JETSTREAM);
+  await using former = await replica(LAST, nats.url);
+  await using current = await replica('.', nats.url, { shortKeys: true });
+  let count = 0;
+  const next = () => current.call('add', 'Plain', `a${count++}`, {});
+  const own = await until('the current replica runs a call', async () => {
+    const result = await next();
+    return result.checkout === '.' ? result : undefined;
+  });
+  expect(own.key.length).toBeGreaterThan(40);
+  await former.close();
+  await until('a key is short', async () => (await next()).key?.length <= 40 || undefined, 60_000);
+}, 240_000);
 
 test('[long] the client of each release calls the replica of each', async () => {
   await using nats = await userNats(JETSTREAM);

@@ -10,7 +10,7 @@ test.each(DIFFERENCES)("$title is as in 0.3.0 only with compatibility '0.3'", as
   expect(await resultOf(difference, {})).toEqual(difference.current);
 });
 
-test("compatibility '0.4' is the default, and another value is refused", async () => {
+test("compatibility '0.4' has none of these behaviours, and an unknown value is refused", async () => {
   expect(await resultOf(DIFFERENCES[0]!, { compatibility: '0.4' })).toBe(DIFFERENCES[0]!.current);
   await expect(resultOf(DIFFERENCES[0]!, { compatibility: 0.3 })).rejects.toThrow(
     /compatibility.*0\.3.*0\.4/,
