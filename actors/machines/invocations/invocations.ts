@@ -252,6 +252,8 @@ export class Invocations implements StepRuntime {
   failed(ref: Ref, error: unknown): void {
     const run = this.runs.get(ref);
     if (!run || run.ended.signal.aborted || error instanceof Refusal) return;
+    // The refusal of the actor that was asked is its answer.
+    if (run.logic === 'ask' && error instanceof TroupeError && error.details.refused) return;
     const type = this.owner.definition.handlers ? 'handler' : 'invocation';
     run.span?.fail(error);
     reportError(this.owner, error, { type, ...run.work }, run.span);
