@@ -66,13 +66,16 @@ import type { Effect } from './xstate/step.ts';
 export function durableMachine(definition: DurableDefinition, host: MachineHost): MachineBehavior {
   const { kind, limits, upgrades, packing, stepper, layout, handlers } = definition;
   const kindRules = stepper.charts.rules;
+  let hasShortKeys = false;
   const rules = {
     ...DURABLE_RULES,
     stepper: handlers ? stepsOfCalls(stepper, handlers) : stepper,
     layout,
-    hasLongKeys: () =>
-      hasLongKeys(releasesIn(host.view, definition), kindRules) ||
-      host.peers.oldest(kind.plural)?.release === 5,
+    hasLongKeys() {
+      // A kind never returns to long keys, except while a replica of 0.5.0 can take its work over.
+      hasShortKeys ||= !hasLongKeys(releasesIn(host.view, definition), kindRules);
+      return !hasShortKeys || host.peers.sharesShardsWith(5);
+    },
   };
   // A record stores the facts of only its last step.
   const mayStartNextCall = ({ record, object, fact }: Decision) =>

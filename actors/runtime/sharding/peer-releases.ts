@@ -82,6 +82,11 @@ export class PeerReleases {
     return release <= OLDEST_PEER || (this.oldest(plural)?.release ?? 0) >= release;
   }
 
+  /** True if a host of the same shards is known to run that release. */
+  sharesShardsWith(release: number): boolean {
+    return this.options.hosts.runningPeers().some((beat) => releaseOf(beat) === release);
+  }
+
   /** Errors: `UNSUPPORTED` while an earlier release runs, and `UNAVAILABLE` while that is not known. */
   require(release: number, what: string, plural?: string): void {
     const oldest = this.oldest(plural);
