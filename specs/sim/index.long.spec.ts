@@ -166,14 +166,14 @@ test.each<[string, { prototype: object }, string, (this: any, ...args: any[]) =>
   [
     'the writes of others to entries are ignored',
     IndexWriter,
-    'doubtOthersWrites',
+    'markForeignWrites',
     function () {
       this.entryWrites.length = 0;
     },
   ],
   ['a header is trusted after a gap', IndexWriter, 'distrust', () => {}],
   ['an earlier deadline keeps its entry', IndexWriter, 'fits', (has, wanted) => typeof has === typeof wanted],
-  ['a record without a header is not read', IndexWriter, 'read', () => ({ terms: {} })],
+  ['a record without a header is not read', IndexWriter, 'termsIn', () => ({ terms: {} })],
   ['a compacted tombstone goes unnoticed', Indexer, 'checkGap', () => {}],
   ['a new field is not built', Indexer, 'reindexChangedKinds', () => {}],
   ['a reader skips the headers after the checkpoint', IndexReader, 'readAfter', (after) => after],

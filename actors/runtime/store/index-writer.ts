@@ -1,7 +1,18 @@
-// Makes the entries of the index match the writes that the indexer has seen.
+// Keeps the entries of the index equal to the terms of the actors (docs/decisions/0083-index.md).
 //
-// A write that changes an actor's terms marks it dirty, and its entries follow a little later, so that short work needs
-// none. A write to an entry by any other process also marks its actor dirty. So a former indexer needs no fence.
+// A **term** is a reason to find an actor, such as `wake`, with the time from which it applies. An **entry** is the key
+// that stores one term of one actor. The indexer passes on every write in the order of the log, and the writer then
+// works in three steps:
+//
+// 1. Observe. A commit that changes an actor's terms makes the actor **dirty**. Its header usually has the terms before
+//    and after, so the record is not read. A write to an entry by another process also makes the actor dirty, which is
+//    why a former indexer needs no fence.
+// 2. Wait for `DELAY_MS`. Work that ends within that time needs no entry.
+// 3. Repair. The entries of the terms that may differ are compared with the actor's latest terms, and written.
+//
+// An actor's entries match the version that a commit replaces, provided that the actor is not dirty and that this writer
+// has observed every write since that version. Only then is a version **trusted**, and an unchanged term skipped.
+
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Clock, Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -23,31 +34,49 @@ const PARALLEL_ACTORS = 64;
 const MAX_DIRTY = 10_000;
 
 interface DirtyActor {
-  /** Of the write that made it dirty. */
+  /** The oldest write that has made it dirty. The checkpoint stays before it. */
   revision: number;
   readonly sinceMs: number;
-  /** The version before its first dirty commit, with the terms that the header gives for it. */
-  before?: { readonly revision: number; readonly terms: Terms | undefined };
-  /** Undefined if the record must be read. */
-  now?: Indexed;
+  /** The version for which its entries were written. Undefined if no commit has made it dirty. */
+  clean?: CleanVersion;
+  /** The terms of its last observed commit. Undefined if the record must be read. */
+  latest?: Indexed;
   /** The terms whose entries another process has written. */
-  doubted?: Set<string>;
+  foreignTerms?: Set<string>;
+}
+
+interface CleanVersion {
+  /** 0 if the actor did not exist. */
+  readonly revision: number;
+  /** Undefined if the version must be read. */
+  readonly terms: Terms | undefined;
+}
+
+interface EntryWrite {
+  readonly term: string;
+  readonly actorKey: string;
+  readonly revision: number;
 }
 
 export class IndexWriter {
+  /** By plural, which fields are indexed. A header that names another schema is ignored. */
   readonly schemas: Readonly<Record<string, string>>;
-  /** Every write after this revision was observed, so the entries match such a version unless its actor is dirty. */
-  private trustedAfter = 0;
-  private observed = 0;
   private readonly bucket: Bucket;
   private readonly clock: Clock;
   private readonly rules: IndexRules;
+  /** The revision of the last observed write. */
+  private observed = 0;
+  /** Only later versions are trusted. */
+  private trustedAfter = 0;
+  /** By key, the actors that wait, oldest first. */
   private readonly dirty = new Map<string, DirtyActor>();
-  private readonly flushing = new Map<string, DirtyActor>();
-  /** The value of `observed` when the actors in `flushing` were taken. */
-  private takenAt = 0;
-  /** They are compared with `ownWrites` between flushes, since a write can be observed before its acknowledgement. */
-  private readonly entryWrites: { term: string; actorKey: string; revision: number }[] = [];
+  /** The actors that are being repaired. A new commit puts one into `dirty` as well. */
+  private readonly batch = new Map<string, DirtyActor>();
+  /** The batch covers the writes up to this revision. */
+  private batchRevision = 0;
+  /** The observed writes to entries, whose author is not known yet. */
+  private readonly entryWrites: EntryWrite[] = [];
+  /** The revisions of this writer's own writes to entries. */
   private readonly ownWrites = new Set<number>();
 
   constructor(bucket: Bucket, clock: Clock, rules: IndexRules) {
@@ -64,54 +93,46 @@ export class IndexWriter {
   /** The oldest observed write whose entries may be missing. Infinite if there is none. */
   get oldestDirty(): number {
     let oldest = this.entryWrites[0]?.revision ?? Number.POSITIVE_INFINITY;
-    for (const actors of [this.dirty, this.flushing])
+    for (const actors of [this.dirty, this.batch])
       for (const { revision } of actors.values()) oldest = Math.min(oldest, revision);
     return oldest;
   }
 
-  /** Notes that writes up to this revision may have been missed. */
+  /** Stops trusting the versions up to this revision, such as after a gap in the log. */
   distrust(revision: number): void {
     this.trustedAfter = Math.max(this.trustedAfter, revision);
   }
 
-  /** Takes each write that is not a commit of an indexed actor. Returns false if it does not concern the index. */
-  observeOther({ key, revision }: Entry): boolean {
-    this.observed = revision;
-    const ofEntry = parseEntryKey(key);
-    if (ofEntry && isIndexed(ofEntry.actorKey)) this.entryWrites.push({ ...ofEntry, revision });
-    return ofEntry !== undefined;
-  }
-
-  /** Commits and other writes must be observed in the order of the log. */
+  /** Takes each commit of an indexed actor. */
   observeCommit({ key, revision, operation, replaced = 0 }: Entry, given: TermsHeader | undefined): void {
     this.observed = revision;
     const schema = this.schemas[pluralOf(key)] ?? '';
     const header = given?.schema === schema ? given : undefined;
-    if (header && !this.dirty.has(key) && this.changed(header.was, header.terms, replaced).length === 0)
-      return;
+    const staysClean =
+      header && !this.dirty.has(key) && this.suspectTerms(replaced, header.was, header.terms).length === 0;
+    if (staysClean) return;
     const actor = this.markDirty(key, revision);
-    actor.before ??= { revision: replaced, terms: header?.was };
-    actor.now = operation === 'delete' ? { schema, terms: NO_TERMS } : header;
+    actor.clean ??= { revision: replaced, terms: header?.was };
+    actor.latest = operation === 'delete' ? { schema, terms: NO_TERMS } : header;
   }
 
-  /** Writes the entries that are due. After an error, the next call continues. Calls must not overlap. */
+  /** Takes each other write. Returns false if it does not concern the index. */
+  observeOther({ key, revision }: Entry): boolean {
+    this.observed = revision;
+    const entry = parseEntryKey(key);
+    if (entry && isIndexed(entry.actorKey)) this.entryWrites.push({ ...entry, revision });
+    return entry !== undefined;
+  }
+
+  /** Repairs the actors that have waited. After an error, the next call finishes the batch. Calls must not overlap. */
   async flush(signal: AbortSignal): Promise<void> {
-    const { dirty, flushing } = this;
-    const dueMs = this.clock.monotonic() - (this.isFull ? 0 : DELAY_MS);
-    if (flushing.size === 0) {
-      this.doubtOthersWrites();
-      this.takenAt = this.observed;
-      for (const [key, actor] of dirty) {
-        if (actor.sinceMs > dueMs) break;
-        dirty.delete(key);
-        flushing.set(key, actor);
-      }
-    }
-    if (flushing.size === 0) return;
-    await inParallel([...flushing], PARALLEL_ACTORS, async ([key, actor]) => {
+    const { batch } = this;
+    if (batch.size === 0) this.takeBatch();
+    if (batch.size === 0) return;
+    await inParallel([...batch], PARALLEL_ACTORS, async ([key, actor]) => {
       signal.throwIfAborted();
-      await this.reconcile(key, actor);
-      flushing.delete(key);
+      await this.repair(key, actor);
+      batch.delete(key);
     });
   }
 
@@ -122,69 +143,91 @@ export class IndexWriter {
     return actor;
   }
 
-  private doubtOthersWrites(): void {
+  private takeBatch(): void {
+    const dueMs = this.clock.monotonic() - (this.isFull ? 0 : DELAY_MS);
+    this.markForeignWrites();
+    this.batchRevision = this.observed;
+    for (const [key, actor] of this.dirty) {
+      if (actor.sinceMs > dueMs) break;
+      this.dirty.delete(key);
+      this.batch.set(key, actor);
+    }
+  }
+
+  /** An own write can be observed before it is acknowledged, so this runs only between batches. */
+  private markForeignWrites(): void {
     for (const { term, actorKey, revision } of this.entryWrites.splice(0)) {
       if (this.ownWrites.delete(revision)) continue;
       const actor = this.markDirty(actorKey, revision);
-      actor.doubted = (actor.doubted ?? new Set<string>()).add(term);
+      actor.foreignTerms ??= new Set();
+      actor.foreignTerms.add(term);
     }
   }
 
-  /** The terms whose entries may be wrong, given that the version at `revision` had the terms `was`. */
-  private changed(was: Terms, now: Terms, revision: number): string[] {
-    const isTrusted = revision > this.trustedAfter;
-    return Object.keys({ ...was, ...now }).filter((term) => !isTrusted || !this.fits(was[term], now[term]));
-  }
-
-  /** An entry's time is a lower bound, so most postponements need no write. */
-  private fits(has: number | undefined, wanted: number | undefined): boolean {
-    if (has === wanted || has === undefined || wanted === undefined) return has === wanted;
-    const soon = this.clock.now() + POSTPONED_MS;
-    return has < wanted && (has > soon || wanted <= soon + POSTPONED_MS);
-  }
-
-  private async reconcile(key: string, { before, now: given, doubted }: DirtyActor): Promise<void> {
+  private async repair(key: string, { clean, latest: observed, foreignTerms }: DirtyActor): Promise<void> {
     const { bucket } = this;
-    const current = given ? undefined : await bucket.get(key, { confirmed: true });
-    const now = given ?? this.read(key, current);
-    const terms = new Set(doubted);
-    let was = before?.terms ?? NO_TERMS;
-    if (before?.revision && !before.terms)
-      was = this.read(key, await bucket.getRevision(key, before.revision)).terms;
-    if (before) for (const term of this.changed(was, now.terms, before.revision)) terms.add(term);
-    // The entries are about to run ahead of the commits that are still to be handled.
-    if (current && current.revision > this.takenAt) this.distrust(current.revision);
-    for (const term of terms) {
-      const at = Object.hasOwn(now.terms, term) ? now.terms[term] : undefined;
-      const isNew = was[term] === undefined && !doubted?.has(term);
-      await this.write(entryKey(term, key), at, now.storedAt, isNew);
+    const stored = observed ? undefined : await bucket.get(key, { confirmed: true });
+    const latest = observed ?? this.termsIn(key, stored);
+    const mustReadClean = clean !== undefined && clean.revision > 0 && !clean.terms;
+    const was = mustReadClean
+      ? this.termsIn(key, await bucket.getRevision(key, clean.revision)).terms
+      : (clean?.terms ?? NO_TERMS);
+    const suspects = clean ? this.suspectTerms(clean.revision, was, latest.terms) : [];
+    // The entries are about to match a newer version than those that the commits after the batch have replaced.
+    if (stored && stored.revision > this.batchRevision) this.distrust(stored.revision);
+    for (const term of new Set([...(foreignTerms ?? []), ...suspects])) {
+      const at = Object.hasOwn(latest.terms, term) ? latest.terms[term] : undefined;
+      const mayExist = was[term] !== undefined || foreignTerms?.has(term) === true;
+      await this.writeEntry(entryKey(term, key), at, latest.storedAt, mayExist);
     }
   }
 
-  private read(key: string, entry: Entry | undefined): Indexed {
+  /** The terms whose entries may not fit `now`, given that the version at `revision` had the terms `was`. */
+  private suspectTerms(revision: number, was: Terms, now: Terms): string[] {
+    const all = Object.keys({ ...was, ...now });
+    return revision > this.trustedAfter ? all.filter((term) => !this.fits(was[term], now[term])) : all;
+  }
+
+  /**
+   * True if an entry with the time `entryAt` can stay for a term with the time `termAt`. Either is undefined if it does
+   * not exist. An entry may be early, because the record decides. That is worth a write only if the entry is due soon
+   * and the term is far away.
+   */
+  private fits(entryAt: number | undefined, termAt: number | undefined): boolean {
+    if (entryAt === termAt) return true;
+    if (entryAt === undefined || termAt === undefined || entryAt > termAt) return false;
+    const soon = this.clock.now() + POSTPONED_MS;
+    return entryAt > soon || termAt <= soon + POSTPONED_MS;
+  }
+
+  /** The terms of a stored version. Errors: `GONE` if this writer's schema of the kind is outdated. */
+  private termsIn(key: string, version: Entry | undefined): Indexed {
     const plural = pluralOf(key);
-    const indexed = indexedOf(this.rules, plural, entry && recordIn(entry));
+    const indexed = indexedOf(this.rules, plural, version && recordIn(version));
     if (indexed.schema === (this.schemas[plural] ?? '')) return indexed;
     throw new TroupeError('GONE', `the indexed fields of ${plural} have changed`);
   }
 
-  /** With `isNew`, the entry is read only if it turns out to exist. */
-  private async write(
+  /** Without `at`, deletes the entry. Unless it `mayExist`, it is read only after a write has found that it does. */
+  private async writeEntry(
     key: string,
     at: number | undefined,
     storedAt: number | undefined,
-    isNew: boolean,
+    mayExist: boolean,
   ): Promise<void> {
     const { bucket } = this;
-    const stored = isNew ? undefined : await bucket.get(key, { confirmed: true });
+    const stored = mayExist ? await bucket.get(key, { confirmed: true }) : undefined;
     if (this.fits(decodeEntry(stored)?.at, at)) return;
     const expected = stored?.revision ?? 0;
     try {
-      const value = at === undefined ? undefined : encodeEntry(at, storedAt);
-      this.ownWrites.add(await (value ? bucket.update(key, value, expected) : bucket.delete(key, expected)));
+      const write =
+        at === undefined
+          ? bucket.delete(key, expected)
+          : bucket.update(key, encodeEntry(at, storedAt), expected);
+      this.ownWrites.add(await write);
     } catch (error) {
-      if (!isNew || !hasCode(error, 'STALE_REVISION')) throw error;
-      await this.write(key, at, storedAt, false);
+      if (mayExist || !hasCode(error, 'STALE_REVISION')) throw error;
+      await this.writeEntry(key, at, storedAt, true);
     }
   }
 }

@@ -6,8 +6,10 @@
 // With a count as the third item, only that many items at the start of an array are shared. With tags, the value
 // is in its plain form there, as a status shows a Date. An input can also be in a page (input-pages.ts). Pure.
 
-/** A record in format 5 stores its version plus this. */
-const SHARED_VERSION_OFFSET = 500;
+import { removeMarkers, withMarkers } from './format-markers.ts';
+
+/** The first release that reads format 5. */
+export const FORMAT_5_RELEASE = 5;
 
 /** Limits what a reader fills in, so a larger record keeps format 4. */
 export const MAX_RESTORED_BYTES = 4 * 1024 * 1024;
@@ -61,31 +63,13 @@ export function withValueAt<T>(fields: T, [key, ...rest]: Path, value: unknown):
     : { ...fields, [key]: withValueAt((fields as Fields)[key], rest, value) };
 }
 
-export function sharedText(objectJson: string, { actor, shared }: SharedForm): string {
-  // COMPAT(0.4.0): its replicas refuse this version. Its hosts edit any version, but not without a list of `requests`.
-  const refusal = { version: Number(actor.version ?? 1) + SHARED_VERSION_OFFSET, requests: 'format 5' };
-  const changed = unmatchedFields({ actor, shared }, (id) => `${id} `);
-  return `{"object":${objectJson},${JSON.stringify({ actor: { ...actor, ...changed, ...refusal }, shared }).slice(1)}`;
+export function sharedText(objectJson: string, form: SharedForm): string {
+  const rest = { actor: withMarkers(form.actor, sharesContext(form)), shared: form.shared };
+  return `{"object":${objectJson},${JSON.stringify(rest).slice(1)}`;
 }
 
-// COMPAT(0.4.0): it makes a reply from any version in history that matches a repeated request or a wait.
-/**
- * The fields that keep it from matching a version without a whole context: negative counts of visits, and another ID of
- * the commit. The IDs that it compares with that one change too. With the inverse of `change`, this restores them.
- */
-function unmatchedFields({ actor, shared }: SharedForm, change: (id: string) => string): Fields {
-  const fields: Fields = {};
-  if (!shared.some(([to]) => to[1] === 'context')) return fields;
-  for (const name of ['applied', 'createdBy'])
-    if (typeof actor[name] === 'string') fields[name] = change(actor[name]);
-  for (const name of ['event', 'outbox']) {
-    const part = actor[name] as { readonly id: string } | undefined;
-    if (part) fields[name] = { ...part, id: change(part.id) };
-  }
-  const visits = Object.entries((actor.visits ?? {}) as Record<string, { readonly count: number }>);
-  if (visits.length > 0)
-    fields.visits = Object.fromEntries(visits.map(([path, one]) => [path, { ...one, count: 0 - one.count }]));
-  return fields;
+function sharesContext({ shared }: SharedForm): boolean {
+  return shared.some(([to]) => to[1] === 'context');
 }
 
 /** Fills in copies of the shared values, in place. Throws if a reference leads nowhere. */
@@ -108,13 +92,7 @@ export function restoreShared(stored: SharedForm): void {
     const copy = count === undefined ? JSON.parse(text) : JSON.parse(text).concat(rest);
     (at(to.slice(0, -1)) as Fields)[to.at(-1)!] = tags ? withTags(copy, tags) : copy;
   }
-  const actor = Object.assign(
-    stored.actor,
-    unmatchedFields(stored, (id) => id.slice(0, -1)),
-  );
-  actor.version = (actor.version as number) - SHARED_VERSION_OFFSET;
-  if (actor.version === 1) delete actor.version;
-  delete actor.requests;
+  removeMarkers(stored.actor, sharesContext(stored));
 }
 
 /** Modifies `plain`. */

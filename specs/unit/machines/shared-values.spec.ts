@@ -3,6 +3,7 @@
 import { SHARING_LIMITS, sharedFormOf } from '../../../actors/machines/record/repeated-values.ts';
 import { showStored, toJson } from '../../../actors/machines/xstate/json.ts';
 import { decodeRecord, encodeRecord, encodeShared } from '../../../actors/runtime/store/record.ts';
+import { sharedText } from '../../../actors/runtime/store/shared-values.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { injectLimits } from '../../support/limits.ts';
@@ -102,4 +103,22 @@ test('a reference to a missing value is an error', () => {
   expect(() => decodeRecord(encode(stored), 'key')).toThrow(
     '"key" is damaged: it has no object.status.context',
   );
+});
+
+test('the markers of format 5 are those that 0.5.0 writes', () => {
+  const text =
+    '{"object":{"status":{"n":1}},"actor":{"context":null,"applied":"b ","createdBy":"a ","event":{"id":"b "},' +
+    '"outbox":{"id":"b "},"visits":{"open":{"count":-2},"shut":{"count":0}},"version":501,"requests":"format 5"},' +
+    '"shared":[[["actor","context"],["object","status"]]]}';
+  const record = decodeRecord(Buffer.from(text), 'key');
+  expect(record.actor).toEqual({
+    context: { n: 1 },
+    applied: 'b',
+    createdBy: 'a',
+    event: { id: 'b' },
+    outbox: { id: 'b' },
+    visits: { open: { count: 2 }, shut: { count: 0 } },
+  });
+  const form: any = { actor: { ...record.actor, context: null }, shared: JSON.parse(text).shared };
+  expect(sharedText(JSON.stringify(record.object), form)).toBe(text);
 });
