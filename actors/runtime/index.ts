@@ -84,9 +84,7 @@ export {
   committedLog,
   currentLog,
   EMPTY_LOG,
-  isLogKey,
   LOG_BLOCK,
-  LOG_PAGE_KIND,
   lastOfPage,
   lastPaged,
   writePages,
@@ -94,6 +92,7 @@ export {
 export { actorUidOf, readLog } from './store/log-reader.ts';
 export { lastRemovable, removeLog, removePages, removePagesOf } from './store/log-removal.ts';
 export { objectBucket } from './store/object-bucket.ts';
+export { isLogKey, ownerOfPage, PAGES, pageKindOf } from './store/pages.ts';
 export {
   deletePlainRecord,
   listPlainRecords,
@@ -142,7 +141,6 @@ export {
   type Visits,
 } from './store/record.ts';
 export { renameFields } from './store/rename-fields.ts';
-export { ownerOfPage, PAGE_KIND, PAGES } from './store/request-pages.ts';
 export {
   checkedRetention,
   clusterId,

@@ -16,13 +16,11 @@ import { checkDepth, type Host } from '../../resources/index.ts';
 import {
   decodeRecord,
   isLogKey,
-  LOG_PAGE_KIND,
   ownerOfPage,
   ownerOfPosition,
-  PAGE_KIND,
-  PAGES,
   POSITION_KIND,
   POSITIONS,
+  pageKindOf,
 } from '../../runtime/index.ts';
 import { type Caller, hostedDefinition } from './caller.ts';
 import { encodeParts, entryPart, type Part, POLL_MS, type StoreRequest } from './protocol.ts';
@@ -134,7 +132,7 @@ async function allowedKind(
     await hostedDefinition(host, caller, ownerOfPosition(id));
     return { kind: POSITION_KIND, apiVersion };
   }
-  const pageKind = id.plural === PAGES ? PAGE_KIND : isLogKey(id.plural) && LOG_PAGE_KIND;
+  const pageKind = pageKindOf(id.plural);
   const owner = pageKind ? ownerOfPage(id) : id;
   const { kind } = await hostedDefinition(host, caller, owner.plural);
   checkNamespace(caller.grant, owner.plural, owner.namespace);

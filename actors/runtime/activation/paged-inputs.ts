@@ -5,8 +5,7 @@ import { inParallel } from '../../../messaging/parallel.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { groupBy } from '../../../schemas/group-by.ts';
 import { removeInputs, writeInput } from '../store/input-pages.ts';
-import { PARALLEL_PAGES } from '../store/log-pages.ts';
-import type { PageHost } from '../store/page-removal.ts';
+import { PARALLEL_PAGES, type PageHost } from '../store/pages.ts';
 import type { InputPage, LargeInput } from '../store/shared-values.ts';
 
 export class PagedInputs {

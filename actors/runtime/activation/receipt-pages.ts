@@ -7,7 +7,7 @@
 import { updateWithRetry } from '../../../messaging/retry.ts';
 import { bytesOf, type Receipt, type Receipts, supersedes, type Usage, usageOf } from '../ledger/receipts.ts';
 import { readPlainRecord, writePlainRecord } from '../store/plain-records.ts';
-import { pageId, pageRecord } from '../store/request-pages.ts';
+import { pageId, receiptPage } from '../store/request-pages.ts';
 import type { ActiveActor } from './cached-record.ts';
 
 /** Receipts are moved when they take more than `recentBytes` in the record. */
@@ -132,7 +132,7 @@ export class ReceiptPages {
           byKey.set(left[0]![0], left.shift()!);
         }
         const all = [...byKey.values()];
-        if (left.length < missing) await writePlainRecord(bucket, id, pageRecord(id, all), revision);
+        if (left.length < missing) await writePlainRecord(bucket, id, receiptPage(id, all), revision);
         this.index(page, all);
         return left;
       },

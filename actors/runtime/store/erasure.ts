@@ -16,9 +16,10 @@ import { entryKey } from './index-entries.ts';
 import { type IndexRules, indexedOf, isIndexed } from './index-terms.ts';
 import { inputKeysOf } from './input-pages.ts';
 import type { KeySearch } from './key-search.ts';
-import { committedLog, groupPlural, headId, PAGE_GROUPS, pagesPlural, writePages } from './log-pages.ts';
+import { committedLog, headId, pagesPlural, writePages } from './log-pages.ts';
+import { groupPlural, PAGE_GROUPS, PAGES } from './pages.ts';
 import { type ActorRecord, recordIn } from './record.ts';
-import { PAGES, pageId } from './request-pages.ts';
+import { pageId } from './request-pages.ts';
 import { pluralOf } from './view-entry.ts';
 
 const PARALLEL_KEYS = 16;

@@ -1,27 +1,32 @@
-// In format 5, a large input of an invocation can be in a page of its own. The record has null in its place, and names
+// In format 5, a large input of an invocation can be in a page (pages.ts). The record has null in its place, and names
 // the page in `actor.inputs`. Such pages are in the key space of logs, so they have the same permissions.
 //
 // A page is written before the first commit that names it, and its key has the revision that this commit replaces. A
 // later commit names it only if its predecessor does. So once a newer record does not name it, none ever will.
 
-import { NO_ENTRY } from '../../../messaging/buckets.ts';
 import { type ActorId, hashOf, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { groupPlural, PARALLEL_PAGES, pageValue } from './log-pages.ts';
-import { deletePages, type PageHost } from './page-removal.ts';
+import {
+  actorOfPage,
+  createPage,
+  deletePages,
+  groupPlural,
+  PARALLEL_PAGES,
+  type PageHost,
+  pageIn,
+  readPage,
+} from './pages.ts';
 import { readPlainRecord } from './plain-records.ts';
-import { type ActorRecord, decodeRecord, recordIn } from './record.ts';
+import { type ActorRecord, recordIn } from './record.ts';
 import { type InputPage, inputPagesOf, withValueAt } from './shared-values.ts';
 import { newestVersion, type RecordCodec, versionOf } from './versions.ts';
 
 type PageName = Pick<InputPage, 'digest' | 'base'>;
 
 function pageId(actorKey: string, { digest, base }: PageName): ActorId {
-  const { plural, namespace } = idOfKey(actorKey);
-  const name = [plural, namespace, digest, base].join('/');
-  return { plural: groupPlural('inputs', hashOf(digest)), namespace: '', name };
+  return pageIn(groupPlural('inputs', hashOf(digest)), idOfKey(actorKey), digest, base);
 }
 
 export function inputKeysOf(actorKey: string, record: ActorRecord): string[] {
@@ -30,13 +35,9 @@ export function inputKeysOf(actorKey: string, record: ActorRecord): string[] {
 
 /** It can be repeated. Errors: those of the store. */
 export async function writeInput(bucket: Bucket, key: string, page: PageName, input: unknown): Promise<void> {
-  const id = pageId(key, page);
-  try {
-    await bucket.update(keyOf(id), pageValue(id, { actor: idOfKey(key).name, input }), NO_ENTRY);
-  } catch (error) {
-    if (!hasCode(error, 'STALE_REVISION')) throw error;
-    if ((await bucket.get(keyOf(id), { confirmed: true }))?.operation !== 'put') throw error;
-  }
+  const found = await createPage(bucket, pageId(key, page), { actor: idOfKey(key).name, input });
+  if (found && found.operation !== 'put')
+    throw new TroupeError('STALE_REVISION', `"${found.key}" was removed`);
 }
 
 /** The whole record. `pageAt` returns the page that has a key. */
@@ -63,7 +64,7 @@ export async function withInputs(bucket: Bucket, key: string, record: ActorRecor
   const pages = new Map<string, ActorRecord>();
   await inParallel(inputPagesOf(record), PARALLEL_PAGES, async (page) => {
     const pageKey = keyOf(pageId(key, page));
-    const newest = (await bucket.get(pageKey)) ?? (await bucket.get(pageKey, { confirmed: true }));
+    const newest = await readPage(bucket, pageId(key, page));
     const entries = newest?.operation === 'put' ? [newest] : await bucket.history(pageKey);
     const found = entries.map(recordIn).find(Boolean);
     if (found) return pages.set(pageKey, found);
@@ -107,10 +108,9 @@ export async function removeInputs(host: PageHost, key: string, pages: readonly 
 
 /** Deletes a page that a crash has left. */
 export async function sweepInput(host: PageHost, entry: Entry): Promise<void> {
-  const [plural = '', namespace = '', digest = '', base] = idOfKey(entry.key).name.split('/');
-  const name = String(decodeRecord(entry.value, entry.key).object.spec!.actor);
+  const { id, parts } = actorOfPage(entry);
   const isObsolete = () =>
-    areObsolete(host.bucket, keyOf({ plural, namespace, name }), [{ digest, base: Number(base) }]);
+    areObsolete(host.bucket, keyOf(id), [{ digest: parts[0]!, base: Number(parts[1]) }]);
   if (await isObsolete()) await deletePages(host, [[entry]], isObsolete);
 }
 

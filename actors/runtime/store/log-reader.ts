@@ -5,15 +5,8 @@ import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { EpochBucket } from './epoch.ts';
-import {
-  blocksOf,
-  type CommittedLog,
-  currentLog,
-  LOG_BLOCK,
-  lastPaged,
-  PARALLEL_PAGES,
-  readBlock,
-} from './log-pages.ts';
+import { blocksOf, type CommittedLog, currentLog, LOG_BLOCK, lastPaged, readBlock } from './log-pages.ts';
+import { PARALLEL_PAGES } from './pages.ts';
 
 const MAX_RANGE_BYTES = 256 * 1024;
 

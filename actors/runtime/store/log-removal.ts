@@ -11,17 +11,22 @@ import {
   type CommittedLog,
   committedLog,
   currentLog,
-  groupPlural,
   headId,
   lastOfPage,
   lastPaged,
-  PARALLEL_PAGES,
   pagesPlural,
   readBlock,
   writePages,
 } from './log-pages.ts';
-import { deletePages, type IsObsolete, type PageHost } from './page-removal.ts';
-import { type ActorRecord, decodeRecord, type StoredLog } from './record.ts';
+import {
+  actorOfPage,
+  deletePages,
+  groupPlural,
+  type IsObsolete,
+  PARALLEL_PAGES,
+  type PageHost,
+} from './pages.ts';
+import type { ActorRecord, StoredLog } from './record.ts';
 import { inputPagesOf } from './shared-values.ts';
 
 const SWEEP_MS = 3_600_000;
@@ -138,8 +143,8 @@ export class LogSweep {
 
   private async check(head: Entry): Promise<void> {
     const { host } = this;
-    const [plural = '', namespace = '', uid = ''] = idOfKey(head.key).name.split('/');
-    const id = { plural, namespace, name: String(decodeRecord(head.value, head.key).object.spec!.actor) };
+    const { id, parts } = actorOfPage(head);
+    const uid = parts[0]!;
     const current = await currentLog(host.bucket, id);
     if (current?.uid === uid) return finishTrim(host, current);
     const remove = (page: Entry) => deletePages(host, [[page]], isRemoved(host, { id, uid }));

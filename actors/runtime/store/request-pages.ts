@@ -1,18 +1,14 @@
-// The pages that hold the older receipts of a busy actor (ledger/receipts.ts). Each is a plain record in the object
-// bucket, so it is replicated and backed up with its actor, and outlives the actor's deletion.
+// The pages (pages.ts) that hold the older receipts of a busy actor (ledger/receipts.ts). They outlive its deletion.
 
 import { type ActorId, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import type { Receipt } from '../ledger/receipts.ts';
-import { plainRecord } from './plain-records.ts';
+import { PAGES, pageIn, pageRecord } from './pages.ts';
 import type { ActorRecord } from './record.ts';
 import type { View } from './view.ts';
 import { type EntryOf, readEntry } from './view-entry.ts';
-
-export const PAGES = 'requestids';
-export const PAGE_KIND = 'RequestIds';
 
 /** A page is removed this long after it expires, since the clocks of hosts and replicas differ. */
 const GRACE_MS = 600_000;
@@ -25,19 +21,11 @@ declare module './record.ts' {
 }
 
 export function pageId(actor: ActorId, page: number): ActorId<typeof PAGES> {
-  const name = [actor.plural, actor.namespace, sha256(actor.name).slice(0, 32), page].join('/');
-  return { plural: PAGES, namespace: '', name };
+  return pageIn(PAGES, actor, sha256(actor.name).slice(0, 32), page);
 }
 
-/** The kind and the namespace of the actor that a page belongs to. */
-export function ownerOfPage({ name }: ActorId): Omit<ActorId, 'name'> {
-  const [plural = '', namespace = ''] = name.split('/');
-  return { plural, namespace };
-}
-
-export function pageRecord({ name }: ActorId, receipts: readonly Receipt[]): ActorRecord {
-  const spec = { until: Math.max(...receipts.map(([, until]) => until)), receipts };
-  return plainRecord({ apiVersion: 'troupe.dev/v1', kind: PAGE_KIND, metadata: { name }, spec });
+export function receiptPage(id: ActorId, receipts: readonly Receipt[]): ActorRecord {
+  return pageRecord(id, { until: Math.max(...receipts.map(([, until]) => until)), receipts });
 }
 
 const expiryOf = ({ record }: EntryOf<typeof PAGES>): number => record.object.spec?.until ?? 0;

@@ -16,7 +16,7 @@ import { Followers } from './followers.ts';
 import { Freshness } from './freshness.ts';
 import { type IdleOptions, IdleRecords } from './idle-records.ts';
 import { isIndexEntry } from './index-entries.ts';
-import { isLogKey } from './log-pages.ts';
+import { isLogKey } from './pages.ts';
 import { RecentCache } from './recent.ts';
 import { RecentVersions } from './recent-versions.ts';
 import { type ActorRecord, isErasure, type ObjectIn } from './record.ts';

@@ -2,7 +2,7 @@
 import { assign, createMachine, fromCallback } from 'xstate';
 import { type Standalone, startStandalone } from '../../../actors/cluster/standalone.ts';
 import { hostFamilies } from '../../../actors/resources/index.ts';
-import { pageId, pageRecord } from '../../../actors/runtime/store/request-pages.ts';
+import { pageId, receiptPage } from '../../../actors/runtime/store/request-pages.ts';
 import { defineKind } from '../../../index.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
@@ -242,7 +242,7 @@ test('expired pages of receipts are removed, also behind those of a kind that ke
     const id = pageId({ plural, namespace: 'default', name: 'a' }, 0);
     keys.push(keyOf(id));
     await run(
-      bucket.put(keyOf(id), encode(pageRecord(id, [['k', clock.now() + hours * 3_600_000, 1, null]]))),
+      bucket.put(keyOf(id), encode(receiptPage(id, [['k', clock.now() + hours * 3_600_000, 1, null]]))),
     );
   }
   await run(replicas[0]!.stop());
