@@ -9,8 +9,6 @@ const RETRY_MS = 90_000;
 const ATTEMPT_MS = 10_000;
 /** How long the server waits for an actor's answer. */
 const PENDING_MS = 30_000;
-/** COMPAT(0.4.0): its replicas are silent during a wait, which a proxy allows for 60 s. */
-const MAX_HOLD_MS = 50_000;
 
 type Answer = Record<string, unknown>;
 
@@ -62,15 +60,8 @@ export class Post {
   /** Waits for a state, after the event has been applied. */
   wait(path: string, withinMs: number): Promise<Answer> {
     const endsAt = Date.now() + withinMs;
-    let leftMs = withinMs;
-    const pathNow = () => {
-      leftMs = Math.max(1, Math.ceil(endsAt - Date.now()));
-      return `${path}&withinMs=${Math.min(leftMs, MAX_HOLD_MS)}`;
-    };
-    const hold = () => this.send(pathNow, {}, withinMs);
-    return hold().catch((error) =>
-      error.status === 504 && leftMs > MAX_HOLD_MS ? hold() : Promise.reject(error),
-    );
+    const pathNow = () => `${path}&withinMs=${Math.max(1, Math.ceil(endsAt - Date.now()))}`;
+    return this.send(pathNow, {}, withinMs);
   }
 
   async #attempt(path: string, more: object, holdMs: number): Promise<Answer> {

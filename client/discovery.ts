@@ -53,16 +53,8 @@ export class Discovery {
   }
 
   async #fetch(name: string): Promise<KindSummary[]> {
-    try {
-      const { value } = await callApi(this.#requester, {
-        verb: 'get',
-        id: { plural: DISCOVERY, namespace: '', name },
-      });
-      return (value as { items: KindSummary[] }).items;
-    } catch (error) {
-      // COMPAT(0.1.0): tolerates hosts without discovery.
-      if (hasCode(error, 'UNSUPPORTED', 'NOT_FOUND')) return [];
-      throw error;
-    }
+    const id = { plural: DISCOVERY, namespace: '', name };
+    const { value } = await callApi(this.#requester, { verb: 'get', id });
+    return (value as { items: KindSummary[] }).items;
   }
 }

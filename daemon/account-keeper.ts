@@ -1,4 +1,4 @@
-// COMPAT(0.4.0): its servers and hosts publish account JWTs that do not filter the application account's JetStream API,
+// COMPAT(0.4.0): its servers have stored account JWTs that do not filter the application account's JetStream API,
 // and those of 0.3.0 have no such account. A host with the cluster's keys replaces them.
 import { FILTER_PROBE } from '../messaging/nats/application-api.ts';
 import type { AccountName } from '../messaging/nats/trust.ts';

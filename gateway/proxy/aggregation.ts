@@ -68,7 +68,7 @@ export class Aggregation {
       const items = (await this.world.client.list('apiservices')).items as APIService[];
       return items.filter((service) => service.spec!.service && conditionOf(service)?.reason !== 'Local');
     } catch (error) {
-      // COMPAT(0.1.0): tolerates hosts without APIService.
+      // Hosts can run without that kind.
       if (hasCode(error, 'UNSUPPORTED')) return [];
       throw error;
     }

@@ -10,8 +10,8 @@
 // 2. Wait for `DELAY_MS`. Work that ends within that time needs no entry.
 // 3. Repair. The entries of the terms that may differ are compared with the actor's latest terms, and written.
 //
-// An actor's entries match the version that a commit replaces, provided that the actor is not dirty and that this writer
-// has observed every write since that version. Only then is a version **trusted**, and an unchanged term skipped.
+// An actor's entries match the version that a commit replaces, provided that the actor is not dirty and this writer has
+// observed every write since that version. Only then is a version **trusted**, and an unchanged term skipped.
 
 import { inParallel } from '../../../messaging/parallel.ts';
 import type { Bucket, Clock, Entry } from '../../../messaging/ports.ts';

@@ -1,4 +1,4 @@
-// The pages (pages.ts) of actors' logs. The key of each has a digest of the actor's UID, and the position of its first entry.
+// The pages (pages.ts) of actors' logs. A key has a digest of the actor's UID, and the position of the first entry.
 //
 // A page is committed in the actor's record before it is written to its key, and never changes. So a former owner can
 // only write the same bytes, and none over a tombstone. No page crosses the end of a block of positions, so a reader

@@ -426,8 +426,8 @@ export function decodeRecord<Plural extends string>(
     }
     return { object: record.object, actor: record.actor } as RecordOf<Plural>;
   }
-  // COMPAT(0.3.0): a pod's record can end with `outline` and `outlineAt`, a copy of some of its fields. They must not
-  // be stored again, because hosts of that release would read the outdated copy.
+  // COMPAT(0.3.0): a pod's record can end with `outline` and `outlineAt`, a copy of some of its fields. They are not
+  // stored again, because the copy would be outdated.
   return ('outline' in record ? { object: record.object, actor: record.actor } : record) as RecordOf<Plural>;
 }
 

@@ -42,7 +42,7 @@ export class OtherActors {
     const ask = async (type: string, args: unknown[]) => {
       const event = eventOf(kind, type, args);
       if (kind.kind.functions?.get(type) !== 'handler') return this.use('call').call(to, event, options.key);
-      // COMPAT(0.4.0): such a receiver replies before its handler has run, and without the echo of `call`.
+      // COMPAT(0.5.0): `call` is part of the events that running handlers have stored, and a result echoes it.
       const reply = (await this.use('call').call(to, { ...event, call: 0 }, options.key)) as HandlerReply;
       if (reply?.call === 0) return reply.output;
       throw appliedWithoutResult(

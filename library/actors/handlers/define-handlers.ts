@@ -235,7 +235,7 @@ export function defineHandlers<
     const actor = app.actor(definition as TypedKind<KubeObject, CallEvent>, id);
     const random = systemRandom();
     const methods = byName((type) => async (input?: unknown, callOptions: CallOptions = {}) => {
-      // COMPAT(0.4.0): its replicas keep a result only for an event with `call`.
+      // COMPAT(0.4.0): a repeated request finds the result that it has stored by `call`.
       const call = callOptions.requestId ?? random.token(14);
       const event = { type, input, call, throws: true };
       const reply = await actor.ask(event, { ...callOptions, until: RETURNED }).catch(throwWithOwnFields);

@@ -107,7 +107,7 @@ test('a reference to a missing value is an error', () => {
 
 test('the markers of format 5 are those that 0.5.0 writes', () => {
   const text =
-    '{"object":{"status":{"n":1}},"actor":{"context":null,"applied":"b ","createdBy":"a ","event":{"id":"b "},' +
+    '{"object":{"metadata":{},"status":{"n":1}},"actor":{"context":null,"applied":"b ","createdBy":"a ","event":{"id":"b "},' +
     '"outbox":{"id":"b "},"visits":{"open":{"count":-2},"shut":{"count":0}},"version":501,"requests":"format 5"},' +
     '"shared":[[["actor","context"],["object","status"]]]}';
   const record = decodeRecord(Buffer.from(text), 'key');
